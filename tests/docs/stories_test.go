@@ -34,7 +34,7 @@ var stories = []story{
 	}, fleetByHand},
 	{"one process", []ref{{readme, `make dev ARGS=`}, {readme, "bin/skein publish room:lobby"}}, oneProcess},
 	{"a backend in Node", []ref{{"docs/backends.md", "mkdir -p ../my-backend"}, {"docs/backends.md", "bin/skein token make --key"}}, backend},
-	{"tokens", []ref{{"docs/backends.md", "bin/skein keys token"}}, tokens},
+	{"tokens", []ref{{"docs/tokens.md", "bin/skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario add\n"},
