@@ -10,7 +10,8 @@
 // precedence over environment variables, and these take precedence over the file. The
 // fields of an embedded struct have no prefix. The fields of a struct field with a tag
 // have the name of this field as a prefix: "limits" and "frame" make --limits-frame and
-// limits_frame. The value of a field with the tag secret:"true" is never printed.
+// limits_frame. The value of a field with the tag secret:"true" is never printed, and
+// neither is the password in a URL of any option.
 //
 // Fields can be strings, booleans, whole numbers, float64, [time.Duration], [Size] or
 // []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas. A
@@ -21,7 +22,8 @@
 // list of mappings, where struct fields are nested mappings: limits: {frame: 3}. The flag
 // and the variable contain the same list as YAML or JSON text.
 // Each element starts as a zero value. If its pointer has a method SetDefaults(), this
-// method is called after decoding to set missing values.
+// method is called after decoding to set missing values. A text with the tag each:"true"
+// also takes a list; the table then has one element for each item.
 package conf
 
 import (
@@ -153,6 +155,9 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		}
 	}
 	problems = append(problems, lines(cfg.Validate())...)
+	for i, problem := range problems {
+		problems[i] = conceal(problem, opts)
+	}
 	if len(problems) > 0 {
 		return &Error{problems}
 	}

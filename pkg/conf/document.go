@@ -66,7 +66,7 @@ func Values(cfg Config) (map[string]any, error) {
 // shown returns the value for output, without secrets.
 func (o *option) shown() string {
 	if o.secret && o.String() != "" {
-		return "(secret)"
+		return hidden
 	}
 	return o.String()
 }

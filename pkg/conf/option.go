@@ -23,6 +23,7 @@ type option struct {
 	key    string // YAML key in snake case; "." separates the keys of nested mappings
 	usage  string
 	secret bool
+	each   bool          // a list of values repeats the element of its table
 	field  reflect.Value // addressable
 	given  bool          // set by a flag; later values are then appended to a list
 }
@@ -50,7 +51,8 @@ func walk(v reflect.Value, parent option, below string) []*option {
 			all = append(all, walk(v.Field(i), parent.prefix(name, below), below)...)
 		default:
 			all = append(all, &option{
-				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"), secret: f.Tag.Get("secret") == "true", field: v.Field(i),
+				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"),
+				each: f.Tag.Get("each") == "true", secret: f.Tag.Get("secret") == "true", field: v.Field(i),
 			})
 		}
 	}
@@ -90,7 +92,11 @@ func (o *option) String() string {
 	if o.isTable() {
 		return flow(o.field)
 	}
-	return strings.Join(o.values(), ",")
+	values := o.values()
+	for i, v := range values {
+		values[i] = Redact(v)
+	}
+	return strings.Join(values, ",")
 }
 
 // Type implements [pflag.Value]. It returns a word for the help text.

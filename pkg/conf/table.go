@@ -55,25 +55,54 @@ func readRows(o *option, path, name string, list *yaml.Node) (reflect.Value, []s
 	}
 	var problems []string
 	for i, item := range list.Content {
-		element := reflect.New(o.field.Type().Elem()).Elem()
-		r, shown := newFileReader(path, columns(element)), fmt.Sprintf("%s[%d]", name, i)
-		if item = followed(item); item.Kind == yaml.MappingNode {
-			r.mapping(item, "", shown+".")
-		} else {
-			r.problem(item, "%q takes keys with values", shown)
+		for _, single := range expand(followed(item), columns(blank(o.field.Type()))) {
+			element := reflect.New(o.field.Type().Elem()).Elem()
+			r := newFileReader(path, columns(element))
+			r.row(element, single, fmt.Sprintf("%s[%d]", name, i))
+			rows, problems = reflect.Append(rows, element), append(problems, r.problems...)
 		}
-		inherits, ok := inheritingOf(element)
-		for _, g := range r.given {
-			g.option.field.Set(g.value)
-			if ok {
-				inherits.give(g.option.name)
-			}
-		}
-		setDefaults(element)
-		r.emptyTexts(shown)
-		rows, problems = reflect.Append(rows, element), append(problems, r.problems...)
 	}
-	return rows, problems
+	return rows, slices.Compact(problems)
+}
+
+// expand returns a copy of an element for each item of the list in its column with the tag
+// each, or else only the element.
+func expand(element *yaml.Node, columns []*option) []*yaml.Node {
+	var copies []*yaml.Node
+	for i := 0; i+1 < len(element.Content); i += 2 {
+		key, list := element.Content[i].Value, followed(element.Content[i+1])
+		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, func(c *option) bool { return c.each && c.key == key }) {
+			continue
+		}
+		for _, item := range list.Content {
+			single := *element
+			single.Content = slices.Clone(element.Content)
+			single.Content[i+1] = item
+			copies = append(copies, &single)
+		}
+	}
+	if copies == nil {
+		return []*yaml.Node{element}
+	}
+	return copies
+}
+
+// row fills one element of a table.
+func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
+	if item.Kind == yaml.MappingNode {
+		r.mapping(item, "", shown+".")
+	} else {
+		r.problem(item, "%q takes keys with values", shown)
+	}
+	inherits, ok := inheritingOf(element)
+	for _, g := range r.given {
+		g.option.field.Set(g.value)
+		if ok {
+			inherits.give(g.option.name)
+		}
+	}
+	setDefaults(element)
+	r.emptyTexts(shown)
 }
 
 // emptyTexts reports texts that are given as empty and were replaced by a default.

@@ -21,6 +21,7 @@ type Config struct {
 	tlsfiles.TLS
 	apikey.List
 	telemetry.Config
+	conf.Loaded
 }
 
 // Default returns a configuration for one machine, with the given gRPC address, admin

@@ -38,6 +38,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	SingleRouter:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	SingleEdge:            {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},
+	"configuration":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PausedRebalancing:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PlannerWarning:        {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	ClockSkew:             {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},

@@ -43,6 +43,7 @@ type Config struct {
 	Balance
 	Draining
 	telemetry.Config
+	conf.Loaded
 }
 
 // Sockets configures the connections of clients.

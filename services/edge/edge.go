@@ -13,6 +13,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -101,6 +102,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,
 		Refusals: e.rejected.List, Certificates: deps.Certificates,
 	})
+	e.node.Warn(conf.Warnings(&cfg))
 	e.address = cfg.address(deps.Clients.Addr())
 	e.overload = e.newOverload()
 	e.hints = hints.New(cfg.ID, e.incarnation, e.startTime)

@@ -42,6 +42,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/node"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
@@ -105,14 +106,16 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Discovery != nil {
 		polled = deps.Discovery.Polled
 	}
+	process := node.New(node.Options{
+		ID: self.ID, Incarnation: self.Incarnation, Service: "presence", Version: self.Version,
+		Telemetry: deps.Telemetry, Membership: deps.Membership, Refusals: deps.Security.Refusals().List,
+		Certificates: deps.Security.Certificates,
+	})
+	process.Warn(conf.Warnings(&cfg))
 	service, err := rpc.New(rpc.Deps{
 		Members: deps.Membership, Bridge: sites, Dial: deps.Dial, Trusted: deps.Security.Trusted, Polled: polled, Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
 		NewPlanner: func() rpc.Planner { return balance.New(cfg.Settings, self.ID) },
-		Node: node.New(node.Options{
-			ID: self.ID, Incarnation: self.Incarnation, Service: "presence", Version: self.Version,
-			Telemetry: deps.Telemetry, Membership: deps.Membership, Refusals: deps.Security.Refusals().List,
-			Certificates: deps.Security.Certificates,
-		}),
+		Node:       process,
 	})
 	if err != nil {
 		return nil, err

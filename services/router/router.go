@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
@@ -112,6 +113,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: tel, StartsTraces: true, Membership: deps.Membership,
 		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
 	})
+	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(proxy.Findings)
 	if sites != nil {
 		process.AddFindings(sites.Findings)

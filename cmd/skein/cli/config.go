@@ -100,6 +100,9 @@ func (a *app) configShowCommand() *cobra.Command {
 			if err := conf.Load(all[i].config, source); err != nil {
 				return err
 			}
+			for _, w := range conf.Warnings(all[i].config) {
+				fmt.Fprintln(a.Stderr, "warning:", w)
+			}
 			values, err := conf.Values(all[i].config)
 			if err != nil {
 				return err

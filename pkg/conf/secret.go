@@ -1,0 +1,71 @@
+package conf
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// hidden stands for a secret in all output.
+const hidden = "(secret)"
+
+var (
+	// People do not escape their passwords, so a password ends at the last @.
+	urlPassword = regexp.MustCompile(`(?s)(://[^/:]*:).+@`)
+	// A user without a password is usually a token.
+	urlToken     = regexp.MustCompile(`(://)[^/:]+@`)
+	urlParameter = regexp.MustCompile(`(?i)([?&][\w.-]*(?:pass|pwd|secret|token|key|sig|auth|credential|code|jwt)[\w.-]*=)[^&"]+`)
+	urlInText    = regexp.MustCompile(`://\S+`)
+	// A URL with a missing or mistyped scheme.
+	barePassword = regexp.MustCompile(`(?s)^([^:]*:).+@`)
+)
+
+// Redact returns a URL without its password, and without the values of parameters such as
+// token. The URL does not have to be valid. Other text is returned unchanged.
+func Redact(url string) string {
+	if !strings.Contains(url, "://") {
+		return url
+	}
+	url = urlParameter.ReplaceAllString(url, "${1}"+hidden)
+	if urlPassword.MatchString(url) {
+		return urlPassword.ReplaceAllString(url, "${1}"+hidden+"@")
+	}
+	return urlToken.ReplaceAllString(url, "${1}"+hidden+"@")
+}
+
+// redactWords applies [Redact] to each URL in a message.
+func redactWords(message string) string { return urlInText.ReplaceAllStringFunc(message, Redact) }
+
+// conceal removes the secrets of opts from a message.
+func conceal(message string, opts []*option) string {
+	for _, o := range opts {
+		if o.isTable() {
+			for i := range o.field.Len() {
+				message = conceal(message, columns(o.field.Index(i)))
+			}
+			continue
+		}
+		for _, value := range o.values() {
+			message = o.conceal(message, value)
+		}
+	}
+	return redactWords(message)
+}
+
+// conceal removes the secret part of a value of this option from a message.
+func (o *option) conceal(message, value string) string {
+	const minSecret = 8 // without quotes, a shorter one cannot be told from a part of a word
+	shown := Redact(value)
+	switch {
+	case value == "":
+	case o.secret:
+		shown = hidden
+	case shown == value && !strings.Contains(o.name, "topics"):
+		shown = barePassword.ReplaceAllString(value, "${1}"+hidden+"@")
+	}
+	message = strings.ReplaceAll(message, strconv.Quote(value), strconv.Quote(shown))
+	if len(value) < minSecret {
+		return message
+	}
+	return strings.ReplaceAll(message, value, shown)
+}

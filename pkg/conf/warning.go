@@ -1,0 +1,48 @@
+package conf
+
+import (
+	"reflect"
+	"slices"
+)
+
+// Warning describes a setting that is valid, but risky or without effect.
+type Warning struct {
+	Option string // such as "connect-handler" or `namespace "room:*"`
+	Text   string // what happens with this setting
+	Fix    string // what to change, as a sentence
+	Minor  bool   // it is printed, but is no finding of skein doctor
+}
+
+// String returns the warning as one line.
+func (w Warning) String() string { return w.Option + ": " + w.Text + ". " + w.Fix }
+
+// Warnings returns the warnings of cfg, a pointer to a valid configuration. They come from
+// the method Warnings() []Warning of cfg and of each struct of options in it, except the
+// elements of tables.
+func Warnings(cfg any) []Warning { return appendWarnings(nil, reflect.ValueOf(cfg).Elem()) }
+
+func appendWarnings(all []Warning, v reflect.Value) []Warning {
+	if part, ok := reflect.TypeAssert[interface{ Warnings() []Warning }](v.Addr()); ok {
+		for _, w := range part.Warnings() {
+			w.Option, w.Text, w.Fix = redactWords(w.Option), redactWords(w.Text), redactWords(w.Fix)
+			if !slices.Contains(all, w) { // a struct also has the method of an embedded one
+				all = append(all, w)
+			}
+		}
+	}
+	for f, field := range v.Fields() {
+		if f.IsExported() && field.Kind() == reflect.Struct {
+			all = appendWarnings(all, field)
+		}
+	}
+	return all
+}
+
+// Loaded is embedded in a configuration to receive the warnings about its sources, such
+// as a misspelled variable.
+type Loaded struct{ warnings []Warning }
+
+// Warnings returns what [Load] has found.
+func (l *Loaded) Warnings() []Warning { return l.warnings }
+
+func (l *Loaded) loaded(warnings []Warning) { l.warnings = warnings }
