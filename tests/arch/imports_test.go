@@ -47,6 +47,7 @@ var layers = []struct {
 	{"dashboard/settings/", []string{"pkg/"}},
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
+	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it
 	{"pkg/bubble/", nil},
 	{"pkg/channel/", nil},
 	{"pkg/grant/", nil},
@@ -93,7 +94,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 			t.Errorf("%s is in no layer: add a row to layers", p.path())
 			continue
 		}
-		may := append(slices.Clone(layers[row].may), layers[row].from)
+		may := append(slices.Clone(layers[row].may), layers[row].from, "internal/")
 		for _, imported := range p.Imports {
 			below, own := strings.CutPrefix(imported, module+"/")
 			if own && !hasAnyPrefix(below+"/", may) {
@@ -106,7 +107,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // pure lists the packages that make decisions. They do no I/O, so that a whole fleet runs
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
-	"cmd/skein/sequence/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
 }

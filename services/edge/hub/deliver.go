@@ -115,6 +115,13 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	return h.send(t, b)
 }
 
+// send delivers b to all subscribers except for the excluded connection.
+func (h *Hub) send(t *topic, b channel.Broadcast) int {
+	n := t.deliver(&Message{broadcast: b}, h.excluded(b))
+	h.counts.delivered.Add(uint64(n)) //nolint:gosec // a count
+	return n
+}
+
 // excluded returns the id of the connection on this edge that does not receive b, or 0.
 func (h *Hub) excluded(b channel.Broadcast) uint64 {
 	if b.Except.Edge != h.edge {

@@ -261,14 +261,18 @@ func (h *Hub) failShard(sh *shard, match func(topic string) bool) {
 			continue
 		}
 		if t.feed != nil { // the history has what is missing
-			if !t.feed.reading {
-				h.readMissing(t)
-			}
+			t.feed.Interrupt()
+			t.feed.readMissing()
 		} else {
-			for _, s := range h.drop(sh, t) {
-				s.Failed()
-			}
+			h.fail(sh, t)
 		}
+	}
+}
+
+// fail removes a confirmed topic, and ends its channels.
+func (h *Hub) fail(sh *shard, t *topic) {
+	for _, s := range h.drop(sh, t) {
+		s.Failed()
 	}
 }
 

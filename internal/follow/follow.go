@@ -1,0 +1,181 @@
+// Package follow keeps a subscriber in step with the log of a topic. Live messages can be
+// lost, repeated or reordered. A [Follower] passes each on once and in order, or reports
+// that it cannot. It does no I/O; its user reads the log:
+//
+//	f.Add(entry) // or f.Interrupt()
+//	for after, ok := f.BeginRead(); ok; after, ok = f.BeginRead() {
+//		f.EndRead(read(after))
+//	}
+//
+// Add and Interrupt may also be called during a read.
+package follow
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+)
+
+// Entry is a message of a log, or the announcement of a position.
+type Entry[M any] struct {
+	At           channel.Position
+	Announcement bool // the log has reached At; there is no message
+	Message      M
+	Bytes        int // of the message
+
+	beforeRead bool // the entry arrived before the latest read began, so that read can disprove it
+}
+
+// Sink receives the results of a follower. It must not call the follower.
+type Sink[M any] interface {
+	// Deliver receives the next message.
+	Deliver(M)
+	// Lost reports that the next message does not continue the earlier ones. missed is false
+	// if another log replaced the log, and nothing indicates that a message was skipped.
+	Lost(missed bool)
+	// Stray receives a message of another log than the one that reads return. A subscriber
+	// cannot resume from its position.
+	Stray(M)
+}
+
+const (
+	// maxWaiting is the number of bytes after which no more entries wait for a read. The
+	// follower reads the others from the log.
+	maxWaiting = 1 << 20
+	// overhead is the memory of an entry without its message.
+	overhead = 256
+)
+
+// Follower follows one log. It must not be used concurrently.
+type Follower[M any] struct {
+	sink    Sink[M]
+	last    channel.Position
+	waiting []Entry[M] // they do not follow last, or arrived during a read
+	bytes   int        // of waiting
+
+	reading     bool
+	interrupted bool // entries may have been dropped since the latest read began
+	repairing   bool // the same before that read
+}
+
+// New returns a follower that delivers the messages after a position. With the zero
+// position, it begins at the first entry.
+func New[M any](after channel.Position, sink Sink[M]) *Follower[M] {
+	return &Follower[M]{sink: sink, last: after}
+}
+
+// Last returns the position after which the next message follows.
+func (f *Follower[M]) Last() channel.Position { return f.last }
+
+// Add handles an entry that arrived live.
+func (f *Follower[M]) Add(e Entry[M]) {
+	if f.last == (channel.Position{}) {
+		f.last = e.start()
+	}
+	switch {
+	case f.passed(e.At):
+	case !f.reading && f.deliverNext(e):
+	case f.bytes >= maxWaiting:
+		f.Interrupt()
+	default:
+		f.waiting = append(f.waiting, e)
+		f.bytes += overhead + e.Bytes
+	}
+}
+
+// Interrupt reports that live entries may have been dropped.
+func (f *Follower[M]) Interrupt() { f.interrupted = true }
+
+// BeginRead reports whether the caller must now read the messages after a position and call
+// [Follower.EndRead]. If the read fails, the follower cannot continue.
+func (f *Follower[M]) BeginRead() (after channel.Position, ok bool) {
+	if f.reading || len(f.waiting) == 0 && !f.interrupted {
+		return channel.Position{}, false
+	}
+	f.reading, f.repairing, f.interrupted = true, f.interrupted, false
+	for i := range f.waiting {
+		f.waiting[i].beforeRead = true
+	}
+	return f.last, true
+}
+
+// EndRead handles the result of a read: consecutive messages, and the latest position of the
+// log. The messages may begin earlier than requested, and end before head.
+func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
+	entries := slices.Concat(f.waiting, page, []Entry[M]{{At: head, Announcement: true}})
+	slices.SortStableFunc(entries, func(a, b Entry[M]) int { return cmp.Compare(a.At.Offset, b.At.Offset) })
+	f.reading, f.waiting, f.bytes = false, nil, 0
+
+	proven := f.last // entries that waited can replace messages that the log has removed
+	for _, e := range entries {
+		if f.deliverNext(e) && e.At.Offset <= head.Offset {
+			proven = e.At
+		}
+	}
+	entries = slices.DeleteFunc(entries, func(e Entry[M]) bool { return f.passed(e.At) })
+	var first channel.Position
+	if len(page) > 0 {
+		first = page[0].At
+	}
+	if !Recovered(proven, first, head) {
+		f.restart(entries, head)
+	}
+	for _, e := range entries {
+		f.settle(e, head)
+	}
+}
+
+// restart continues with the earliest entry of the log that has the position head.
+func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) {
+	missed := f.repairing || head.Epoch == f.last.Epoch
+	start := head
+	for _, e := range entries {
+		missed = missed || e.At.Epoch == f.last.Epoch
+		if e.At.Epoch == head.Epoch {
+			start.Offset = min(start.Offset, e.start().Offset)
+		}
+	}
+	f.last = start
+	f.sink.Lost(missed || start.Offset > 0)
+}
+
+// settle handles an entry that is left after a read. An entry that the read has disproved
+// causes no further read, because that read would have the same result.
+func (f *Follower[M]) settle(e Entry[M], head channel.Position) {
+	foreign := e.At.Epoch != head.Epoch
+	unreachable := f.last.Offset >= head.Offset && e.start().Offset > f.last.Offset
+	switch {
+	case !e.beforeRead || !foreign && !unreachable:
+		f.Add(e)
+	case e.Announcement:
+	case foreign:
+		f.sink.Stray(e.Message)
+	default:
+		f.last = e.start()
+		f.sink.Lost(true)
+		f.Add(e)
+	}
+}
+
+func (f *Follower[M]) passed(at channel.Position) bool {
+	return at.Epoch == f.last.Epoch && at.Offset <= f.last.Offset
+}
+
+// deliverNext delivers e if it is the next message.
+func (f *Follower[M]) deliverNext(e Entry[M]) bool {
+	if e.Announcement || e.start() != f.last {
+		return false
+	}
+	f.last = e.At
+	f.sink.Deliver(e.Message)
+	return true
+}
+
+// start returns the position at which a follower needs no read for e.
+func (e Entry[M]) start() channel.Position {
+	if e.Announcement {
+		return e.At
+	}
+	return channel.Position{Epoch: e.At.Epoch, Offset: e.At.Offset - 1}
+}
