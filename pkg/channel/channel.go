@@ -19,16 +19,6 @@ const (
 	MaxBinaryTopicLen = 255
 )
 
-// Events of the protocol itself. Clients act on them, so they cannot be broadcast; see
-// [ValidateEvent].
-const (
-	EventJoin  = "phx_join"
-	EventLeave = "phx_leave"
-	EventClose = "phx_close"
-	EventError = "phx_error"
-	EventReply = "phx_reply"
-)
-
 // Broadcast is one event for all subscribers of a topic. It is immutable, because all
 // subscribers in a process share the same value.
 type Broadcast struct {
@@ -38,6 +28,11 @@ type Broadcast struct {
 	Binary  bool       // clients receive Payload in a binary frame
 	Except  Connection // does not receive the broadcast; the zero value excludes no connection
 	Trace   []byte     // W3C trace context: 16 bytes trace id, 8 span id, 1 flags; nil if not sampled
+
+	// ExceptUser is a user whose channels do not receive the broadcast; empty for none.
+	ExceptUser string
+	// SkipHistory is set by the publisher if the history must not store the broadcast.
+	SkipHistory bool
 
 	// Position in the history of the topic. The owner of the topic sets it.
 	Position Position
@@ -54,6 +49,8 @@ type Broadcast struct {
 type Connection struct {
 	Edge string // id of the edge that has the socket
 	ID   uint64 // unique within one incarnation of the edge, from 1
+
+	Incarnation uint64 // of the edge; 0 if it is unknown
 }
 
 // Errors of [ValidateTopic], [ValidateEvent] and [Broadcast.Validate].
@@ -111,7 +108,7 @@ func ValidateEvent(event string) error {
 	switch {
 	case event == "" || len(event) > MaxEventLen:
 		return fmt.Errorf("%w: must be 1 to %d bytes, got %d", ErrEvent, MaxEventLen, len(event))
-	case strings.HasPrefix(event, "phx_"):
+	case strings.HasPrefix(event, protocolPrefix):
 		return fmt.Errorf("%w: %q is reserved for the protocol", ErrEvent, event)
 	case !utf8.ValidString(event):
 		return fmt.Errorf("%w: must be UTF-8", ErrEvent)

@@ -6,14 +6,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
 // Events for clients.
 const (
-	EventState = "presence_state"
-	EventDiff  = "presence_diff"
-	EventCount = "presence_count"
+	EventState = channel.EventPresenceState
+	EventDiff  = channel.EventPresenceDiff
+	EventCount = channel.EventPresenceCount
 )
 
 // stateJSON returns the payload of a presence_state.

@@ -144,15 +144,16 @@ const (
 
 func newPublish(b channel.Broadcast, done func(error), at time.Time) *publish {
 	p := &publish{done: done, at: at}
-	p.broadcast.Topic, p.broadcast.Event = b.Topic, b.Event
+	p.broadcast.Topic, p.broadcast.Event, p.broadcast.SkipHistory = b.Topic, b.Event, b.SkipHistory
 	p.broadcast.Payload, p.broadcast.Trace = b.Payload, b.Trace
 	p.broadcast.PublishedUs = microseconds(time.Now()) // at can be older by one sweep interval
 	p.broadcast.Encoding = meshv1.Encoding_ENCODING_JSON
 	if b.Binary {
 		p.broadcast.Encoding = meshv1.Encoding_ENCODING_BINARY
 	}
-	if b.Except != (channel.Connection{}) {
+	if b.Except != (channel.Connection{}) || b.ExceptUser != "" {
 		p.connection.Edge, p.connection.Id = b.Except.Edge, b.Except.ID
+		p.connection.Incarnation, p.connection.User = b.Except.Incarnation, b.ExceptUser
 		p.broadcast.Except = &p.connection
 	}
 	p.message.Broadcast = &p.broadcast
@@ -181,7 +182,8 @@ func Decode(b *meshv1.Broadcast) channel.Broadcast {
 		Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()},
 	}
 	if e := b.GetExcept(); e != nil {
-		d.Except = channel.Connection{Edge: e.GetEdge(), ID: e.GetId()}
+		d.Except = channel.Connection{Edge: e.GetEdge(), ID: e.GetId(), Incarnation: e.GetIncarnation()}
+		d.ExceptUser = e.GetUser()
 	}
 	return d
 }

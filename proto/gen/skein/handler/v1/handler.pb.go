@@ -503,7 +503,10 @@ type Caller struct {
 	Claims string `protobuf:"bytes,5,opt,name=claims,proto3" json:"claims,omitempty"`
 	// Assigns of the channel as JSON text, or those of the socket if the channel has
 	// none; empty for none.
-	Assigns       string `protobuf:"bytes,6,opt,name=assigns,proto3" json:"assigns,omitempty"`
+	Assigns string `protobuf:"bytes,6,opt,name=assigns,proto3" json:"assigns,omitempty"`
+	// Private is true for a private channel of a Supabase client. To publish to it, append
+	// "@private" to the topic.
+	Private       bool `protobuf:"varint,7,opt,name=private,proto3" json:"private,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +581,13 @@ func (x *Caller) GetAssigns() string {
 		return x.Assigns
 	}
 	return ""
+}
+
+func (x *Caller) GetPrivate() bool {
+	if x != nil {
+		return x.Private
+	}
+	return false
 }
 
 // JoinRequest describes a join.
@@ -1449,14 +1459,15 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\tRejection\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1f\n" +
 	"\vhttp_status\x18\x02 \x01(\rR\n" +
-	"httpStatus\"\xa4\x01\n" +
+	"httpStatus\"\xbe\x01\n" +
 	"\x06Caller\x12#\n" +
 	"\rconnection_id\x18\x01 \x01(\tR\fconnectionId\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x19\n" +
 	"\bjoin_ref\x18\x03 \x01(\tR\ajoinRef\x12\x12\n" +
 	"\x04user\x18\x04 \x01(\tR\x04user\x12\x16\n" +
 	"\x06claims\x18\x05 \x01(\tR\x06claims\x12\x18\n" +
-	"\aassigns\x18\x06 \x01(\tR\aassigns\"r\n" +
+	"\aassigns\x18\x06 \x01(\tR\aassigns\x12\x18\n" +
+	"\aprivate\x18\a \x01(\bR\aprivate\"r\n" +
 	"\vJoinRequest\x120\n" +
 	"\x06caller\x18\x01 \x01(\v2\x18.skein.handler.v1.CallerR\x06caller\x121\n" +
 	"\x06params\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\x06params\"\xcc\x02\n" +

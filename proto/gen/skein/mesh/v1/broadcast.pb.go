@@ -104,7 +104,9 @@ type Broadcast struct {
 	Epoch uint64 `protobuf:"fixed64,8,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Offset of the broadcast in its epoch, starting at 1. A broadcast without an event only
 	// reports this position: subscribers should have received everything up to it.
-	Offset        uint64 `protobuf:"varint,9,opt,name=offset,proto3" json:"offset,omitempty"`
+	Offset uint64 `protobuf:"varint,9,opt,name=offset,proto3" json:"offset,omitempty"`
+	// SkipHistory makes the owner send the broadcast without a position, and not store it.
+	SkipHistory   bool `protobuf:"varint,15,opt,name=skip_history,json=skipHistory,proto3" json:"skip_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,13 @@ func (x *Broadcast) GetOffset() uint64 {
 	return 0
 }
 
+func (x *Broadcast) GetSkipHistory() bool {
+	if x != nil {
+		return x.SkipHistory
+	}
+	return false
+}
+
 // Connection identifies one client connection in the fleet.
 type Connection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -210,7 +219,10 @@ type Connection struct {
 	// Id is unique among the connections of one incarnation of the edge.
 	Id uint64 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Incarnation of the edge; 0 matches any.
-	Incarnation   uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// User is set only in Broadcast.except, where it also excludes all channels of this user.
+	// It is here because routers of every version copy and store this message as a whole.
+	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,11 +278,18 @@ func (x *Connection) GetIncarnation() uint64 {
 	return 0
 }
 
+func (x *Connection) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
 var File_skein_mesh_v1_broadcast_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_broadcast_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskein/mesh/v1/broadcast.proto\x12\rskein.mesh.v1\"\xa0\x02\n" +
+	"\x1dskein/mesh/v1/broadcast.proto\x12\rskein.mesh.v1\"\xc3\x02\n" +
 	"\tBroadcast\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x18\n" +
@@ -280,12 +299,14 @@ const file_skein_mesh_v1_broadcast_proto_rawDesc = "" +
 	"\x05trace\x18\x06 \x01(\fR\x05trace\x12!\n" +
 	"\fpublished_us\x18\a \x01(\x04R\vpublishedUs\x12\x14\n" +
 	"\x05epoch\x18\b \x01(\x06R\x05epoch\x12\x16\n" +
-	"\x06offset\x18\t \x01(\x04R\x06offset\"R\n" +
+	"\x06offset\x18\t \x01(\x04R\x06offset\x12!\n" +
+	"\fskip_history\x18\x0f \x01(\bR\vskipHistory\"f\n" +
 	"\n" +
 	"Connection\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12 \n" +
-	"\vincarnation\x18\x03 \x01(\x04R\vincarnation*L\n" +
+	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12\x12\n" +
+	"\x04user\x18\x04 \x01(\tR\x04user*L\n" +
 	"\bEncoding\x12\x18\n" +
 	"\x14ENCODING_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rENCODING_JSON\x10\x01\x12\x13\n" +

@@ -40,8 +40,17 @@ type PublishRequest struct {
 	// key, the message is not published again, and the response is that of the first one.
 	// Topics without a history reject it with FAILED_PRECONDITION.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// ExcludeConnectionId is a socket that does not receive the message. Handlers receive
+	// this id, and a client requests its own with the event "skein:connection".
+	ExcludeConnectionId string `protobuf:"bytes,5,opt,name=exclude_connection_id,json=excludeConnectionId,proto3" json:"exclude_connection_id,omitempty"`
+	// ExcludeUser is a user whose channels do not receive the message, also not from the
+	// history. It has at most 1024 bytes.
+	ExcludeUser string `protobuf:"bytes,6,opt,name=exclude_user,json=excludeUser,proto3" json:"exclude_user,omitempty"`
+	// SkipHistory sends the message only to the current subscribers. It gets no cursor, and
+	// cannot have an idempotency key.
+	SkipHistory   bool `protobuf:"varint,7,opt,name=skip_history,json=skipHistory,proto3" json:"skip_history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PublishRequest) Reset() {
@@ -102,6 +111,27 @@ func (x *PublishRequest) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *PublishRequest) GetExcludeConnectionId() string {
+	if x != nil {
+		return x.ExcludeConnectionId
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetExcludeUser() string {
+	if x != nil {
+		return x.ExcludeUser
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetSkipHistory() bool {
+	if x != nil {
+		return x.SkipHistory
+	}
+	return false
+}
+
 // PublishResponse confirms a message.
 type PublishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -109,7 +139,10 @@ type PublishResponse struct {
 	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Cursor is the position of the message in the history of its topic; empty if the topic
 	// has no history.
-	Cursor        string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Warning explains why probably no client receives the message, such as a topic without
+	// a namespace.
+	Warning       *string `protobuf:"bytes,3,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +187,13 @@ func (x *PublishResponse) GetOwner() string {
 func (x *PublishResponse) GetCursor() string {
 	if x != nil {
 		return x.Cursor
+	}
+	return ""
+}
+
+func (x *PublishResponse) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
 	}
 	return ""
 }
@@ -259,7 +299,10 @@ type PublishResult struct {
 	Error *PublishError `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// Cursor is the position of the message in the history of its topic; empty if the topic
 	// has no history.
-	Cursor        string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	Cursor string `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// Warning explains why probably no client receives the message, such as a topic without
+	// a namespace.
+	Warning       *string `protobuf:"bytes,4,opt,name=warning,proto3,oneof" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +354,13 @@ func (x *PublishResult) GetError() *PublishError {
 func (x *PublishResult) GetCursor() string {
 	if x != nil {
 		return x.Cursor
+	}
+	return ""
+}
+
+func (x *PublishResult) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
 	}
 	return ""
 }
@@ -1254,23 +1304,32 @@ var File_skein_router_v1_router_proto protoreflect.FileDescriptor
 
 const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\x9a\x01\n" +
+	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\x94\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
 	"\apayload\x18\x03 \x01(\v2\x19.skein.payload.v1.PayloadR\apayload\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"?\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x122\n" +
+	"\x15exclude_connection_id\x18\x05 \x01(\tR\x13excludeConnectionId\x12!\n" +
+	"\fexclude_user\x18\x06 \x01(\tR\vexcludeUser\x12!\n" +
+	"\fskip_history\x18\a \x01(\bR\vskipHistory\"j\n" +
 	"\x0fPublishResponse\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06cursor\x18\x02 \x01(\tR\x06cursor\"R\n" +
+	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1d\n" +
+	"\awarning\x18\x03 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning\"R\n" +
 	"\x13PublishBatchRequest\x12;\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1f.skein.router.v1.PublishRequestR\bmessages\"P\n" +
 	"\x14PublishBatchResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"r\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"\x9d\x01\n" +
 	"\rPublishResult\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x123\n" +
 	"\x05error\x18\x02 \x01(\v2\x1d.skein.router.v1.PublishErrorR\x05error\x12\x16\n" +
-	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"l\n" +
+	"\x06cursor\x18\x03 \x01(\tR\x06cursor\x12\x1d\n" +
+	"\awarning\x18\x04 \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning\"l\n" +
 	"\fPublishError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12.\n" +
@@ -1410,6 +1469,8 @@ func file_skein_router_v1_router_proto_init() {
 	if File_skein_router_v1_router_proto != nil {
 		return
 	}
+	file_skein_router_v1_router_proto_msgTypes[1].OneofWrappers = []any{}
+	file_skein_router_v1_router_proto_msgTypes[4].OneofWrappers = []any{}
 	file_skein_router_v1_router_proto_msgTypes[7].OneofWrappers = []any{}
 	file_skein_router_v1_router_proto_msgTypes[8].OneofWrappers = []any{
 		(*SubscribeResponse_Subscribed)(nil),
