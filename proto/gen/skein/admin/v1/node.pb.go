@@ -52,7 +52,9 @@ type NodeInfo struct {
 	// one entry for each reason, the most frequent first.
 	Refusals []*Refusals `protobuf:"bytes,11,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// Activity of a router; unset for other processes.
-	Activity      *v1.RouterActivity `protobuf:"bytes,12,opt,name=activity,proto3" json:"activity,omitempty"`
+	Activity *v1.RouterActivity `protobuf:"bytes,12,opt,name=activity,proto3" json:"activity,omitempty"`
+	// SharedOptions are options that must be equal in all processes that report them, by name.
+	SharedOptions map[string]string `protobuf:"bytes,13,rep,name=shared_options,json=sharedOptions,proto3" json:"shared_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,13 @@ func (x *NodeInfo) GetRefusals() []*Refusals {
 func (x *NodeInfo) GetActivity() *v1.RouterActivity {
 	if x != nil {
 		return x.Activity
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetSharedOptions() map[string]string {
+	if x != nil {
+		return x.SharedOptions
 	}
 	return nil
 }
@@ -579,7 +588,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\x99\x04\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xaf\x05\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -593,7 +602,11 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\bfindings\x18\n" +
 	" \x03(\v2\x17.skein.admin.v1.FindingR\bfindings\x124\n" +
 	"\brefusals\x18\v \x03(\v2\x18.skein.admin.v1.RefusalsR\brefusals\x12:\n" +
-	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\"\x7f\n" +
+	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\x12R\n" +
+	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x1a@\n" +
+	"\x12SharedOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -636,7 +649,7 @@ func file_skein_admin_v1_node_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_node_proto_rawDescData
 }
 
-var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*NodeInfo)(nil),              // 0: skein.admin.v1.NodeInfo
 	(*Finding)(nil),               // 1: skein.admin.v1.Finding
@@ -645,28 +658,30 @@ var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*LogLevel)(nil),              // 4: skein.admin.v1.LogLevel
 	(*Sampling)(nil),              // 5: skein.admin.v1.Sampling
 	(*TopicRatio)(nil),            // 6: skein.admin.v1.TopicRatio
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 8: google.protobuf.Duration
-	(*v1.RouterActivity)(nil),     // 9: skein.fleet.v1.RouterActivity
+	nil,                           // 7: skein.admin.v1.NodeInfo.SharedOptionsEntry
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
+	(*v1.RouterActivity)(nil),     // 10: skein.fleet.v1.RouterActivity
 }
 var file_skein_admin_v1_node_proto_depIdxs = []int32{
-	7,  // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
-	8,  // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
+	8,  // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
+	9,  // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
 	4,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
 	3,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
 	5,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
 	1,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
 	2,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
-	9,  // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
-	7,  // 8: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	7,  // 9: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	6,  // 10: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	7,  // 11: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	10, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
+	7,  // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
+	8,  // 9: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	8,  // 10: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	6,  // 11: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	8,  // 12: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }
@@ -680,7 +695,7 @@ func file_skein_admin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_node_proto_rawDesc), len(file_skein_admin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

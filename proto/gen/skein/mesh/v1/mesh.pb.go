@@ -32,6 +32,8 @@ const (
 	PublishError_PUBLISH_ERROR_UNAVAILABLE PublishError = 1
 	// Overloaded means that a queue was full. Retry later.
 	PublishError_PUBLISH_ERROR_OVERLOADED PublishError = 2
+	// Too large means that the broadcast does not fit into the history of its topic.
+	PublishError_PUBLISH_ERROR_TOO_LARGE PublishError = 3
 )
 
 // Enum value maps for PublishError.
@@ -40,11 +42,13 @@ var (
 		0: "PUBLISH_ERROR_UNSPECIFIED",
 		1: "PUBLISH_ERROR_UNAVAILABLE",
 		2: "PUBLISH_ERROR_OVERLOADED",
+		3: "PUBLISH_ERROR_TOO_LARGE",
 	}
 	PublishError_value = map[string]int32{
 		"PUBLISH_ERROR_UNSPECIFIED": 0,
 		"PUBLISH_ERROR_UNAVAILABLE": 1,
 		"PUBLISH_ERROR_OVERLOADED":  2,
+		"PUBLISH_ERROR_TOO_LARGE":   3,
 	}
 )
 
@@ -90,7 +94,10 @@ type Hello struct {
 	Bootstrap bool `protobuf:"varint,4,opt,name=bootstrap,proto3" json:"bootstrap,omitempty"`
 	// Received is the last delivery that the edge received from this router process on
 	// earlier streams. The router continues after it.
-	Received      *Position `protobuf:"bytes,5,opt,name=received,proto3" json:"received,omitempty"`
+	Received *Position `protobuf:"bytes,5,opt,name=received,proto3" json:"received,omitempty"`
+	// Histories is set by routers that understand history notes, and deliveries without an
+	// event.
+	Histories     *HistoryRules `protobuf:"bytes,6,opt,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +167,68 @@ func (x *Hello) GetReceived() *Position {
 	return nil
 }
 
+func (x *Hello) GetHistories() *HistoryRules {
+	if x != nil {
+		return x.Histories
+	}
+	return nil
+}
+
+// HistoryRules summarizes the options of a router for histories.
+type HistoryRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topics is a hash. Routers with the same hash keep histories for the same topics.
+	Topics uint64 `protobuf:"fixed64,1,opt,name=topics,proto3" json:"topics,omitempty"`
+	// Stored is set if the router keeps them in a store instead of its memory.
+	Stored        bool `protobuf:"varint,2,opt,name=stored,proto3" json:"stored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryRules) Reset() {
+	*x = HistoryRules{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryRules) ProtoMessage() {}
+
+func (x *HistoryRules) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryRules.ProtoReflect.Descriptor instead.
+func (*HistoryRules) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HistoryRules) GetTopics() uint64 {
+	if x != nil {
+		return x.Topics
+	}
+	return 0
+}
+
+func (x *HistoryRules) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
 // Position identifies one delivery of a router to an edge.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -174,7 +243,7 @@ type Position struct {
 
 func (x *Position) Reset() {
 	*x = Position{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -186,7 +255,7 @@ func (x *Position) String() string {
 func (*Position) ProtoMessage() {}
 
 func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -199,7 +268,7 @@ func (x *Position) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Position.ProtoReflect.Descriptor instead.
 func (*Position) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{1}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Position) GetSession() uint64 {
@@ -243,7 +312,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -255,7 +324,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -268,7 +337,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{2}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AttachRequest) GetHello() *Hello {
@@ -346,7 +415,7 @@ type Interest struct {
 
 func (x *Interest) Reset() {
 	*x = Interest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -358,7 +427,7 @@ func (x *Interest) String() string {
 func (*Interest) ProtoMessage() {}
 
 func (x *Interest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -371,7 +440,7 @@ func (x *Interest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interest.ProtoReflect.Descriptor instead.
 func (*Interest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{3}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Interest) GetSeq() uint64 {
@@ -435,7 +504,7 @@ type Publish struct {
 
 func (x *Publish) Reset() {
 	*x = Publish{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -447,7 +516,7 @@ func (x *Publish) String() string {
 func (*Publish) ProtoMessage() {}
 
 func (x *Publish) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -460,7 +529,7 @@ func (x *Publish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Publish.ProtoReflect.Descriptor instead.
 func (*Publish) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{4}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Publish) GetSeq() uint64 {
@@ -503,14 +572,16 @@ type PublishAck struct {
 	// Offset of the broadcast in its epoch.
 	Offset uint64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Uncertain is set with an error if the broadcast may have been published.
-	Uncertain     bool `protobuf:"varint,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	Uncertain bool `protobuf:"varint,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	// Reason explains the error to a backend, such as the error of the history store.
+	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PublishAck) Reset() {
 	*x = PublishAck{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[5]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +593,7 @@ func (x *PublishAck) String() string {
 func (*PublishAck) ProtoMessage() {}
 
 func (x *PublishAck) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[5]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +606,7 @@ func (x *PublishAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishAck.ProtoReflect.Descriptor instead.
 func (*PublishAck) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{5}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PublishAck) GetSeq() uint64 {
@@ -573,6 +644,13 @@ func (x *PublishAck) GetUncertain() bool {
 	return false
 }
 
+func (x *PublishAck) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // AttachResponse is a batch from a router. The edge processes the fields in the order of
 // their numbers, so a delivery precedes the acknowledgement of its own publish.
 type AttachResponse struct {
@@ -608,7 +686,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[6]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +698,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[6]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +711,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{6}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AttachResponse) GetHello() *Hello {
@@ -712,7 +790,7 @@ type InterestAck struct {
 
 func (x *InterestAck) Reset() {
 	*x = InterestAck{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[7]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +802,7 @@ func (x *InterestAck) String() string {
 func (*InterestAck) ProtoMessage() {}
 
 func (x *InterestAck) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[7]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +815,7 @@ func (x *InterestAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InterestAck.ProtoReflect.Descriptor instead.
 func (*InterestAck) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{7}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InterestAck) GetSeq() uint64 {
@@ -788,14 +866,16 @@ type PeerRequest struct {
 	HistoryQuery *HistoryQuery `protobuf:"bytes,12,opt,name=history_query,json=historyQuery,proto3" json:"history_query,omitempty"`
 	// NoHistories is the round of a query. The sender has the view of the query, and no
 	// history of a topic that belongs to another router.
-	NoHistories   uint64 `protobuf:"varint,13,opt,name=no_histories,json=noHistories,proto3" json:"no_histories,omitempty"`
+	NoHistories uint64 `protobuf:"varint,13,opt,name=no_histories,json=noHistories,proto3" json:"no_histories,omitempty"`
+	// HistoryNotes are about single topics.
+	HistoryNotes  []*HistoryNote `protobuf:"bytes,14,rep,name=history_notes,json=historyNotes,proto3" json:"history_notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PeerRequest) Reset() {
 	*x = PeerRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +887,7 @@ func (x *PeerRequest) String() string {
 func (*PeerRequest) ProtoMessage() {}
 
 func (x *PeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[8]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +900,7 @@ func (x *PeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRequest.ProtoReflect.Descriptor instead.
 func (*PeerRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{8}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PeerRequest) GetHello() *Hello {
@@ -914,6 +994,144 @@ func (x *PeerRequest) GetNoHistories() uint64 {
 	return 0
 }
 
+func (x *PeerRequest) GetHistoryNotes() []*HistoryNote {
+	if x != nil {
+		return x.HistoryNotes
+	}
+	return nil
+}
+
+// HistoryNote is a message between routers about the history of one topic.
+type HistoryNote struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Topic of the history.
+	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Note is one of these.
+	//
+	// Types that are valid to be assigned to Note:
+	//
+	//	*HistoryNote_Wanted
+	//	*HistoryNote_Absent
+	//	*HistoryNote_Receiving
+	//	*HistoryNote_Bypassed
+	Note          isHistoryNote_Note `protobuf_oneof:"note"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryNote) Reset() {
+	*x = HistoryNote{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryNote) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryNote) ProtoMessage() {}
+
+func (x *HistoryNote) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryNote.ProtoReflect.Descriptor instead.
+func (*HistoryNote) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *HistoryNote) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *HistoryNote) GetNote() isHistoryNote_Note {
+	if x != nil {
+		return x.Note
+	}
+	return nil
+}
+
+func (x *HistoryNote) GetWanted() *HistoryQuery {
+	if x != nil {
+		if x, ok := x.Note.(*HistoryNote_Wanted); ok {
+			return x.Wanted
+		}
+	}
+	return nil
+}
+
+func (x *HistoryNote) GetAbsent() uint64 {
+	if x != nil {
+		if x, ok := x.Note.(*HistoryNote_Absent); ok {
+			return x.Absent
+		}
+	}
+	return 0
+}
+
+func (x *HistoryNote) GetReceiving() bool {
+	if x != nil {
+		if x, ok := x.Note.(*HistoryNote_Receiving); ok {
+			return x.Receiving
+		}
+	}
+	return false
+}
+
+func (x *HistoryNote) GetBypassed() bool {
+	if x != nil {
+		if x, ok := x.Note.(*HistoryNote_Bypassed); ok {
+			return x.Bypassed
+		}
+	}
+	return false
+}
+
+type isHistoryNote_Note interface {
+	isHistoryNote_Note()
+}
+
+type HistoryNote_Wanted struct {
+	// Wanted requests this history before all others, because a publish or a read waits.
+	Wanted *HistoryQuery `protobuf:"bytes,2,opt,name=wanted,proto3,oneof"`
+}
+
+type HistoryNote_Absent struct {
+	// Absent is the round of such a request. The sender has its view, and no such history.
+	Absent uint64 `protobuf:"varint,3,opt,name=absent,proto3,oneof"`
+}
+
+type HistoryNote_Receiving struct {
+	// Receiving confirms a part of the history that is not the last one.
+	Receiving bool `protobuf:"varint,4,opt,name=receiving,proto3,oneof"`
+}
+
+type HistoryNote_Bypassed struct {
+	// Bypassed reports that the sender has other rules, and delivered a message that is not
+	// in the history of the receiver.
+	Bypassed bool `protobuf:"varint,5,opt,name=bypassed,proto3,oneof"`
+}
+
+func (*HistoryNote_Wanted) isHistoryNote_Note() {}
+
+func (*HistoryNote_Absent) isHistoryNote_Note() {}
+
+func (*HistoryNote_Receiving) isHistoryNote_Note() {}
+
+func (*HistoryNote_Bypassed) isHistoryNote_Note() {}
+
 // HistoryPart transfers a part of the history of one topic. The receiver has the history
 // after the last part.
 type HistoryPart struct {
@@ -927,14 +1145,16 @@ type HistoryPart struct {
 	// Entries of this part, in order.
 	Entries []*HistoryEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Last is set in the last part.
-	Last          bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
+	Last bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
+	// Mark describes which messages of other sites the history has; set in the last part.
+	Mark          []byte `protobuf:"bytes,6,opt,name=mark,proto3" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HistoryPart) Reset() {
 	*x = HistoryPart{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1166,7 @@ func (x *HistoryPart) String() string {
 func (*HistoryPart) ProtoMessage() {}
 
 func (x *HistoryPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[9]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1179,7 @@ func (x *HistoryPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPart.ProtoReflect.Descriptor instead.
 func (*HistoryPart) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{9}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryPart) GetTopic() string {
@@ -997,6 +1217,13 @@ func (x *HistoryPart) GetLast() bool {
 	return false
 }
 
+func (x *HistoryPart) GetMark() []byte {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
 // HistoryEntry is one broadcast in a history.
 type HistoryEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1014,7 +1241,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1253,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1266,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryEntry) GetBroadcast() *Broadcast {
@@ -1084,7 +1311,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1323,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1336,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryResponse) GetTopic() string {
@@ -1140,7 +1367,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1379,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1392,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryQuery) GetRound() uint64 {
@@ -1204,7 +1431,7 @@ type ReadHistoryRequest struct {
 
 func (x *ReadHistoryRequest) Reset() {
 	*x = ReadHistoryRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1443,7 @@ func (x *ReadHistoryRequest) String() string {
 func (*ReadHistoryRequest) ProtoMessage() {}
 
 func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1456,7 @@ func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ReadHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReadHistoryRequest) GetTopic() string {
@@ -1286,7 +1513,7 @@ type ReadHistoryResponse struct {
 
 func (x *ReadHistoryResponse) Reset() {
 	*x = ReadHistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1525,7 @@ func (x *ReadHistoryResponse) String() string {
 func (*ReadHistoryResponse) ProtoMessage() {}
 
 func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1538,7 @@ func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ReadHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadHistoryResponse) GetComplete() bool {
@@ -1364,7 +1591,7 @@ type Subscriptions struct {
 
 func (x *Subscriptions) Reset() {
 	*x = Subscriptions{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1603,7 @@ func (x *Subscriptions) String() string {
 func (*Subscriptions) ProtoMessage() {}
 
 func (x *Subscriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1616,7 @@ func (x *Subscriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriptions.ProtoReflect.Descriptor instead.
 func (*Subscriptions) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Subscriptions) GetSeq() uint64 {
@@ -1445,7 +1672,7 @@ type AttachedEdges struct {
 
 func (x *AttachedEdges) Reset() {
 	*x = AttachedEdges{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1684,7 @@ func (x *AttachedEdges) String() string {
 func (*AttachedEdges) ProtoMessage() {}
 
 func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1697,7 @@ func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachedEdges.ProtoReflect.Descriptor instead.
 func (*AttachedEdges) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AttachedEdges) GetEdges() []*Hello {
@@ -1503,7 +1730,7 @@ type TransferredInterests struct {
 
 func (x *TransferredInterests) Reset() {
 	*x = TransferredInterests{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1742,7 @@ func (x *TransferredInterests) String() string {
 func (*TransferredInterests) ProtoMessage() {}
 
 func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1755,7 @@ func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferredInterests.ProtoReflect.Descriptor instead.
 func (*TransferredInterests) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TransferredInterests) GetEdge() string {
@@ -1591,7 +1818,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1603,7 +1830,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1616,7 +1843,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PeerResponse) GetHello() *Hello {
@@ -1672,7 +1899,7 @@ type EdgeCall struct {
 
 func (x *EdgeCall) Reset() {
 	*x = EdgeCall{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1911,7 @@ func (x *EdgeCall) String() string {
 func (*EdgeCall) ProtoMessage() {}
 
 func (x *EdgeCall) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1924,7 @@ func (x *EdgeCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeCall.ProtoReflect.Descriptor instead.
 func (*EdgeCall) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EdgeCall) GetSeq() uint64 {
@@ -1854,7 +2081,7 @@ type EdgeResponse struct {
 
 func (x *EdgeResponse) Reset() {
 	*x = EdgeResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +2093,7 @@ func (x *EdgeResponse) String() string {
 func (*EdgeResponse) ProtoMessage() {}
 
 func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +2106,7 @@ func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeResponse.ProtoReflect.Descriptor instead.
 func (*EdgeResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EdgeResponse) GetSeq() uint64 {
@@ -2014,7 +2241,7 @@ type Disconnect struct {
 
 func (x *Disconnect) Reset() {
 	*x = Disconnect{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2253,7 @@ func (x *Disconnect) String() string {
 func (*Disconnect) ProtoMessage() {}
 
 func (x *Disconnect) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2266,7 @@ func (x *Disconnect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnect.ProtoReflect.Descriptor instead.
 func (*Disconnect) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Disconnect) GetUser() string {
@@ -2083,7 +2310,7 @@ type Disconnected struct {
 
 func (x *Disconnected) Reset() {
 	*x = Disconnected{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2322,7 @@ func (x *Disconnected) String() string {
 func (*Disconnected) ProtoMessage() {}
 
 func (x *Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2335,7 @@ func (x *Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnected.ProtoReflect.Descriptor instead.
 func (*Disconnected) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Disconnected) GetConnections() uint64 {
@@ -2144,7 +2371,7 @@ type PollRequest struct {
 
 func (x *PollRequest) Reset() {
 	*x = PollRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2383,7 @@ func (x *PollRequest) String() string {
 func (*PollRequest) ProtoMessage() {}
 
 func (x *PollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2396,7 @@ func (x *PollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollRequest.ProtoReflect.Descriptor instead.
 func (*PollRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PollRequest) GetEdge() string {
@@ -2220,7 +2447,7 @@ type PollMessage struct {
 
 func (x *PollMessage) Reset() {
 	*x = PollMessage{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2459,7 @@ func (x *PollMessage) String() string {
 func (*PollMessage) ProtoMessage() {}
 
 func (x *PollMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2472,7 @@ func (x *PollMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollMessage.ProtoReflect.Descriptor instead.
 func (*PollMessage) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PollMessage) GetData() []byte {
@@ -2276,7 +2503,7 @@ type PollResponse struct {
 
 func (x *PollResponse) Reset() {
 	*x = PollResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2515,7 @@ func (x *PollResponse) String() string {
 func (*PollResponse) ProtoMessage() {}
 
 func (x *PollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2528,7 @@ func (x *PollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResponse.ProtoReflect.Descriptor instead.
 func (*PollResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PollResponse) GetStatus() uint32 {
@@ -2322,13 +2549,17 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xa6\x01\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xe1\x01\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x1c\n" +
 	"\tbootstrap\x18\x04 \x01(\bR\tbootstrap\x123\n" +
-	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\"<\n" +
+	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\x129\n" +
+	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\">\n" +
+	"\fHistoryRules\x12\x16\n" +
+	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x16\n" +
+	"\x06stored\x18\x02 \x01(\bR\x06stored\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb3\x02\n" +
@@ -2351,14 +2582,15 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x12\n" +
-	"\x04site\x18\x04 \x01(\tR\x04site\"\x9d\x01\n" +
+	"\x04site\x18\x04 \x01(\tR\x04site\"\xb5\x01\n" +
 	"\n" +
 	"PublishAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x121\n" +
 	"\x05error\x18\x02 \x01(\x0e2\x1b.skein.mesh.v1.PublishErrorR\x05error\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1c\n" +
-	"\tuncertain\x18\x05 \x01(\bR\tuncertain\"\x9d\x03\n" +
+	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"\x9d\x03\n" +
 	"\x0eAttachResponse\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12'\n" +
 	"\x04view\x18\x02 \x01(\v2\x13.skein.mesh.v1.ViewR\x04view\x128\n" +
@@ -2373,7 +2605,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\"3\n" +
 	"\vInterestAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\x04R\x04view\"\xa0\x05\n" +
+	"\x04view\x18\x02 \x01(\x04R\x04view\"\xe1\x05\n" +
 	"\vPeerRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12B\n" +
 	"\rsubscriptions\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SubscriptionsR\rsubscriptions\x122\n" +
@@ -2390,13 +2622,22 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	" \x03(\v2\x1a.skein.mesh.v1.HistoryPartR\thistories\x12K\n" +
 	"\x11history_responses\x18\v \x03(\v2\x1e.skein.mesh.v1.HistoryResponseR\x10historyResponses\x12@\n" +
 	"\rhistory_query\x18\f \x01(\v2\x1b.skein.mesh.v1.HistoryQueryR\fhistoryQuery\x12!\n" +
-	"\fno_histories\x18\r \x01(\x04R\vnoHistories\"\x9c\x01\n" +
+	"\fno_histories\x18\r \x01(\x04R\vnoHistories\x12?\n" +
+	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xba\x01\n" +
+	"\vHistoryNote\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x125\n" +
+	"\x06wanted\x18\x02 \x01(\v2\x1b.skein.mesh.v1.HistoryQueryH\x00R\x06wanted\x12\x18\n" +
+	"\x06absent\x18\x03 \x01(\x04H\x00R\x06absent\x12\x1e\n" +
+	"\treceiving\x18\x04 \x01(\bH\x00R\treceiving\x12\x1c\n" +
+	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassedB\x06\n" +
+	"\x04note\"\xb0\x01\n" +
 	"\vHistoryPart\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x125\n" +
 	"\aentries\x18\x04 \x03(\v2\x1b.skein.mesh.v1.HistoryEntryR\aentries\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\x87\x01\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\x12\x12\n" +
+	"\x04mark\x18\x06 \x01(\fR\x04mark\"\x87\x01\n" +
 	"\fHistoryEntry\x126\n" +
 	"\tbroadcast\x18\x01 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
@@ -2484,11 +2725,12 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06binary\x18\x02 \x01(\bR\x06binary\"^\n" +
 	"\fPollResponse\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x126\n" +
-	"\bmessages\x18\x02 \x03(\v2\x1a.skein.mesh.v1.PollMessageR\bmessages*j\n" +
+	"\bmessages\x18\x02 \x03(\v2\x1a.skein.mesh.v1.PollMessageR\bmessages*\x87\x01\n" +
 	"\fPublishError\x12\x1d\n" +
 	"\x19PUBLISH_ERROR_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19PUBLISH_ERROR_UNAVAILABLE\x10\x01\x12\x1c\n" +
-	"\x18PUBLISH_ERROR_OVERLOADED\x10\x022\xb4\x02\n" +
+	"\x18PUBLISH_ERROR_OVERLOADED\x10\x02\x12\x1b\n" +
+	"\x17PUBLISH_ERROR_TOO_LARGE\x10\x032\xb4\x02\n" +
 	"\vMeshService\x12I\n" +
 	"\x06Attach\x12\x1c.skein.mesh.v1.AttachRequest\x1a\x1d.skein.mesh.v1.AttachResponse(\x010\x01\x12C\n" +
 	"\x04Peer\x12\x1a.skein.mesh.v1.PeerRequest\x1a\x1b.skein.mesh.v1.PeerResponse(\x010\x01\x12?\n" +
@@ -2508,103 +2750,108 @@ func file_skein_mesh_v1_mesh_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_mesh_v1_mesh_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(PublishError)(0),            // 0: skein.mesh.v1.PublishError
 	(*Hello)(nil),                // 1: skein.mesh.v1.Hello
-	(*Position)(nil),             // 2: skein.mesh.v1.Position
-	(*AttachRequest)(nil),        // 3: skein.mesh.v1.AttachRequest
-	(*Interest)(nil),             // 4: skein.mesh.v1.Interest
-	(*Publish)(nil),              // 5: skein.mesh.v1.Publish
-	(*PublishAck)(nil),           // 6: skein.mesh.v1.PublishAck
-	(*AttachResponse)(nil),       // 7: skein.mesh.v1.AttachResponse
-	(*InterestAck)(nil),          // 8: skein.mesh.v1.InterestAck
-	(*PeerRequest)(nil),          // 9: skein.mesh.v1.PeerRequest
-	(*HistoryPart)(nil),          // 10: skein.mesh.v1.HistoryPart
-	(*HistoryEntry)(nil),         // 11: skein.mesh.v1.HistoryEntry
-	(*HistoryResponse)(nil),      // 12: skein.mesh.v1.HistoryResponse
-	(*HistoryQuery)(nil),         // 13: skein.mesh.v1.HistoryQuery
-	(*ReadHistoryRequest)(nil),   // 14: skein.mesh.v1.ReadHistoryRequest
-	(*ReadHistoryResponse)(nil),  // 15: skein.mesh.v1.ReadHistoryResponse
-	(*Subscriptions)(nil),        // 16: skein.mesh.v1.Subscriptions
-	(*AttachedEdges)(nil),        // 17: skein.mesh.v1.AttachedEdges
-	(*TransferredInterests)(nil), // 18: skein.mesh.v1.TransferredInterests
-	(*PeerResponse)(nil),         // 19: skein.mesh.v1.PeerResponse
-	(*EdgeCall)(nil),             // 20: skein.mesh.v1.EdgeCall
-	(*EdgeResponse)(nil),         // 21: skein.mesh.v1.EdgeResponse
-	(*Disconnect)(nil),           // 22: skein.mesh.v1.Disconnect
-	(*Disconnected)(nil),         // 23: skein.mesh.v1.Disconnected
-	(*PollRequest)(nil),          // 24: skein.mesh.v1.PollRequest
-	(*PollMessage)(nil),          // 25: skein.mesh.v1.PollMessage
-	(*PollResponse)(nil),         // 26: skein.mesh.v1.PollResponse
-	(*Broadcast)(nil),            // 27: skein.mesh.v1.Broadcast
-	(*View)(nil),                 // 28: skein.mesh.v1.View
-	(*Inspect)(nil),              // 29: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),          // 30: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),          // 31: skein.mesh.v1.SetSampling
-	(*Inspected)(nil),            // 32: skein.mesh.v1.Inspected
-	(*v1.NodeInfo)(nil),          // 33: skein.admin.v1.NodeInfo
-	(*v1.LogLevel)(nil),          // 34: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),          // 35: skein.mesh.v1.SamplingSet
-	(*Connection)(nil),           // 36: skein.mesh.v1.Connection
+	(*HistoryRules)(nil),         // 2: skein.mesh.v1.HistoryRules
+	(*Position)(nil),             // 3: skein.mesh.v1.Position
+	(*AttachRequest)(nil),        // 4: skein.mesh.v1.AttachRequest
+	(*Interest)(nil),             // 5: skein.mesh.v1.Interest
+	(*Publish)(nil),              // 6: skein.mesh.v1.Publish
+	(*PublishAck)(nil),           // 7: skein.mesh.v1.PublishAck
+	(*AttachResponse)(nil),       // 8: skein.mesh.v1.AttachResponse
+	(*InterestAck)(nil),          // 9: skein.mesh.v1.InterestAck
+	(*PeerRequest)(nil),          // 10: skein.mesh.v1.PeerRequest
+	(*HistoryNote)(nil),          // 11: skein.mesh.v1.HistoryNote
+	(*HistoryPart)(nil),          // 12: skein.mesh.v1.HistoryPart
+	(*HistoryEntry)(nil),         // 13: skein.mesh.v1.HistoryEntry
+	(*HistoryResponse)(nil),      // 14: skein.mesh.v1.HistoryResponse
+	(*HistoryQuery)(nil),         // 15: skein.mesh.v1.HistoryQuery
+	(*ReadHistoryRequest)(nil),   // 16: skein.mesh.v1.ReadHistoryRequest
+	(*ReadHistoryResponse)(nil),  // 17: skein.mesh.v1.ReadHistoryResponse
+	(*Subscriptions)(nil),        // 18: skein.mesh.v1.Subscriptions
+	(*AttachedEdges)(nil),        // 19: skein.mesh.v1.AttachedEdges
+	(*TransferredInterests)(nil), // 20: skein.mesh.v1.TransferredInterests
+	(*PeerResponse)(nil),         // 21: skein.mesh.v1.PeerResponse
+	(*EdgeCall)(nil),             // 22: skein.mesh.v1.EdgeCall
+	(*EdgeResponse)(nil),         // 23: skein.mesh.v1.EdgeResponse
+	(*Disconnect)(nil),           // 24: skein.mesh.v1.Disconnect
+	(*Disconnected)(nil),         // 25: skein.mesh.v1.Disconnected
+	(*PollRequest)(nil),          // 26: skein.mesh.v1.PollRequest
+	(*PollMessage)(nil),          // 27: skein.mesh.v1.PollMessage
+	(*PollResponse)(nil),         // 28: skein.mesh.v1.PollResponse
+	(*Broadcast)(nil),            // 29: skein.mesh.v1.Broadcast
+	(*View)(nil),                 // 30: skein.mesh.v1.View
+	(*Inspect)(nil),              // 31: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),          // 32: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),          // 33: skein.mesh.v1.SetSampling
+	(*Inspected)(nil),            // 34: skein.mesh.v1.Inspected
+	(*v1.NodeInfo)(nil),          // 35: skein.admin.v1.NodeInfo
+	(*v1.LogLevel)(nil),          // 36: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),          // 37: skein.mesh.v1.SamplingSet
+	(*Connection)(nil),           // 38: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
-	2,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
-	1,  // 1: skein.mesh.v1.AttachRequest.hello:type_name -> skein.mesh.v1.Hello
-	4,  // 2: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
-	5,  // 3: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
-	21, // 4: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	27, // 5: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
-	0,  // 6: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
-	1,  // 7: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	28, // 8: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	27, // 9: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
-	6,  // 10: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	8,  // 11: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	20, // 12: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
-	2,  // 13: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
-	1,  // 14: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	16, // 15: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	17, // 16: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	18, // 17: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
-	5,  // 18: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	27, // 19: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	10, // 20: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	12, // 21: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	13, // 22: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	11, // 23: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	27, // 24: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	27, // 25: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 26: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 27: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	6,  // 28: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	22, // 29: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	24, // 30: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	29, // 31: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	30, // 32: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	31, // 33: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	23, // 34: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	26, // 35: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	32, // 36: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	33, // 37: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	34, // 38: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	35, // 39: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	36, // 40: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	25, // 41: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	25, // 42: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	3,  // 43: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	9,  // 44: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	24, // 45: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	14, // 46: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	7,  // 47: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	19, // 48: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	26, // 49: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	15, // 50: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	47, // [47:51] is the sub-list for method output_type
-	43, // [43:47] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
+	2,  // 1: skein.mesh.v1.Hello.histories:type_name -> skein.mesh.v1.HistoryRules
+	1,  // 2: skein.mesh.v1.AttachRequest.hello:type_name -> skein.mesh.v1.Hello
+	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
+	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
+	23, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
+	29, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	0,  // 7: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
+	1,  // 8: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
+	30, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	29, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	7,  // 11: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	9,  // 12: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
+	22, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	3,  // 14: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
+	1,  // 15: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
+	18, // 16: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	19, // 17: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	20, // 18: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
+	6,  // 19: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
+	29, // 20: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	12, // 21: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	14, // 22: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	15, // 23: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	11, // 24: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	15, // 25: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	13, // 26: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	29, // 27: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	29, // 28: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 29: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 30: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 31: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	24, // 32: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	26, // 33: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	31, // 34: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	32, // 35: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	33, // 36: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	25, // 37: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	28, // 38: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	34, // 39: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	35, // 40: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	36, // 41: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	37, // 42: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	38, // 43: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	27, // 44: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	27, // 45: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 46: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 47: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	26, // 48: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	16, // 49: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 50: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	21, // 51: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	28, // 52: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	17, // 53: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	50, // [50:54] is the sub-list for method output_type
+	46, // [46:50] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -2615,7 +2862,13 @@ func file_skein_mesh_v1_mesh_proto_init() {
 	file_skein_mesh_v1_broadcast_proto_init()
 	file_skein_mesh_v1_inspect_proto_init()
 	file_skein_mesh_v1_view_proto_init()
-	file_skein_mesh_v1_mesh_proto_msgTypes[19].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[10].OneofWrappers = []any{
+		(*HistoryNote_Wanted)(nil),
+		(*HistoryNote_Absent)(nil),
+		(*HistoryNote_Receiving)(nil),
+		(*HistoryNote_Bypassed)(nil),
+	}
+	file_skein_mesh_v1_mesh_proto_msgTypes[21].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),
 		(*EdgeCall_Poll)(nil),
 		(*EdgeCall_Cancel)(nil),
@@ -2624,7 +2877,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeCall_SetLogLevel)(nil),
 		(*EdgeCall_SetSampling)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[20].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[22].OneofWrappers = []any{
 		(*EdgeResponse_Disconnected)(nil),
 		(*EdgeResponse_Poll)(nil),
 		(*EdgeResponse_Inspected)(nil),
@@ -2638,7 +2891,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_mesh_proto_rawDesc), len(file_skein_mesh_v1_mesh_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
