@@ -182,7 +182,11 @@ type ConnectInfo struct {
 	// SecWebsocketHeaders are all headers whose name begins with "sec-websocket-".
 	SecWebsocketHeaders []*Header `protobuf:"bytes,10,rep,name=sec_websocket_headers,json=secWebsocketHeaders,proto3" json:"sec_websocket_headers,omitempty"`
 	// AuthToken that phoenix.js sent; empty if there was none.
-	AuthToken     string `protobuf:"bytes,11,opt,name=auth_token,json=authToken,proto3" json:"auth_token,omitempty"`
+	AuthToken string `protobuf:"bytes,11,opt,name=auth_token,json=authToken,proto3" json:"auth_token,omitempty"`
+	// Cookies that connect_cookies selects, as the client sent them. Only Connect has them.
+	Cookies map[string]string `protobuf:"bytes,12,rep,name=cookies,proto3" json:"cookies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Headers that connect_headers selects, by their names in lower case. Only Connect has them.
+	Headers       map[string]string `protobuf:"bytes,13,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +296,20 @@ func (x *ConnectInfo) GetAuthToken() string {
 		return x.AuthToken
 	}
 	return ""
+}
+
+func (x *ConnectInfo) GetCookies() map[string]string {
+	if x != nil {
+		return x.Cookies
+	}
+	return nil
+}
+
+func (x *ConnectInfo) GetHeaders() map[string]string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
 }
 
 // ConnectRequest describes a new socket.
@@ -1428,7 +1446,7 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\x1eskein/handler/v1/handler.proto\x12\x10skein.handler.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\xbc\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\xc0\x05\n" +
 	"\vConnectInfo\x12\x14\n" +
 	"\x05mount\x18\x01 \x01(\tR\x05mount\x12\x1c\n" +
 	"\ttransport\x18\x02 \x01(\tR\ttransport\x12\x10\n" +
@@ -1443,7 +1461,15 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\x15sec_websocket_headers\x18\n" +
 	" \x03(\v2\x18.skein.handler.v1.HeaderR\x13secWebsocketHeaders\x12\x1d\n" +
 	"\n" +
-	"auth_token\x18\v \x01(\tR\tauthToken\"\x81\x02\n" +
+	"auth_token\x18\v \x01(\tR\tauthToken\x12D\n" +
+	"\acookies\x18\f \x03(\v2*.skein.handler.v1.ConnectInfo.CookiesEntryR\acookies\x12D\n" +
+	"\aheaders\x18\r \x03(\v2*.skein.handler.v1.ConnectInfo.HeadersEntryR\aheaders\x1a:\n" +
+	"\fCookiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fHeadersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x81\x02\n" +
 	"\x0eConnectRequest\x12#\n" +
 	"\rconnection_id\x18\x01 \x01(\tR\fconnectionId\x12D\n" +
 	"\x06params\x18\x02 \x03(\v2,.skein.handler.v1.ConnectRequest.ParamsEntryR\x06params\x121\n" +
@@ -1552,7 +1578,7 @@ func file_skein_handler_v1_handler_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_handler_v1_handler_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_handler_v1_handler_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_skein_handler_v1_handler_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_skein_handler_v1_handler_proto_goTypes = []any{
 	(LeaveReason)(0),              // 0: skein.handler.v1.LeaveReason
 	(*Header)(nil),                // 1: skein.handler.v1.Header
@@ -1574,53 +1600,57 @@ var file_skein_handler_v1_handler_proto_goTypes = []any{
 	(*LeaveResponse)(nil),         // 17: skein.handler.v1.LeaveResponse
 	(*CheckOriginRequest)(nil),    // 18: skein.handler.v1.CheckOriginRequest
 	(*CheckOriginResponse)(nil),   // 19: skein.handler.v1.CheckOriginResponse
-	nil,                           // 20: skein.handler.v1.ConnectRequest.ParamsEntry
-	(*v1.Payload)(nil),            // 21: skein.payload.v1.Payload
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	nil,                           // 20: skein.handler.v1.ConnectInfo.CookiesEntry
+	nil,                           // 21: skein.handler.v1.ConnectInfo.HeadersEntry
+	nil,                           // 22: skein.handler.v1.ConnectRequest.ParamsEntry
+	(*v1.Payload)(nil),            // 23: skein.payload.v1.Payload
+	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
 }
 var file_skein_handler_v1_handler_proto_depIdxs = []int32{
 	1,  // 0: skein.handler.v1.ConnectInfo.x_headers:type_name -> skein.handler.v1.Header
 	1,  // 1: skein.handler.v1.ConnectInfo.trace_context_headers:type_name -> skein.handler.v1.Header
 	1,  // 2: skein.handler.v1.ConnectInfo.sec_websocket_headers:type_name -> skein.handler.v1.Header
-	20, // 3: skein.handler.v1.ConnectRequest.params:type_name -> skein.handler.v1.ConnectRequest.ParamsEntry
-	2,  // 4: skein.handler.v1.ConnectRequest.info:type_name -> skein.handler.v1.ConnectInfo
-	5,  // 5: skein.handler.v1.ConnectResponse.rejection:type_name -> skein.handler.v1.Rejection
-	6,  // 6: skein.handler.v1.JoinRequest.caller:type_name -> skein.handler.v1.Caller
-	21, // 7: skein.handler.v1.JoinRequest.params:type_name -> skein.payload.v1.Payload
-	5,  // 8: skein.handler.v1.JoinResponse.rejection:type_name -> skein.handler.v1.Rejection
-	21, // 9: skein.handler.v1.JoinResponse.reply:type_name -> skein.payload.v1.Payload
-	9,  // 10: skein.handler.v1.JoinResponse.pushes:type_name -> skein.handler.v1.Event
-	10, // 11: skein.handler.v1.JoinResponse.presence:type_name -> skein.handler.v1.Presence
-	22, // 12: skein.handler.v1.JoinResponse.expires_at:type_name -> google.protobuf.Timestamp
-	21, // 13: skein.handler.v1.Event.payload:type_name -> skein.payload.v1.Payload
-	6,  // 14: skein.handler.v1.PushRequest.caller:type_name -> skein.handler.v1.Caller
-	21, // 15: skein.handler.v1.PushRequest.payload:type_name -> skein.payload.v1.Payload
-	14, // 16: skein.handler.v1.PushResponse.reply:type_name -> skein.handler.v1.Reply
-	9,  // 17: skein.handler.v1.PushResponse.pushes:type_name -> skein.handler.v1.Event
-	15, // 18: skein.handler.v1.PushResponse.broadcasts:type_name -> skein.handler.v1.Broadcast
-	10, // 19: skein.handler.v1.PushResponse.track:type_name -> skein.handler.v1.Presence
-	13, // 20: skein.handler.v1.PushResponse.untrack:type_name -> skein.handler.v1.Untrack
-	21, // 21: skein.handler.v1.Reply.response:type_name -> skein.payload.v1.Payload
-	9,  // 22: skein.handler.v1.Broadcast.event:type_name -> skein.handler.v1.Event
-	6,  // 23: skein.handler.v1.LeaveRequest.caller:type_name -> skein.handler.v1.Caller
-	0,  // 24: skein.handler.v1.LeaveRequest.reason:type_name -> skein.handler.v1.LeaveReason
-	2,  // 25: skein.handler.v1.CheckOriginRequest.info:type_name -> skein.handler.v1.ConnectInfo
-	5,  // 26: skein.handler.v1.CheckOriginResponse.rejection:type_name -> skein.handler.v1.Rejection
-	3,  // 27: skein.handler.v1.ChannelHandler.Connect:input_type -> skein.handler.v1.ConnectRequest
-	7,  // 28: skein.handler.v1.ChannelHandler.Join:input_type -> skein.handler.v1.JoinRequest
-	11, // 29: skein.handler.v1.ChannelHandler.Push:input_type -> skein.handler.v1.PushRequest
-	16, // 30: skein.handler.v1.ChannelHandler.Leave:input_type -> skein.handler.v1.LeaveRequest
-	18, // 31: skein.handler.v1.ChannelHandler.CheckOrigin:input_type -> skein.handler.v1.CheckOriginRequest
-	4,  // 32: skein.handler.v1.ChannelHandler.Connect:output_type -> skein.handler.v1.ConnectResponse
-	8,  // 33: skein.handler.v1.ChannelHandler.Join:output_type -> skein.handler.v1.JoinResponse
-	12, // 34: skein.handler.v1.ChannelHandler.Push:output_type -> skein.handler.v1.PushResponse
-	17, // 35: skein.handler.v1.ChannelHandler.Leave:output_type -> skein.handler.v1.LeaveResponse
-	19, // 36: skein.handler.v1.ChannelHandler.CheckOrigin:output_type -> skein.handler.v1.CheckOriginResponse
-	32, // [32:37] is the sub-list for method output_type
-	27, // [27:32] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	20, // 3: skein.handler.v1.ConnectInfo.cookies:type_name -> skein.handler.v1.ConnectInfo.CookiesEntry
+	21, // 4: skein.handler.v1.ConnectInfo.headers:type_name -> skein.handler.v1.ConnectInfo.HeadersEntry
+	22, // 5: skein.handler.v1.ConnectRequest.params:type_name -> skein.handler.v1.ConnectRequest.ParamsEntry
+	2,  // 6: skein.handler.v1.ConnectRequest.info:type_name -> skein.handler.v1.ConnectInfo
+	5,  // 7: skein.handler.v1.ConnectResponse.rejection:type_name -> skein.handler.v1.Rejection
+	6,  // 8: skein.handler.v1.JoinRequest.caller:type_name -> skein.handler.v1.Caller
+	23, // 9: skein.handler.v1.JoinRequest.params:type_name -> skein.payload.v1.Payload
+	5,  // 10: skein.handler.v1.JoinResponse.rejection:type_name -> skein.handler.v1.Rejection
+	23, // 11: skein.handler.v1.JoinResponse.reply:type_name -> skein.payload.v1.Payload
+	9,  // 12: skein.handler.v1.JoinResponse.pushes:type_name -> skein.handler.v1.Event
+	10, // 13: skein.handler.v1.JoinResponse.presence:type_name -> skein.handler.v1.Presence
+	24, // 14: skein.handler.v1.JoinResponse.expires_at:type_name -> google.protobuf.Timestamp
+	23, // 15: skein.handler.v1.Event.payload:type_name -> skein.payload.v1.Payload
+	6,  // 16: skein.handler.v1.PushRequest.caller:type_name -> skein.handler.v1.Caller
+	23, // 17: skein.handler.v1.PushRequest.payload:type_name -> skein.payload.v1.Payload
+	14, // 18: skein.handler.v1.PushResponse.reply:type_name -> skein.handler.v1.Reply
+	9,  // 19: skein.handler.v1.PushResponse.pushes:type_name -> skein.handler.v1.Event
+	15, // 20: skein.handler.v1.PushResponse.broadcasts:type_name -> skein.handler.v1.Broadcast
+	10, // 21: skein.handler.v1.PushResponse.track:type_name -> skein.handler.v1.Presence
+	13, // 22: skein.handler.v1.PushResponse.untrack:type_name -> skein.handler.v1.Untrack
+	23, // 23: skein.handler.v1.Reply.response:type_name -> skein.payload.v1.Payload
+	9,  // 24: skein.handler.v1.Broadcast.event:type_name -> skein.handler.v1.Event
+	6,  // 25: skein.handler.v1.LeaveRequest.caller:type_name -> skein.handler.v1.Caller
+	0,  // 26: skein.handler.v1.LeaveRequest.reason:type_name -> skein.handler.v1.LeaveReason
+	2,  // 27: skein.handler.v1.CheckOriginRequest.info:type_name -> skein.handler.v1.ConnectInfo
+	5,  // 28: skein.handler.v1.CheckOriginResponse.rejection:type_name -> skein.handler.v1.Rejection
+	3,  // 29: skein.handler.v1.ChannelHandler.Connect:input_type -> skein.handler.v1.ConnectRequest
+	7,  // 30: skein.handler.v1.ChannelHandler.Join:input_type -> skein.handler.v1.JoinRequest
+	11, // 31: skein.handler.v1.ChannelHandler.Push:input_type -> skein.handler.v1.PushRequest
+	16, // 32: skein.handler.v1.ChannelHandler.Leave:input_type -> skein.handler.v1.LeaveRequest
+	18, // 33: skein.handler.v1.ChannelHandler.CheckOrigin:input_type -> skein.handler.v1.CheckOriginRequest
+	4,  // 34: skein.handler.v1.ChannelHandler.Connect:output_type -> skein.handler.v1.ConnectResponse
+	8,  // 35: skein.handler.v1.ChannelHandler.Join:output_type -> skein.handler.v1.JoinResponse
+	12, // 36: skein.handler.v1.ChannelHandler.Push:output_type -> skein.handler.v1.PushResponse
+	17, // 37: skein.handler.v1.ChannelHandler.Leave:output_type -> skein.handler.v1.LeaveResponse
+	19, // 38: skein.handler.v1.ChannelHandler.CheckOrigin:output_type -> skein.handler.v1.CheckOriginResponse
+	34, // [34:39] is the sub-list for method output_type
+	29, // [29:34] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_skein_handler_v1_handler_proto_init() }
@@ -1638,7 +1668,7 @@ func file_skein_handler_v1_handler_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_handler_v1_handler_proto_rawDesc), len(file_skein_handler_v1_handler_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -94,7 +94,9 @@ type TrackHello struct {
 	Edge string `protobuf:"bytes,1,opt,name=edge,proto3" json:"edge,omitempty"`
 	// Incarnation distinguishes processes that use the same id one after the other; larger
 	// is later.
-	Incarnation   uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation uint64 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// EventsGraceMs is events_grace in milliseconds; absent if the edge reports no occupancies.
+	EventsGraceMs *int64 `protobuf:"varint,3,opt,name=events_grace_ms,json=eventsGraceMs,proto3,oneof" json:"events_grace_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -143,6 +145,13 @@ func (x *TrackHello) GetIncarnation() uint64 {
 	return 0
 }
 
+func (x *TrackHello) GetEventsGraceMs() int64 {
+	if x != nil && x.EventsGraceMs != nil {
+		return *x.EventsGraceMs
+	}
+	return 0
+}
+
 // TrackStep is one change from an edge.
 type TrackStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -153,6 +162,7 @@ type TrackStep struct {
 	//	*TrackStep_Change
 	//	*TrackStep_Announcing
 	//	*TrackStep_Announced
+	//	*TrackStep_Occupancies
 	Step          isTrackStep_Step `protobuf_oneof:"step"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -222,6 +232,15 @@ func (x *TrackStep) GetAnnounced() uint64 {
 	return 0
 }
 
+func (x *TrackStep) GetOccupancies() *Occupancies {
+	if x != nil {
+		if x, ok := x.Step.(*TrackStep_Occupancies); ok {
+			return x.Occupancies
+		}
+	}
+	return nil
+}
+
 type isTrackStep_Step interface {
 	isTrackStep_Step()
 }
@@ -244,11 +263,19 @@ type TrackStep_Announced struct {
 	Announced uint64 `protobuf:"varint,3,opt,name=announced,proto3,oneof"`
 }
 
+type TrackStep_Occupancies struct {
+	// Occupancies are changes of users and topics. A registration has all of them that
+	// belong to this instance.
+	Occupancies *Occupancies `protobuf:"bytes,4,opt,name=occupancies,proto3,oneof"`
+}
+
 func (*TrackStep_Change) isTrackStep_Step() {}
 
 func (*TrackStep_Announcing) isTrackStep_Step() {}
 
 func (*TrackStep_Announced) isTrackStep_Step() {}
+
+func (*TrackStep_Occupancies) isTrackStep_Step() {}
 
 // TrackChange changes the presences of one edge in one topic. Each presence is controlled
 // only by the edge of its channel.
@@ -373,7 +400,9 @@ type TrackResponse struct {
 	Updates []*TrackUpdate `protobuf:"bytes,2,rep,name=updates,proto3" json:"updates,omitempty"`
 	// Taken is the seq of the last request that the instance processed; 0 means that there
 	// is no new one.
-	Taken         uint64 `protobuf:"varint,3,opt,name=taken,proto3" json:"taken,omitempty"`
+	Taken uint64 `protobuf:"varint,3,opt,name=taken,proto3" json:"taken,omitempty"`
+	// Store lists last events for the edge to store. An item without one deletes it.
+	Store         []*Occupancy `protobuf:"bytes,4,rep,name=store,proto3" json:"store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +456,13 @@ func (x *TrackResponse) GetTaken() uint64 {
 		return x.Taken
 	}
 	return 0
+}
+
+func (x *TrackResponse) GetStore() []*Occupancy {
+	if x != nil {
+		return x.Store
+	}
+	return nil
 }
 
 // TrackUpdate changes the presences of other edges in one topic.
@@ -544,21 +580,24 @@ var File_skein_mesh_v1_tracking_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_tracking_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskein/mesh/v1/tracking.proto\x12\rskein.mesh.v1\x1a skein/presence/v1/presence.proto\"\x81\x01\n" +
+	"\x1cskein/mesh/v1/tracking.proto\x12\rskein.mesh.v1\x1a\x1dskein/mesh/v1/occupancy.proto\x1a skein/presence/v1/presence.proto\"\x81\x01\n" +
 	"\fTrackRequest\x12/\n" +
 	"\x05hello\x18\x01 \x01(\v2\x19.skein.mesh.v1.TrackHelloR\x05hello\x12.\n" +
 	"\x05steps\x18\x02 \x03(\v2\x18.skein.mesh.v1.TrackStepR\x05steps\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"B\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"\x83\x01\n" +
 	"\n" +
 	"TrackHello\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\x8b\x01\n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12+\n" +
+	"\x0fevents_grace_ms\x18\x03 \x01(\x03H\x00R\reventsGraceMs\x88\x01\x01B\x12\n" +
+	"\x10_events_grace_ms\"\xcb\x01\n" +
 	"\tTrackStep\x124\n" +
 	"\x06change\x18\x01 \x01(\v2\x1a.skein.mesh.v1.TrackChangeH\x00R\x06change\x12 \n" +
 	"\n" +
 	"announcing\x18\x02 \x01(\bH\x00R\n" +
 	"announcing\x12\x1e\n" +
-	"\tannounced\x18\x03 \x01(\x04H\x00R\tannouncedB\x06\n" +
+	"\tannounced\x18\x03 \x01(\x04H\x00R\tannounced\x12>\n" +
+	"\voccupancies\x18\x04 \x01(\v2\x1a.skein.mesh.v1.OccupanciesH\x00R\voccupanciesB\x06\n" +
 	"\x04step\"\xe7\x01\n" +
 	"\vTrackChange\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
@@ -569,11 +608,12 @@ const file_skein_mesh_v1_tracking_proto_rawDesc = "" +
 	"\x04gone\x18\x05 \x03(\tR\x04gone\x12\x16\n" +
 	"\x06moving\x18\x06 \x03(\tR\x06moving\x12\x18\n" +
 	"\aunwatch\x18\a \x01(\bR\aunwatch\x12\x18\n" +
-	"\arelease\x18\b \x01(\bR\arelease\"w\n" +
+	"\arelease\x18\b \x01(\bR\arelease\"\xa7\x01\n" +
 	"\rTrackResponse\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x124\n" +
 	"\aupdates\x18\x02 \x03(\v2\x1a.skein.mesh.v1.TrackUpdateR\aupdates\x12\x14\n" +
-	"\x05taken\x18\x03 \x01(\x04R\x05taken\"\xe7\x01\n" +
+	"\x05taken\x18\x03 \x01(\x04R\x05taken\x12.\n" +
+	"\x05store\x18\x04 \x03(\v2\x18.skein.mesh.v1.OccupancyR\x05store\"\xe7\x01\n" +
 	"\vTrackUpdate\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05watch\x18\x02 \x01(\x04R\x05watch\x12\x14\n" +
@@ -607,22 +647,26 @@ var file_skein_mesh_v1_tracking_proto_goTypes = []any{
 	(*TrackChange)(nil),   // 3: skein.mesh.v1.TrackChange
 	(*TrackResponse)(nil), // 4: skein.mesh.v1.TrackResponse
 	(*TrackUpdate)(nil),   // 5: skein.mesh.v1.TrackUpdate
-	(*v1.Presence)(nil),   // 6: skein.presence.v1.Presence
+	(*Occupancies)(nil),   // 6: skein.mesh.v1.Occupancies
+	(*v1.Presence)(nil),   // 7: skein.presence.v1.Presence
+	(*Occupancy)(nil),     // 8: skein.mesh.v1.Occupancy
 }
 var file_skein_mesh_v1_tracking_proto_depIdxs = []int32{
 	1, // 0: skein.mesh.v1.TrackRequest.hello:type_name -> skein.mesh.v1.TrackHello
 	2, // 1: skein.mesh.v1.TrackRequest.steps:type_name -> skein.mesh.v1.TrackStep
 	3, // 2: skein.mesh.v1.TrackStep.change:type_name -> skein.mesh.v1.TrackChange
-	6, // 3: skein.mesh.v1.TrackChange.put:type_name -> skein.presence.v1.Presence
-	5, // 4: skein.mesh.v1.TrackResponse.updates:type_name -> skein.mesh.v1.TrackUpdate
-	6, // 5: skein.mesh.v1.TrackUpdate.put:type_name -> skein.presence.v1.Presence
-	0, // 6: skein.mesh.v1.TrackingService.Track:input_type -> skein.mesh.v1.TrackRequest
-	4, // 7: skein.mesh.v1.TrackingService.Track:output_type -> skein.mesh.v1.TrackResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 3: skein.mesh.v1.TrackStep.occupancies:type_name -> skein.mesh.v1.Occupancies
+	7, // 4: skein.mesh.v1.TrackChange.put:type_name -> skein.presence.v1.Presence
+	5, // 5: skein.mesh.v1.TrackResponse.updates:type_name -> skein.mesh.v1.TrackUpdate
+	8, // 6: skein.mesh.v1.TrackResponse.store:type_name -> skein.mesh.v1.Occupancy
+	7, // 7: skein.mesh.v1.TrackUpdate.put:type_name -> skein.presence.v1.Presence
+	0, // 8: skein.mesh.v1.TrackingService.Track:input_type -> skein.mesh.v1.TrackRequest
+	4, // 9: skein.mesh.v1.TrackingService.Track:output_type -> skein.mesh.v1.TrackResponse
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_tracking_proto_init() }
@@ -630,10 +674,13 @@ func file_skein_mesh_v1_tracking_proto_init() {
 	if File_skein_mesh_v1_tracking_proto != nil {
 		return
 	}
+	file_skein_mesh_v1_occupancy_proto_init()
+	file_skein_mesh_v1_tracking_proto_msgTypes[1].OneofWrappers = []any{}
 	file_skein_mesh_v1_tracking_proto_msgTypes[2].OneofWrappers = []any{
 		(*TrackStep_Change)(nil),
 		(*TrackStep_Announcing)(nil),
 		(*TrackStep_Announced)(nil),
+		(*TrackStep_Occupancies)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

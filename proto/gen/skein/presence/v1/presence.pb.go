@@ -498,7 +498,9 @@ func (x *WatchResponse) GetLeaves() []*Presence {
 type IsOnlineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Keys to check, at most 1,000.
-	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Topics to check, at most 1,000. They must match events_topics.
+	Topics        []string `protobuf:"bytes,2,rep,name=topics,proto3" json:"topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -540,12 +542,20 @@ func (x *IsOnlineRequest) GetKeys() []string {
 	return nil
 }
 
+func (x *IsOnlineRequest) GetTopics() []string {
+	if x != nil {
+		return x.Topics
+	}
+	return nil
+}
+
 // IsOnlineResponse lists the keys that are online.
 type IsOnlineResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Online lists the requested keys that are online in any topic, in the order of the
-	// request.
-	Online        []string `protobuf:"bytes,1,rep,name=online,proto3" json:"online,omitempty"`
+	// Online lists the requested keys that are online, in the order of the request.
+	Online []string `protobuf:"bytes,1,rep,name=online,proto3" json:"online,omitempty"`
+	// Occupied lists the requested topics that have a client, in the order of the request.
+	Occupied      []string `protobuf:"bytes,2,rep,name=occupied,proto3" json:"occupied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +597,13 @@ func (x *IsOnlineResponse) GetOnline() []string {
 	return nil
 }
 
+func (x *IsOnlineResponse) GetOccupied() []string {
+	if x != nil {
+		return x.Occupied
+	}
+	return nil
+}
+
 var File_skein_presence_v1_presence_proto protoreflect.FileDescriptor
 
 const file_skein_presence_v1_presence_proto_rawDesc = "" +
@@ -620,11 +637,13 @@ const file_skein_presence_v1_presence_proto_rawDesc = "" +
 	"\x05state\x18\x01 \x01(\bR\x05state\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x121\n" +
 	"\x05joins\x18\x03 \x03(\v2\x1b.skein.presence.v1.PresenceR\x05joins\x123\n" +
-	"\x06leaves\x18\x04 \x03(\v2\x1b.skein.presence.v1.PresenceR\x06leaves\"%\n" +
+	"\x06leaves\x18\x04 \x03(\v2\x1b.skein.presence.v1.PresenceR\x06leaves\"=\n" +
 	"\x0fIsOnlineRequest\x12\x12\n" +
-	"\x04keys\x18\x01 \x03(\tR\x04keys\"*\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x16\n" +
+	"\x06topics\x18\x02 \x03(\tR\x06topics\"F\n" +
 	"\x10IsOnlineResponse\x12\x16\n" +
-	"\x06online\x18\x01 \x03(\tR\x06online2\xc9\x02\n" +
+	"\x06online\x18\x01 \x03(\tR\x06online\x12\x1a\n" +
+	"\boccupied\x18\x02 \x03(\tR\boccupied2\xc9\x02\n" +
 	"\x0fPresenceService\x12G\n" +
 	"\x04List\x12\x1e.skein.presence.v1.ListRequest\x1a\x1f.skein.presence.v1.ListResponse\x12J\n" +
 	"\x05Count\x12\x1f.skein.presence.v1.CountRequest\x1a .skein.presence.v1.CountResponse\x12L\n" +
