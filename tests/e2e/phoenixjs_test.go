@@ -18,9 +18,12 @@ import (
 // its own fleet.
 func TestPhoenixJS(t *testing.T) {
 	t.Parallel()
-	for _, file := range []string{
-		"channels.test.mjs", "longpoll.test.mjs", "presence.test.mjs", "presence-load.test.mjs", "closes.test.mjs", "resume.test.mjs", "sites.test.mjs", "node-backend.test.mjs", "supabase.test.mjs", "tokens.test.mjs", "edges.test.mjs", "demo.test.mjs", "pages.test.mjs", "dashboard.test.mjs", "dashboard-states.test.mjs",
-	} {
+	files, err := filepath.Glob("../phoenixjs/*.test.mjs")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no test files: %v", err)
+	}
+	for _, path := range files {
+		file := filepath.Base(path)
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
 			runNode(t, file)

@@ -19,12 +19,18 @@ export class Client {
   closes = [];
   opens = 0;
   #phoenix;
+  #polls = [];
 
   constructor(phoenix, url, options = {}) {
     this.#phoenix = phoenix;
     this.socket = new phoenix.Socket(url, { transport: WebSocket, timeout, ...options });
     this.socket.onOpen(() => this.opens++);
     this.socket.onClose((event) => this.closes.push(event.code));
+    const connect = this.socket.transportConnect.bind(this.socket);
+    this.socket.transportConnect = () => {
+      connect();
+      if (this.socket.conn instanceof phoenix.LongPoll) this.#polls.push(this.socket.conn);
+    };
     this.socket.connect();
   }
 
@@ -50,7 +56,9 @@ export class Client {
   }
 
   close() {
-    this.socket.connect = () => {}; // a reconnect that phoenix.js has begun would go on after disconnect, forever
+    this.socket.connect = this.socket.transportConnect = () => {}; // a reconnect or fallback that phoenix.js has begun would go on after disconnect, forever
+    // Timers of phoenix.js begin long-poll requests even after disconnect.
+    for (const poll of this.#polls) poll.ajax = () => {};
     this.socket.disconnect();
   }
 }

@@ -2,7 +2,7 @@
 // request to another edge.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { after, afterEach, before, describe, test } from "node:test";
 import XMLHttpRequest from "xhr2";
 import { Client, versions } from "./client.mjs";
 import { Fleet } from "./fleet.mjs";
@@ -32,9 +32,15 @@ for (const [version, phoenix] of Object.entries(versions)) {
     const topic = () => `room:poll:${version}:${++topics}`;
     // The oldest version needs XMLHttpRequest; later ones use fetch.
     before(() => version.startsWith("1.7.") && (globalThis.XMLHttpRequest = XMLHttpRequest));
-    after(() => {
-      clients.forEach((client) => client.close());
-      delete globalThis.XMLHttpRequest;
+    afterEach(() => clients.splice(0).forEach((client) => client.close()));
+    after(() => delete globalThis.XMLHttpRequest);
+
+    test("a client that a test has closed sends no request", (t) => {
+      t.mock.timers.enable({ apis: ["setTimeout"] });
+      const ajax = t.mock.method(phoenix.LongPoll.prototype, "ajax", () => {});
+      poll(fleet.edges[0].socket).close();
+      t.mock.timers.runAll();
+      assert.equal(ajax.mock.callCount(), 0);
     });
 
     for (const [name, url] of [["one edge", () => fleet.edges[0].socket], ["every request to another edge", () => balancer.socket]]) {
