@@ -10,7 +10,6 @@ linters:
   default: all
   disable:
     # Replaced by a newer linter of the same name, or not ours.
-    - exhaustruct_v5    # see exhaustruct
     - gomodguard        # deprecated for gomodguard_v2
     - wsl               # deprecated for wsl_v5
     # Rules of taste that this house does not follow.

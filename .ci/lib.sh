@@ -6,11 +6,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
 
 # All builds use the same settings, so that Go compiles each package only once. Only the
-# race detector needs C and a separate build.
+# race detector needs C and a separate build. The linker removes the data for debuggers, so
+# the compiler need not write it, and it is faster if it collects garbage less often.
+build_flags="-trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'"
 export CGO_ENABLED=0
 if command -v go >/dev/null; then
-  own_goflags=$(go env GOFLAGS)
-  export GOFLAGS="${own_goflags//-trimpath/} -trimpath"
+  own_flags=$(go env GOFLAGS)
+  export GOFLAGS="${own_flags%" $build_flags"} $build_flags"
 fi
 
 # step TITLE: prints a heading.
@@ -32,11 +34,15 @@ tool() {
   go tool -modfile="$root/.ci/tools/$modfile" "$@"
 }
 
+# download PACKAGE...: downloads the modules that packages need. Go would download only one
+# module for each CPU at a time.
+download() { GOMAXPROCS=16 go list -deps "$@" >/dev/null; }
+
 # binaries SYSTEM ARCHITECTURE VERSION FOLDER: builds all programs for a release, without
 # paths, times or settings of this machine.
 binaries() {
   step "build $1/$2 ($3)"
-  GOOS=$1 GOARCH=$2 GOFLAGS='' GOAMD64=v1 GOARM64=v8.0 go build -trimpath -buildvcs=false \
+  GOOS=$1 GOARCH=$2 GOFLAGS=$build_flags GOAMD64=v1 GOARM64=v8.0 go build -buildvcs=false \
     -ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.Version=$3" -o "$4/" ./cmd/...
 }
 
