@@ -28,7 +28,7 @@ kube: ## update a fleet in a Kubernetes cluster on this machine; the first build
 build: ## build bin/skein, bin/skein-edge, bin/skein-router and bin/skein-presence
 	@.ci/build
 
-web: ## build the embedded demo page, if its sources changed
+web: ## regenerate web/dist, the pages of the demo and the dashboard
 	@.ci/web
 
 release: ## build reproducible archives, Debian packages, images and checksums for all systems, in dist/
@@ -37,10 +37,10 @@ release: ## build reproducible archives, Debian packages, images and checksums f
 images: ## build the Docker images of all four programs for amd64 and arm64: make images TAG=1.2.3
 	@.ci/images $(or $(TAG),local)
 
-lint: web ## check formatting, linters, protos, generated code and generated docs
+lint: ## check formatting, linters, protos, generated code and generated docs
 	@.ci/lint
 
-race: web ## run only the Go tests, with the race detector: make race PKG=./services/...
+race: ## run only the Go tests, with the race detector: make race PKG=./services/...
 	go test -race $(or $(PKG),./...)
 
 e2e: build ## run only the tests with real processes: make e2e ARGS="-run TestPhoenixJS -v"
@@ -57,4 +57,3 @@ gen: ## regenerate the Go code of proto/, docs/configuration.md and deploy/kuber
 
 clean: ## remove all build results and installed npm packages
 	rm -rf bin dist web/node_modules tests/*/node_modules
-	find web/dist -mindepth 1 ! -name .gitkeep -delete

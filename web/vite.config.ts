@@ -11,6 +11,7 @@ export default defineConfig({
     // small page does not need the polyfill for module preloading.
     assetsInlineLimit: 0,
     modulePreload: false,
+    license: { fileName: "licenses.txt" }, // of the bundled packages
     rolldownOptions: { input: ["index.html", "dashboard/index.html"] },
   },
   server: {

@@ -43,8 +43,7 @@ const (
 	cacheNothing = "no-store"
 )
 
-// Handler serves the demo at / and info at /demo.json. If the program was built without the
-// page, / explains how to build it.
+// Handler serves the demo at / and info at /demo.json.
 func Handler(info func() Info) http.Handler {
 	return &handler{files: embedded(), page: "/", info: info}
 }
@@ -91,7 +90,7 @@ func load(root fs.FS) map[string]file {
 		return nil
 	}
 	if err := fs.WalkDir(root, ".", visit); err != nil {
-		return nil // reading an embedded folder cannot fail; without files, the explanation is served
+		return nil // reading an embedded folder cannot fail
 	}
 	return files
 }
@@ -128,8 +127,6 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveInfo(w, info)
 	case found && (name == h.page+index || path.Base(name) != index):
 		f.serve(w, r)
-	case name == h.page+index:
-		explain(w)
 	default:
 		w.Header().Set("Cache-Control", cacheNothing)
 		http.Error(w, "not found", http.StatusNotFound)
@@ -163,23 +160,6 @@ func serveInfo(w http.ResponseWriter, info Info) {
 	_, _ = w.Write(text) // fails only if the client has disconnected
 }
 
-const explanation = `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<title>Skein: the page is not in this build</title>
-<h1>The page is not in this build</h1>
-<p>This program was compiled before its pages were bundled. Run <code>make build</code>, which bundles them first, and start the new program.</p>
-<p>Everything else works: clients connect at <code>/socket</code>.</p>
-</html>
-`
-
-func explain(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Cache-Control", cacheNothing)
-	w.WriteHeader(http.StatusServiceUnavailable)
-	_, _ = w.Write([]byte(explanation)) // fails only if the client has disconnected
-}
-
 // contentType does not use the table of the operating system, which differs between
 // machines.
 func contentType(name string) string {
@@ -190,6 +170,8 @@ func contentType(name string) string {
 		return "text/javascript; charset=utf-8"
 	case ".css":
 		return "text/css; charset=utf-8"
+	case ".txt":
+		return "text/plain; charset=utf-8"
 	case ".svg":
 		return "image/svg+xml"
 	case ".png":

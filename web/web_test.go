@@ -2,7 +2,6 @@ package web
 
 import (
 	"encoding/json"
-	"io"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -95,17 +94,10 @@ func TestInfoIsCurrent(t *testing.T) {
 	}
 }
 
-func TestWithoutBundleThePageExplainsTheBuild(t *testing.T) {
-	h := &handler{files: load(fstest.MapFS{".gitkeep": {}}), page: "/", info: info}
-	response := get(t, h, http.MethodGet, "/", nil)
-	body, err := io.ReadAll(response.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if response.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(body), "make build") {
-		t.Errorf("status %d, body %q", response.StatusCode, body)
-	}
-	if got := get(t, h, http.MethodGet, "/demo.json", nil).StatusCode; got != http.StatusOK {
-		t.Errorf("demo.json has status %d", got)
+func TestPagesAreEmbedded(t *testing.T) {
+	for path, h := range map[string]http.Handler{"/": Handler(info), "/dashboard/": Dashboard()} {
+		if got := get(t, h, http.MethodGet, path, nil).StatusCode; got != http.StatusOK {
+			t.Errorf("%s has status %d", path, got)
+		}
 	}
 }

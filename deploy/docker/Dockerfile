@@ -10,18 +10,9 @@
 # for the images of a release.
 ARG BINARIES=compiled
 
-FROM node:22-bookworm-slim AS page
-WORKDIR /src/web
-COPY clients/js /src/clients/js
-COPY web/package.json web/package-lock.json ./
-RUN npm ci --no-audit --no-fund
-COPY web ./
-RUN npm run build
-
 FROM golang:1.26-bookworm AS compiled
 WORKDIR /src
 COPY . .
-COPY --from=page /src/web/dist web/dist
 ARG SERVICE=skein-edge
 ARG VERSION=unknown
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
