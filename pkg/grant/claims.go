@@ -10,22 +10,40 @@ import (
 	"unicode/utf8"
 )
 
-// begins returns the characters that the value of a known claim may begin with, and an
-// empty string for all other claims. Therefore null is an error, and not the same as a
-// missing claim.
-func begins(claim string) string {
-	const text, number, list = `"`, `-0123456789`, `[`
-	switch claim {
-	case "sub", "iss":
-		return text
-	case "aud":
-		return text + list
-	case "exp", "nbf", "iat":
-		return number
+// UserClaim is the usual claim that names the user.
+const UserClaim = "sub"
+
+// check reports whether Skein knows a claim, and returns an error if its value could allow
+// more than the issuer meant. Therefore null is not the same as a missing claim. value is
+// nil for a claim that is given twice.
+func check(name string, value json.RawMessage) (known bool, err error) {
+	want := ""
+	switch name {
+	case "exp", "nbf":
+		// Laravel Passport writes these numbers as strings.
+		if seconds := json.Number(""); json.Unmarshal(value, &seconds) != nil || seconds == "" {
+			want = "a time in seconds since 1970"
+		}
 	case "topics", "push":
-		return list
+		if !bytes.HasPrefix(value, []byte("[")) {
+			want = "a list of topics"
+		}
+	case UserClaim, "iss", "aud", "iat":
+	default:
+		return false, nil
 	}
-	return ""
+	if want != "" || value == nil {
+		return true, invalid(name, want, value)
+	}
+	return true, nil
+}
+
+func invalid(name, want string, value json.RawMessage) error {
+	var compact bytes.Buffer
+	if json.Compact(&compact, value) != nil {
+		return fmt.Errorf("%w: claim %s is given twice", ErrInvalid, name)
+	}
+	return fmt.Errorf("%w: claim %s: must be %s, got %.100s", ErrInvalid, name, want, &compact)
 }
 
 // Claims returns the known claims of a claim set by their exact name. Package
@@ -38,17 +56,58 @@ func Claims(set []byte) (map[string]json.RawMessage, error) {
 		return nil, fmt.Errorf("%w: claims: %w", ErrInvalid, err)
 	}
 	for name, value := range claims {
-		switch first := begins(name); {
-		case first == "":
+		known, err := check(name, value)
+		if err != nil {
+			return nil, err
+		}
+		if !known {
 			delete(claims, name)
-		case !strings.Contains(first, string(value[:1])):
-			return nil, fmt.Errorf("%w: claim %s: %.100q has the wrong type", ErrInvalid, name, value)
 		}
 	}
 	return claims, nil
 }
 
-// members reads a JSON object and rejects repeated names.
+// Claim returns the value of a claim as JSON, or nil if it is missing or given twice. Dots
+// in the name select a member of an object, unless they are part of a name, as in a URL.
+func (g *Grant) Claim(name string) json.RawMessage {
+	value, _ := find(g.Claims, name)
+	return value
+}
+
+// Text returns a [Grant.Claim] that is a string or a whole number, and otherwise "".
+func (g *Grant) Text(name string) string {
+	text, _ := textOf(g.Claim(name))
+	return text
+}
+
+func find(object []byte, name string) (value json.RawMessage, given bool) {
+	all, err := members(object)
+	if err != nil {
+		return nil, false
+	}
+	value, given = all[name]
+	for i := len(name) - 1; i > 0 && !given; i-- {
+		if name[i] == '.' {
+			value, given = find(all[name[:i]], name[i+1:])
+		}
+	}
+	return value, given
+}
+
+// textOf keeps the digits of a number, because ids can be too large for a float64.
+func textOf(value json.RawMessage) (text string, ok bool) {
+	if bytes.HasPrefix(value, []byte(`"`)) {
+		err := json.Unmarshal(value, &text)
+		return text, err == nil
+	}
+	text = strings.TrimSuffix(string(value), ".0")
+	if text == "" || strings.Trim(text, "-0123456789") != "" {
+		return "", false
+	}
+	return text, true
+}
+
+// members reads a JSON object. The value of a repeated name is nil.
 func members(object []byte) (map[string]json.RawMessage, error) {
 	if !utf8.Valid(object) {
 		return nil, errors.New("must be UTF-8")
@@ -66,12 +125,12 @@ func members(object []byte) (map[string]json.RawMessage, error) {
 			return nil, err
 		}
 		name, _ := token.(string) // the decoder accepts nothing else here
-		if _, twice := all[name]; twice {
-			return nil, fmt.Errorf("%.100q is given twice", name)
-		}
 		var value json.RawMessage
 		if err := d.Decode(&value); err != nil {
 			return nil, err
+		}
+		if _, twice := all[name]; twice {
+			value = nil
 		}
 		all[name] = value
 	}

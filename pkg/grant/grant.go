@@ -36,7 +36,7 @@ const (
 
 // Grant contains the rights of a client. It is immutable.
 type Grant struct {
-	User    string    // claim sub
+	User    string    // claim sub, or the claim that is configured instead
 	Expires time.Time // claim exp plus the leeway for clock differences; zero for never
 	Claims  []byte    // the whole claim set as JSON text
 
@@ -48,17 +48,28 @@ type Grant struct {
 // of topics that may be joined, and "push", the patterns of topics that may be pushed to.
 // Without "push", the patterns of "topics" apply; without both, every topic is allowed. A
 // pattern is a topic, or a prefix that ends with "*". Every error is an [ErrInvalid].
-func Parse(claims []byte) (*Grant, error) {
+func Parse(claims []byte) (*Grant, error) { return ParseWithUser(claims, UserClaim) }
+
+// ParseWithUser is [Parse] for tokens that name their user in any [Grant.Claim].
+func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 	values, err := Claims(claims)
 	if err != nil {
 		return nil, err
 	}
 	g := &Grant{Claims: claims}
+	user, given := values[userClaim]
+	if !given {
+		user, given = find(claims, userClaim)
+	}
+	var ok bool
+	if g.User, ok = textOf(user); given && !ok {
+		return nil, invalid(userClaim, "a string or a whole number", user)
+	}
 	var expires json.Number
 	for _, claim := range []struct {
 		name string
 		to   any
-	}{{"sub", &g.User}, {"exp", &expires}, {"topics", &g.join}, {"push", &g.push}} {
+	}{{"exp", &expires}, {"topics", &g.join}, {"push", &g.push}} {
 		value, given := values[claim.name]
 		if !given {
 			continue

@@ -54,9 +54,9 @@ func TestWhatClaimsAllow(t *testing.T) {
 
 func TestInvalidClaims(t *testing.T) {
 	for _, claims := range []string{
-		"", "null", "[]", `"sub"`, "1", "{", `{"sub":1}`, `{"exp":"soon"}`, `{"exp":true}`, `{"topics":"room:*"}`, `{"push":[1]}`,
-		`{"topics":null}`, `{"push":null}`, `{"topics":["*"],"push":null}`, `{"exp":null}`, `{"sub":null}`, `{"nbf":null}`, `{"aud":null}`,
-		`{"topics":["lobby"],"topics":["*"]}`, `{"exp":1,"exp":2000000000}`, `{"exp":"2000000000"}`, `{"nbf":"0"}`,
+		"", "null", "[]", `"sub"`, "1", "{", `{"sub":1.5}`, `{"sub":{}}`, `{"sub":"a","sub":"b"}`, `{"exp":"soon"}`, `{"exp":true}`, `{"topics":"room:*"}`, `{"push":[1]}`,
+		`{"topics":null}`, `{"push":null}`, `{"topics":["*"],"push":null}`, `{"exp":null}`, `{"sub":null}`, `{"nbf":null}`,
+		`{"topics":["lobby"],"topics":["*"]}`, `{"exp":1,"exp":2000000000}`, `{"exp":""}`, `{"nbf":"now"}`,
 		`{"exp":1e400}`, `{"exp":1700000000000}`, `{"exp":-1e13}`, "{\"sub\":\"\xff\"}", `{} {}`,
 	} {
 		if g, err := grant.Parse([]byte(claims)); !errors.Is(err, grant.ErrInvalid) || g != nil {
@@ -141,4 +141,33 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%+v", g)
 		}
 	})
+}
+
+func TestUserOfAnyClaim(t *testing.T) {
+	for _, c := range []struct{ claims, name, want string }{
+		{`{"sub":42}`, "sub", "42"},
+		{`{"sub":42.0}`, "sub", "42"},
+		{`{"sub":9007199254740993}`, "sub", "9007199254740993"},
+		{`{"sub":{"id":1},"user_id":7}`, "user_id", "7"},
+		{`{"sub":{"id":1}}`, "sub.id", "1"},
+		{`{"sub":"ada"}`, "user_id", ""},
+		{`{"data":{"user":{"id":"7"}}}`, "data.user.id", "7"},
+		{`{"a.b":"exact","a":{"b":"inner"}}`, "a.b", "exact"},
+		{`{"https://app.example/claims":{"id":"ada"}}`, "https://app.example/claims.id", "ada"},
+	} {
+		g, err := grant.ParseWithUser([]byte(c.claims), c.name)
+		if err != nil || g.User != c.want || g.Text(c.name) != c.want {
+			t.Errorf("%s of %s: %+v, %v", c.name, c.claims, g, err)
+		}
+	}
+}
+
+func TestRepeatedClaimHasNoValue(t *testing.T) {
+	claims := []byte(`{"team":"a","team":"b","team":"c"}`)
+	if g, err := grant.Parse(claims); err != nil || g.Claim("team") != nil {
+		t.Errorf("%+v, %v", g, err)
+	}
+	if _, err := grant.ParseWithUser(claims, "team"); err == nil || !strings.Contains(err.Error(), "team is given twice") {
+		t.Error(err)
+	}
 }
