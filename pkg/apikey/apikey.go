@@ -12,9 +12,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // Scope is a permission of a key, or the permission that a call requires.
@@ -52,7 +53,7 @@ const (
 type Key struct {
 	Name   string   `conf:"name" usage:"name of the key in logs and errors, such as the name of the backend"`
 	SHA256 string   `conf:"sha256" usage:"SHA-256 hash of the key in 64 hexadecimal digits; skein keys api creates a key and its hash"`
-	File   string   `conf:"file" usage:"file that contains the key, as an alternative to sha256; it is read once, at the start"`
+	File   string   `conf:"file" usage:"file that contains the key, as an alternative to sha256; it is read once, at the start" secret:"file"`
 	Scopes []string `conf:"scopes" usage:"permissions of the key: publish, subscribe, inspect, disconnect, or admin for all of them"`
 	Topics []string `conf:"topics" usage:"topics that the key may use, such as lobby or room:*; omit it for all topics. A key with topics can only make calls that name a topic"`
 }
@@ -137,12 +138,11 @@ func load(k Key) (hash, error) {
 	if k.File == "" {
 		return parseHash(k.SHA256)
 	}
-	text, err := os.ReadFile(k.File)
+	key, err := keyfile.Secret(k.File)
 	if err != nil {
 		return hash{}, err //nolint:wrapcheck // it names the file
 	}
-	key := strings.TrimSpace(string(text))
-	if len(key) < minKey || len(key) > maxKey || strings.ContainsAny(key, " \t\r\n") {
+	if len(key) < minKey || len(key) > maxKey || strings.ContainsAny(key, " \t") {
 		return hash{}, fmt.Errorf("file %s must contain one key of %d to %d bytes", k.File, minKey, maxKey)
 	}
 	return hashOf(key), nil

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // checkInterval is the minimum time between two checks of the files.
@@ -109,7 +111,7 @@ func (f *Files) stat() ([]os.FileInfo, error) {
 		if path == "" {
 			continue
 		}
-		info, err := os.Stat(path)
+		info, err := keyfile.Stat(path)
 		if err != nil {
 			return nil, fmt.Errorf("TLS: %w", err)
 		}
@@ -131,7 +133,12 @@ func same(a, b []os.FileInfo) bool {
 func read(s TLS) (*material, error) {
 	m := &material{}
 	if s.Cert != "" {
-		certificate, err := tls.LoadX509KeyPair(s.Cert, s.Key)
+		chain, chainErr := keyfile.PEM(s.Cert)
+		key, keyErr := keyfile.PEM(s.Key)
+		if err := errors.Join(chainErr, keyErr); err != nil {
+			return nil, fmt.Errorf("TLS: %w", err)
+		}
+		certificate, err := tls.X509KeyPair(chain, key)
 		if err != nil {
 			return nil, fmt.Errorf("TLS: certificate %s with key %s: %w", s.Cert, s.Key, err)
 		}
@@ -143,7 +150,7 @@ func read(s TLS) (*material, error) {
 		m.expiries = append(m.expiries, expiry)
 	}
 	if s.CA != "" {
-		text, err := os.ReadFile(s.CA)
+		text, err := keyfile.PEM(s.CA)
 		if err != nil {
 			return nil, fmt.Errorf("TLS: authorities: %w", err)
 		}

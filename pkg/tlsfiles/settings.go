@@ -8,8 +8,8 @@ import (
 
 // TLS contains the files that protect the connections between services.
 type TLS struct {
-	Cert string `conf:"tls-cert" usage:"file with the certificate of this process for gRPC and the HTTP API, PEM, with its intermediates; read again when it changes, like tls-key and tls-ca"`
-	Key  string `conf:"tls-key" usage:"file with the private key of the certificate, PEM"`
+	Cert string `conf:"tls-cert" usage:"file with the certificate of this process for gRPC and the HTTP API, PEM, with its intermediates; read again when it changes, like tls-key and tls-ca" secret:"file"`
+	Key  string `conf:"tls-key" usage:"file with the private key of the certificate, PEM" secret:"file"`
 	CA   string `conf:"tls-ca" usage:"file with the authorities that sign the certificates of the fleet, PEM"`
 	Name string `conf:"tls-server-name" usage:"host name in the certificates of routers and presence instances; empty for the host of each connection"`
 }
@@ -45,8 +45,8 @@ func (s TLS) validateName() error {
 
 // Public contains the files that protect the port for clients.
 type Public struct {
-	Cert string `conf:"public-tls-cert" usage:"file with the certificate for client connections, PEM, with its intermediates; read again when it changes, like public-tls-key; empty disables TLS"`
-	Key  string `conf:"public-tls-key" usage:"file with the private key of the certificate, PEM"`
+	Cert string `conf:"public-tls-cert" usage:"file with the certificate for client connections, PEM, with its intermediates; read again when it changes, like public-tls-key; empty disables TLS" secret:"file"`
+	Key  string `conf:"public-tls-key" usage:"file with the private key of the certificate, PEM" secret:"file"`
 }
 
 // Enabled reports whether clients connect with TLS.

@@ -2,6 +2,7 @@ package token
 
 import (
 	"bytes"
+	"cmp"
 	_ "crypto/sha256" // package jwt looks its hashes up by name
 	_ "crypto/sha512"
 	"encoding/base64"
@@ -90,9 +91,10 @@ const (
 
 // rules check tokens with the given keys. They are immutable.
 type rules struct {
-	parser   *jwt.Parser
-	leeway   time.Duration
-	maxBytes int
+	parser    *jwt.Parser
+	leeway    time.Duration
+	maxBytes  int
+	userClaim string
 }
 
 func newRules(c Config) rules {
@@ -103,13 +105,13 @@ func newRules(c Config) rules {
 	if c.Issuer != "" {
 		options = append(options, jwt.WithIssuer(c.Issuer))
 	}
-	if len(c.Audience) > 0 {
+	if len(c.Audience) > 0 && !slices.Contains(c.Audience, "*") {
 		options = append(options, jwt.WithAudience(c.Audience...))
 	}
 	if c.RequireExpiry {
 		options = append(options, jwt.WithExpirationRequired())
 	}
-	return rules{jwt.NewParser(options...), c.Leeway, int(c.MaxBytes)}
+	return rules{jwt.NewParser(options...), c.Leeway, int(c.MaxBytes), cmp.Or(c.UserClaim, grant.UserClaim)}
 }
 
 // claims contains the registered claims, and the text of all claims.
@@ -127,16 +129,23 @@ func (c *claims) UnmarshalJSON(text []byte) error {
 	if err != nil {
 		return err
 	}
-	exact, err := json.Marshal(known)
-	if err != nil {
-		return err
+	// These claims grant nothing. One of another type counts as missing, so it rejects a
+	// token only if the configuration requires it.
+	_ = json.Unmarshal(known["iss"], &c.Issuer)
+	_ = json.Unmarshal(known["aud"], &c.Audience)
+	if json.Unmarshal(known["iat"], &c.IssuedAt) != nil || c.IssuedAt != nil && c.IssuedAt.Year() > 9999 { // milliseconds
+		c.IssuedAt = nil
 	}
-	return json.Unmarshal(exact, &c.RegisteredClaims)
+	for name, to := range map[string]**jwt.NumericDate{"exp": &c.ExpiresAt, "nbf": &c.NotBefore} {
+		if value, given := known[name]; given {
+			err = errors.Join(err, json.Unmarshal(value, to))
+		}
+	}
+	return err
 }
 
 var (
 	errCritical = errors.New("has critical headers, which are not supported")
-	errKeyID    = errors.New("key id is not a string")
 	errNoKey    = errors.New("unknown key")
 	errSlow     = errors.New("its check takes too long")
 	errNoJWT    = errors.New("is not a JSON Web Token")
@@ -167,7 +176,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	case !isJWT(token[:min(len(token), r.maxBytes)]):
 		return decision{outcome: unchecked, detail: errNoJWT}, nothing
 	case len(token) > r.maxBytes:
-		return refused(tooLong, "has %d bytes, more than %d", len(token), r.maxBytes), nothing
+		return refused(tooLong, "has %d bytes, more than %d; raise token-max-bytes", len(token), r.maxBytes), nothing
 	}
 	lookup := lookup{keys: keys, within: within}
 	c := &claims{}
@@ -180,7 +189,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 		}
 		return decision{outcome: o, detail: err}, nothing
 	}
-	g, err := grant.Parse(c.text)
+	g, err := grant.ParseWithUser(c.text, r.userClaim)
 	if err != nil {
 		return decision{outcome: badClaims, detail: err}, nothing
 	}
@@ -207,13 +216,7 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 	if _, critical := t.Header["crit"]; critical {
 		return nil, errCritical
 	}
-	if header, given := t.Header["kid"]; given {
-		id, text := header.(string)
-		if !text {
-			return nil, errKeyID
-		}
-		l.id = id
-	}
+	l.id = keyID(t.Header["kid"])
 	var set jwt.VerificationKeySet
 	cost := time.Duration(0)
 	for _, k := range l.keys.candidates(t.Method.Alg(), l.id) {
@@ -236,7 +239,7 @@ func outcomeOf(err error, keyRequested bool) outcome {
 	switch {
 	case errors.Is(err, errNoKey):
 		return unknownKey
-	case errors.Is(err, errCritical), errors.Is(err, errKeyID), errors.Is(err, jwt.ErrTokenMalformed):
+	case errors.Is(err, errCritical), errors.Is(err, jwt.ErrTokenMalformed):
 		return malformed
 	case !keyRequested:
 		return badAlgorithm

@@ -73,9 +73,9 @@ func TestInvalidTokens(t *testing.T) {
 		{good[:len(good)-4] + "AAAA", badSignature},
 		{unsigned(`{"alg":"HS256"}`, `null`), badSignature},
 		{good[:strings.LastIndex(good, ".")+1], badSignature},
-		{strings.Repeat("a", 8<<10+1), unchecked},
+		{strings.Repeat("a", 16<<10+1), unchecked},
 		{"SFMyNTY.g2gDYQFu.c2ln", unchecked}, // of Phoenix.Token
-		{good + strings.Repeat("a", 8<<10), tooLong},
+		{good + strings.Repeat("a", 16<<10), tooLong},
 		{unsigned(`{"alg":"none"}`, `{}`), badAlgorithm},
 		{unsigned(`{"alg":"None"}`, `{}`), badAlgorithm},
 		{unsigned(`{"alg":"HS1"}`, `{}`), badAlgorithm},
@@ -89,7 +89,7 @@ func TestInvalidTokens(t *testing.T) {
 		{unsigned(`{"alg":"HS256"}`, `{}`), badSignature},
 		{unsigned(`{"alg":"RS256"}`, `{}`), unknownKey},
 		{unsigned(`{"alg":"HS256","crit":["b64"],"b64":false}`, `{}`), malformed},
-		{unsigned(`{"alg":"HS256","kid":7}`, `{}`), malformed},
+		{unsigned(`{"alg":"HS256","kid":null}`, `{}`), badSignature},
 	} {
 		v, retry := newRules(Default()).check(c.token, set(t, p.public), anyTime)
 		if v.outcome != c.want || retry != nothing || !errors.Is(v.err(), grant.ErrInvalid) || errors.Is(v.err(), grant.ErrUnchecked) != (c.want == unchecked) || v.grant != nil {
@@ -113,7 +113,8 @@ func TestClaims(t *testing.T) {
 			{Default(), map[string]any{"exp": now - 5}, expired},
 			{Default(), map[string]any{"exp": 0}, expired},
 			{Default(), map[string]any{"exp": nil}, malformed},
-			{Default(), map[string]any{"exp": fmt.Sprint(now + 9)}, malformed},
+			{Default(), map[string]any{"exp": fmt.Sprint(now + 9)}, accepted},
+			{Default(), map[string]any{"exp": fmt.Sprint(now - 9)}, expired},
 			{Default(), map[string]any{"nbf": nil}, malformed},
 			{Default(), map[string]any{"topics": nil}, malformed},
 			{Default(), map[string]any{"nbf": now + 5}, accepted},
@@ -122,7 +123,9 @@ func TestClaims(t *testing.T) {
 			{Default(), map[string]any{"exp": now * 1000}, badClaims}, // milliseconds
 			{Default(), map[string]any{"topics": "room:1"}, malformed},
 			{Default(), map[string]any{"topics": []int{1}}, badClaims},
-			{Default(), map[string]any{"sub": 7}, malformed},
+			{Default(), map[string]any{"sub": true}, badClaims},
+			{strict, map[string]any{"exp": now + 1, "iss": "us", "aud": nil}, badClaims},
+			{strict, map[string]any{"exp": now + 1, "iss": 7, "aud": "chat"}, badClaims},
 			{Default(), map[string]any{"sub": "\xff"}, accepted}, // as JSON has it: U+FFFD
 			{strict, map[string]any{"exp": now + 1, "iss": "us", "aud": "game"}, accepted},
 			{strict, map[string]any{"exp": now + 1, "iss": "us", "aud": []string{"x", "chat"}}, accepted},

@@ -2,18 +2,22 @@ package token
 
 import (
 	"net/url"
+	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/grant"
 )
 
 // Config contains the rules for valid tokens.
 type Config struct {
-	Keys          []string      `conf:"token-keys" usage:"files with keys that verify the tokens of clients: public keys or certificates as PEM, a JWK or JWKS, or a secret, raw or as base64; read again when they change"`
+	Keys          []string      `conf:"token-keys" usage:"files with keys that verify the tokens of clients: public keys or certificates as PEM, DER or base64, a JWK or JWKS, or a secret, raw or as base64; read again when they change" secret:"file"`
 	JWKS          string        `conf:"token-jwks" usage:"URL of a JWKS with keys that verify the tokens of clients; use https unless you trust the network"`
 	Refresh       time.Duration `conf:"token-jwks-refresh" usage:"time between two fetches of the JWKS; a token with an unknown key id causes an earlier fetch"`
 	Issuer        string        `conf:"token-issuer" usage:"claim iss that tokens must have; empty for any"`
-	Audience      []string      `conf:"token-audience" usage:"accepted values of the claim aud, of which tokens must have one; empty for any"`
+	Audience      []string      `conf:"token-audience" usage:"accepted values of the claim aud, of which tokens must have one; empty or * for any. Set it with token-jwks, because the keys of a provider can sign the tokens of other applications, too"`
+	UserClaim     string        `conf:"token-user-claim" usage:"claim that names the user, such as sub or user_id; dots select a claim inside of another one, as in data.user.id"`
 	Leeway        time.Duration `conf:"token-leeway" usage:"accepted difference between clocks for the claims exp, nbf and iat"`
 	RequireExpiry bool          `conf:"token-require-exp" usage:"reject tokens that never expire"`
 	MaxBytes      conf.Size     `conf:"token-max-bytes" usage:"maximum size of a token"`
@@ -21,7 +25,7 @@ type Config struct {
 
 // Default returns a configuration without keys, so that every token is invalid.
 func Default() Config {
-	return Config{Refresh: 5 * time.Minute, Leeway: 5 * time.Second, MaxBytes: 8 << 10}
+	return Config{UserClaim: grant.UserClaim, Refresh: 5 * time.Minute, Leeway: 5 * time.Second, MaxBytes: 16 << 10}
 }
 
 // Limits of the options.
@@ -39,8 +43,12 @@ func (c Config) Validate() error {
 	}
 	if c.JWKS != "" {
 		u, err := url.Parse(c.JWKS)
+		shown := c.JWKS
+		if !strings.Contains(shown, "://") {
+			shown = keyfile.Name(shown) // it can be the keys themselves
+		}
 		p.Check(err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "",
-			"token-jwks: %q is not a URL such as https://auth.example.com/.well-known/jwks.json", c.JWKS)
+			"token-jwks: %q is not a URL such as https://auth.example.com/.well-known/jwks.json", shown)
 	}
 	p.Check(c.Refresh >= MinRefetch, "token-jwks-refresh: must be at least %s, got %s", MinRefetch, c.Refresh)
 	for _, audience := range c.Audience {
@@ -54,3 +62,15 @@ func (c Config) Validate() error {
 
 // Enabled reports whether any keys are configured.
 func (c Config) Enabled() bool { return len(c.Keys) > 0 || c.JWKS != "" }
+
+// Warnings returns the settings that are risky.
+func (c Config) Warnings() []conf.Warning {
+	var all []conf.Warning
+	if c.JWKS != "" && len(c.Audience) == 0 {
+		all = append(all, conf.Warning{
+			Option: "token-jwks", Text: "token-audience is empty, so tokens that the provider issues for other applications are valid here, too",
+			Fix: "Set token-audience to the claim aud of your tokens, or to * if these keys sign only for your application.",
+		})
+	}
+	return all
+}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // file contains the keys from the last successful reading of a key file.
@@ -72,38 +74,28 @@ func readVerifying(path string, before *file) (*file, error) {
 	return f, nil
 }
 
+var publicName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem|hex|b64|bin)\b`)
+
 // readFile reads the keys of a file, or returns before if the file has not changed.
 func readFile(path string, before *file) (*file, error) {
-	opened, err := os.Open(path) //nolint:gosec // the operator names the file
-	if err != nil {
-		return nil, err
-	}
-	defer opened.Close() //nolint:errcheck // only read
-	info, err := opened.Stat()
+	info, err := keyfile.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if before != nil && before.modified.Equal(info.ModTime()) && before.size == info.Size() {
 		return before, nil
 	}
-	text, err := readBounded(opened)
+	text, err := keyfile.Read(path)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, err
 	}
 	keys, err := readKeys(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	// Only the name distinguishes the 32 bytes of an Ed25519 key from a secret.
+	if keys[0].verifies("HS256") && publicName.MatchString(filepath.Base(path)) {
+		return nil, fmt.Errorf("%s: has the name of a public key, but no key as PEM or JWK; if it is a secret, rename the file", path)
+	}
 	return &file{modified: info.ModTime(), size: info.Size(), keys: keys}, nil
-}
-
-func readBounded(r io.Reader) ([]byte, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxKeyBytes+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > maxKeyBytes {
-		return nil, fmt.Errorf("has more than %d bytes", maxKeyBytes)
-	}
-	return text, nil
 }

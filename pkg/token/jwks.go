@@ -1,11 +1,16 @@
 package token
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // Limits of a fetch.
@@ -52,17 +57,22 @@ func (v *Verifier) fetch(ctx context.Context) error {
 	request.Header.Set("Accept", "application/jwk-set+json, application/json")
 	response, err := v.client.Do(request)
 	if err != nil {
-		return err
+		return errors.Unwrap(err) // without the URL, whose query can contain an API key
 	}
 	defer response.Body.Close() //nolint:errcheck // only read
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("response status %s", response.Status)
 	}
-	text, err := readBounded(response.Body)
-	if err != nil {
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxKeyBytes+1))
+	switch {
+	case err != nil:
 		return err
+	case len(text) > maxKeyBytes:
+		return fmt.Errorf("has more than %d bytes", maxKeyBytes)
+	case bytes.Contains(text, []byte(`"jwks_uri"`)) && !bytes.Contains(text, []byte(`"kty"`)):
+		return errors.New("is the configuration of an OpenID Connect provider; use the URL in its field jwks_uri")
 	}
-	all, skipped, err := readJWKS(text)
+	all, skipped, err := readJWKS([]byte(keyfile.Text(text)))
 	if err != nil {
 		return errors.Join(append(skipped, err)...)
 	}
@@ -78,7 +88,7 @@ func (v *Verifier) fetch(ctx context.Context) error {
 		return errors.Join(append(skipped, errors.New("JWKS: has no usable key"))...)
 	}
 	if len(skipped) > 0 {
-		v.log.WarnContext(ctx, "some keys of the JWKS are not used", "url", v.config.JWKS, "error", errors.Join(skipped...))
+		v.log.WarnContext(ctx, "some keys of the JWKS are not used", "url", conf.Redact(v.config.JWKS), "error", errors.Join(skipped...))
 	}
 	v.jwks = keys
 	v.counts.fetched.Store(time.Now().UnixNano())

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/MicahParks/jwkset"
+	"github.com/golang-jwt/jwt/v5"
 )
 
 // Minimum strength of keys, as in RFC 7518.
@@ -53,7 +53,18 @@ func (k *key) verifies(method string) bool { return slices.Contains(k.methods, m
 // cannot cause a key to be used as another type.
 func methodsHMAC() []string    { return []string{"HS256", "HS384", "HS512"} }
 func methodsRSA() []string     { return []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"} }
-func methodsEd25519() []string { return []string{"EdDSA"} }
+func methodsEd25519() []string { return []string{"EdDSA", "Ed25519"} }
+
+// namedEd25519 is EdDSA under its newer name, which package jwt does not know.
+type namedEd25519 struct{ *jwt.SigningMethodEd25519 }
+
+// Alg implements [jwt.SigningMethod].
+func (namedEd25519) Alg() string { return "Ed25519" }
+
+func init() { //nolint:gochecknoinits // package jwt finds algorithms only in its registry
+	method := namedEd25519{jwt.SigningMethodEdDSA}
+	jwt.RegisterSigningMethod(method.Alg(), func() jwt.SigningMethod { return method })
+}
 
 // methodsOf returns the algorithms of a public key or a secret.
 func methodsOf(material any) ([]string, error) {
@@ -103,32 +114,6 @@ func newKey(material any) (*key, error) {
 		return nil, err
 	}
 	k.cost = costOf(k.material)
-	return k, nil
-}
-
-// fromJWK creates a key from a JWK. It returns nil for a key that is not meant to verify
-// signatures.
-func fromJWK(m jwkset.JWKMarshal) (*key, error) {
-	if m.USE != "" && m.USE != jwkset.UseSig || len(m.KEYOPS) > 0 &&
-		!slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify) && !slices.Contains(m.KEYOPS, jwkset.KeyOpsSign) {
-		return nil, nil
-	}
-	m.X5U = "" // is never fetched
-	jwk, err := jwkset.NewJWKFromMarshal(m, jwkset.JWKMarshalOptions{Private: true}, jwkset.JWKValidateOptions{})
-	if err != nil {
-		return nil, err
-	}
-	k, err := newKey(jwk.Key())
-	if err != nil {
-		return nil, err
-	}
-	k.id = m.KID
-	if m.ALG != "" {
-		if !k.verifies(m.ALG.String()) {
-			return nil, fmt.Errorf("algorithm %q does not fit a key of kind %q", m.ALG, m.KTY)
-		}
-		k.methods = []string{m.ALG.String()}
-	}
 	return k, nil
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
 
@@ -92,7 +93,7 @@ func Generate(algorithm string) (private, public []byte, err error) {
 		key, err = ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	case "ES512":
 		key, err = ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
-	case "EdDSA":
+	case "EdDSA", "Ed25519":
 		_, key, err = ed25519.GenerateKey(rand.Reader)
 	default:
 		return nil, nil, fmt.Errorf("algorithm %q is none of HS256, RS256, PS256, ES256, their 384 and 512, and EdDSA", algorithm)
@@ -170,7 +171,7 @@ func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 	}
 	if c.JWKS != "" {
 		if err := v.fetch(ctx); err != nil {
-			return nil, fmt.Errorf("fetch %s: %w", c.JWKS, err)
+			return nil, fmt.Errorf("fetch %s: %w", conf.Redact(c.JWKS), err)
 		}
 	}
 	result, _ := v.rules.check(token, newKeySet(append(keys, v.jwks...), false), anyTime)

@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
 
@@ -241,7 +242,7 @@ func (v *Verifier) refetch(ctx context.Context) {
 	if err != nil {
 		v.next = time.Now().Add(min(v.config.Refresh, retryTime))
 		v.counts.jwksFailures.Add(1)
-		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", v.config.JWKS, "error", err)
+		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", conf.Redact(v.config.JWKS), "error", err)
 	}
 	keys := v.keys.Load()
 	for _, p := range v.end(err) {

@@ -1,7 +1,6 @@
 package serf
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -11,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // maxKeys is the maximum number of keys. For each packet, a member tries its keys one
@@ -48,12 +49,12 @@ func decodeKey(encoded string) ([]byte, error) {
 func parseKeys(text []byte) ([][]byte, error) {
 	var keys [][]byte
 	number := 0
-	for line := range bytes.Lines(text) {
+	for line := range strings.Lines(keyfile.Text(text)) {
 		number++
-		if line = bytes.TrimSpace(line); len(line) == 0 || line[0] == '#' {
+		if line = keyfile.Value([]byte(line)); line == "" || line[0] == '#' {
 			continue
 		}
-		key, err := decodeKey(string(line))
+		key, err := decodeKey(line)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: a key %w", number, err)
 		}
@@ -66,7 +67,7 @@ func parseKeys(text []byte) ([][]byte, error) {
 }
 
 func readKeys(path string) ([][]byte, error) {
-	text, err := os.ReadFile(path) //nolint:gosec // the operator configures the path
+	text, err := keyfile.Read(path)
 	if err != nil {
 		return nil, fmt.Errorf("gossip-key-file: %w", err)
 	}

@@ -20,7 +20,7 @@ type Settings struct {
 	DiscoveryInterval time.Duration `conf:"discovery-interval" usage:"time between two queries of the files, DNS names, Kubernetes selectors and commands in join"`
 	Cluster           string        `conf:"cluster" usage:"name of the cluster; gossip of clusters with other names is rejected"`
 	Keys              []string      `conf:"gossip-keys" usage:"keys that encrypt gossip, each 16, 24 or 32 bytes in base64; the first encrypts, all decrypt" secret:"true"`
-	KeyFile           string        `conf:"gossip-key-file" usage:"file with gossip keys, one per line, as an alternative to gossip-keys; skein keys rotate needs write access to its folder"`
+	KeyFile           string        `conf:"gossip-key-file" usage:"file with gossip keys, one per line, as an alternative to gossip-keys; skein keys rotate needs write access to its folder" secret:"file"`
 	Insecure          bool          `conf:"insecure" usage:"allow gossip without a key and gRPC without TLS on addresses other than loopback"`
 }
 

@@ -1,0 +1,158 @@
+package keyfile
+
+import (
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"regexp"
+	"strings"
+)
+
+// Material contains the keys of a file. At most one field is set.
+type Material struct {
+	Blocks []*pem.Block // keys and certificates; see [Key]
+	JWK    []byte       // JSON with one or more JSON Web Keys
+}
+
+// maxLayers is how often a key can be encoded: a Kubernetes Secret has the base64 of PEM.
+const maxLayers = 3
+
+// Find returns the key material in a file. If it returns neither material nor an error,
+// the file can be a secret. A file with traces of a key that Find cannot read is an error,
+// because everyone who knows a public key could otherwise sign with it. With the error,
+// Find returns the keys that it could read.
+func Find(data []byte) (Material, error) {
+	layer := data
+	for range maxLayers {
+		if block := fromDER(layer); block != nil {
+			return Material{Blocks: []*pem.Block{block}}, nil
+		}
+		value := Value(layer)
+		for _, text := range []string{value, strings.ReplaceAll(value, `\"`, `"`)} {
+			if strings.Contains(text, `"kty"`) && json.Valid([]byte(text)) {
+				return Material{JWK: []byte(text)}, nil
+			}
+		}
+		text := comment.ReplaceAllString(Text(layer), "") // a key in a comment was withdrawn
+		blocks, rest := cutPEM(text)
+		if len(blocks) == 0 {
+			blocks, rest = cutBase64(unescape(text))
+		}
+		if len(blocks) > 0 {
+			return Material{Blocks: blocks}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
+		}
+		layer = decode(unescape(value))
+	}
+	return Material{}, checkSecret(data)
+}
+
+var hexSeparator = regexp.MustCompile(`0x|\\x|[\s:,-]`)
+
+// decode returns the bytes of a text in hexadecimal or base64, or nil.
+func decode(text string) []byte {
+	if data, err := hex.DecodeString(hexSeparator.ReplaceAllString(text, "")); err == nil {
+		return data
+	}
+	data, _ := Base64(strings.Join(strings.Fields(strings.TrimPrefix(text, "base64:")), ""))
+	return data
+}
+
+var armored = regexp.MustCompile(`(?m)^-----BEGIN .*\n([^-\n].*\n|\n)*-----END .*`)
+
+// cutPEM returns the well-formed PEM blocks of a text, and the remaining text.
+func cutPEM(text string) (blocks []*pem.Block, rest string) {
+	rest = armored.ReplaceAllStringFunc(text, func(part string) string {
+		block, _ := pem.Decode([]byte(part + "\n"))
+		if block == nil {
+			return part
+		}
+		blocks = append(blocks, block)
+		return ""
+	})
+	return blocks, rest
+}
+
+var base64Word = regexp.MustCompile(`[A-Za-z0-9+/]+`)
+
+// cutBase64 returns the keys that a text contains in base64, whatever surrounds them and
+// separates their lines, and the remaining words. The first bytes of DER give its length.
+func cutBase64(text string) (blocks []*pem.Block, rest string) {
+	var others []string
+	for words := base64Word.FindAllString(text, -1); len(words) > 0; {
+		n := 0
+		for missing := encodedLength(words[0]); missing > 0 && n < len(words); n++ {
+			missing -= len(words[n])
+		}
+		der, _ := Base64(strings.Join(words[:n], ""))
+		if block := fromDER(der); block != nil {
+			blocks, words = append(blocks, block), words[n:]
+		} else {
+			others, words = append(others, words[0]), words[1:]
+		}
+	}
+	return blocks, strings.Join(others, " ")
+}
+
+// encodedLength returns the number of characters of the DER sequence that begins with a
+// word in base64, or 0.
+func encodedLength(word string) int {
+	const sequence, oneByte, twoBytes = 0x30, 0x81, 0x82
+	head, _ := Base64(word[:min(len(word), 8)])
+	if len(head) < 4 || head[0] != sequence {
+		return 0
+	}
+	size := 2 + int(head[1])
+	switch head[1] {
+	case oneByte:
+		size = 3 + int(head[2])
+	case twoBytes:
+		size = 4 + int(head[2])<<8 + int(head[3])
+	}
+	return base64.RawStdEncoding.EncodedLen(size)
+}
+
+// fromDER returns the block for exactly one key or certificate, or nil.
+func fromDER(der []byte) *pem.Block {
+	if rest, err := asn1.Unmarshal(der, new(asn1.RawValue)); err != nil || len(rest) > 0 {
+		return nil
+	}
+	if kind, _ := parseDER(der); kind != "" {
+		return &pem.Block{Type: kind, Bytes: der}
+	}
+	return nil
+}
+
+// Key returns the public or private key of a block. The content decides and not the type,
+// because people add the lines of PEM by hand.
+func Key(block *pem.Block) (any, error) {
+	if _, key := parseDER(block.Bytes); key != nil {
+		return key, nil
+	}
+	return nil, errors.New("is neither a public key, a certificate nor a private key in a supported format; it may be damaged or encrypted")
+}
+
+func parseDER(der []byte) (kind string, key any) {
+	if key, err := x509.ParsePKIXPublicKey(der); err == nil {
+		return "PUBLIC KEY", key
+	}
+	if certificate, err := x509.ParseCertificate(der); err == nil {
+		return "CERTIFICATE", certificate.PublicKey
+	}
+	if key, err := x509.ParsePKCS8PrivateKey(der); err == nil {
+		return "PRIVATE KEY", key
+	}
+	if key, err := x509.ParsePKCS1PrivateKey(der); err == nil {
+		return "RSA PRIVATE KEY", key
+	}
+	if key, err := x509.ParseECPrivateKey(der); err == nil {
+		return "EC PRIVATE KEY", key
+	}
+	if key, err := x509.ParsePKCS1PublicKey(der); err == nil {
+		return "RSA PUBLIC KEY", key
+	}
+	return "", nil
+}

@@ -1,0 +1,101 @@
+// Package keyfile reads the files that contain keys, certificates and secrets, in the
+// forms in which editors, shells and identity providers save them.
+//
+// No error of this package contains a secret, not even if an option has the secret itself
+// instead of the name of its file.
+package keyfile
+
+import (
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// maxBytes is the maximum size of a file. The authorities of a whole system need 250 KB.
+const maxBytes = 4 << 20
+
+// hidden replaces a value that may be a secret.
+const hidden = "(secret)"
+
+var usualName = regexp.MustCompile(`^(/[a-z_.-]+){2,}$|(?i)^[^\n=]{1,200}\.(pem|keys?|pub|crt|ce?rt?|der|json|jwks?|txt|env|secret)$`)
+
+// Name returns the printable form of an option that should name a file. It hides the value
+// unless that begins with an existing file or folder, or looks like a usual name.
+func Name(path string) string {
+	rest := strings.TrimLeft(path, "/")
+	first, _, _ := strings.Cut(filepath.ToSlash(rest), "/")
+	_, err := os.Lstat(path[:len(path)-len(rest)] + first)
+	if err == nil || path == "" || usualName.MatchString(path) {
+		return path
+	}
+	return hidden
+}
+
+// printableError removes a path that may be a secret from an error of package os.
+func printableError(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok && Name(e.Path) == hidden {
+		return fmt.Errorf("%w (the value is hidden, because it may be a secret); save the key in a file, and give the name of that file", e.Err)
+	}
+	return err
+}
+
+// Stat is [os.Stat] for a key file.
+func Stat(path string) (fs.FileInfo, error) {
+	info, err := os.Stat(path)
+	return info, printableError(err)
+}
+
+// Read returns the unchanged content of a key file.
+func Read(path string) ([]byte, error) {
+	f, err := os.Open(path) //nolint:gosec // the operator names the file
+	if err != nil {
+		return nil, printableError(err)
+	}
+	defer f.Close() //nolint:errcheck // only read
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	if len(data) > maxBytes {
+		return nil, fmt.Errorf("%s: has more than %d bytes", path, maxBytes)
+	}
+	return data, err
+}
+
+// Secret reads a file that contains one password or API key. See [Value].
+func Secret(path string) (string, error) {
+	data, err := Read(path)
+	if err != nil {
+		return "", err
+	}
+	secret := Value(data)
+	switch {
+	case secret == "":
+		return "", fmt.Errorf("%s: is empty", path)
+	case strings.ContainsAny(secret, "\r\n\x00"):
+		return "", fmt.Errorf("%s: must contain one key or secret, as one line of text", path)
+	}
+	return secret, nil
+}
+
+// PEM reads the certificates and keys of a file, and returns them as PEM for package tls.
+// Like that package, it skips damaged blocks between valid ones. The result is empty if
+// the file has no key material.
+func PEM(path string) ([]byte, error) {
+	data, err := Read(path)
+	if err != nil {
+		return nil, err
+	}
+	found, err := Find(data)
+	if err != nil && len(found.Blocks) == 0 {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	var text []byte
+	for _, block := range found.Blocks {
+		text = append(text, pem.EncodeToMemory(block)...)
+	}
+	return text, nil
+}
