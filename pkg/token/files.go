@@ -1,6 +1,7 @@
 package token
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,15 +79,12 @@ var publicName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem
 
 // readFile reads the keys of a file, or returns before if the file has not changed.
 func readFile(path string, before *file) (*file, error) {
-	info, err := keyfile.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if before != nil && before.modified.Equal(info.ModTime()) && before.size == info.Size() {
+	info, statErr := keyfile.Stat(path) // first, so that the next call notices a change during the reading
+	if statErr == nil && before != nil && before.modified.Equal(info.ModTime()) && before.size == info.Size() {
 		return before, nil
 	}
 	text, err := keyfile.Read(path)
-	if err != nil {
+	if err := cmp.Or(err, statErr); err != nil {
 		return nil, err
 	}
 	keys, err := readKeys(text)
