@@ -2364,7 +2364,9 @@ type PollRequest struct {
 	// Messages of the client, each as it would be in a WebSocket frame.
 	Messages []*PollMessage `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
 	// Mount is the path of the request. It must be the mount of the session.
-	Mount         string `protobuf:"bytes,5,opt,name=mount,proto3" json:"mount,omitempty"`
+	Mount string `protobuf:"bytes,5,opt,name=mount,proto3" json:"mount,omitempty"`
+	// Renews is true if the caller passes PollResponse.session on to the client.
+	Renews        bool `protobuf:"varint,6,opt,name=renews,proto3" json:"renews,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2434,6 +2436,13 @@ func (x *PollRequest) GetMount() string {
 	return ""
 }
 
+func (x *PollRequest) GetRenews() bool {
+	if x != nil {
+		return x.Renews
+	}
+	return false
+}
+
 // PollMessage is one message as it would be in a WebSocket frame.
 type PollMessage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2496,7 +2505,10 @@ type PollResponse struct {
 	// others.
 	Status uint32 `protobuf:"varint,1,opt,name=status,proto3" json:"status,omitempty"`
 	// Messages for the client.
-	Messages      []*PollMessage `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
+	Messages []*PollMessage `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
+	// Session replaces PollRequest.session in the next request, which thereby confirms these
+	// messages. Empty means no change.
+	Session       string `protobuf:"bytes,3,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2543,6 +2555,13 @@ func (x *PollResponse) GetMessages() []*PollMessage {
 		return x.Messages
 	}
 	return nil
+}
+
+func (x *PollResponse) GetSession() string {
+	if x != nil {
+		return x.Session
+	}
+	return ""
 }
 
 var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
@@ -2713,19 +2732,21 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"L\n" +
 	"\fDisconnected\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannels\"\xa3\x01\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannels\"\xbb\x01\n" +
 	"\vPollRequest\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x18\n" +
 	"\apublish\x18\x03 \x01(\bR\apublish\x126\n" +
 	"\bmessages\x18\x04 \x03(\v2\x1a.skein.mesh.v1.PollMessageR\bmessages\x12\x14\n" +
-	"\x05mount\x18\x05 \x01(\tR\x05mount\"9\n" +
+	"\x05mount\x18\x05 \x01(\tR\x05mount\x12\x16\n" +
+	"\x06renews\x18\x06 \x01(\bR\x06renews\"9\n" +
 	"\vPollMessage\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
-	"\x06binary\x18\x02 \x01(\bR\x06binary\"^\n" +
+	"\x06binary\x18\x02 \x01(\bR\x06binary\"x\n" +
 	"\fPollResponse\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\rR\x06status\x126\n" +
-	"\bmessages\x18\x02 \x03(\v2\x1a.skein.mesh.v1.PollMessageR\bmessages*\x87\x01\n" +
+	"\bmessages\x18\x02 \x03(\v2\x1a.skein.mesh.v1.PollMessageR\bmessages\x12\x18\n" +
+	"\asession\x18\x03 \x01(\tR\asession*\x87\x01\n" +
 	"\fPublishError\x12\x1d\n" +
 	"\x19PUBLISH_ERROR_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19PUBLISH_ERROR_UNAVAILABLE\x10\x01\x12\x1c\n" +
