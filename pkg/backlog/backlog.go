@@ -38,12 +38,15 @@ type Reader struct {
 
 // Fits reports whether the queue of the client may contain the given number of bytes.
 // It reads the clock only above the limit.
-func (r *Reader) Fits(waiting int, l Limits) bool {
+func (r *Reader) Fits(waiting int, l Limits) bool { return r.fits(waiting, 0, l) }
+
+// fits is Fits with additional room for a client that keeps reading.
+func (r *Reader) fits(waiting, room int, l Limits) bool {
 	if waiting <= l.Bytes {
 		r.since = 0
 		return true
 	}
-	return !r.Stuck(waiting, l) && waiting <= Burst*l.Bytes && (l.Scarce == nil || !l.Scarce())
+	return !r.Stuck(waiting, l) && waiting <= Burst*l.Bytes+room && (l.Scarce == nil || !l.Scarce())
 }
 
 // Stuck reports whether the queue is above the limit and the client did not read enough

@@ -129,3 +129,29 @@ func TestClientsWithALongQueueAreSlow(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatOneRequestPublishesFits(t *testing.T) {
+	t.Parallel()
+	limits := backlog.Limits{Bytes: limit, Now: func() int64 { return 1 }}
+	small := wsframe.New(wsframe.Text, []byte("{}"))
+	for _, size := range []int{100_000, 1_000_000, 3_000_000, 15_000_000} {
+		var q backlog.Queue
+		large := wsframe.New(wsframe.Binary, make([]byte, size))
+		request := func() bool {
+			for range 15_000_000 / size {
+				for _, f := range []wsframe.Frame{small, large, small} {
+					if fits, _ := q.Push(f, limits); !fits {
+						return false
+					}
+				}
+			}
+			return true
+		}
+		if !request() || q.HasRoom(limits) {
+			t.Errorf("%d bytes: one request does not fill the queue exactly", size)
+		}
+		if request() {
+			t.Errorf("%d bytes: the queue has no limit", size)
+		}
+	}
+}

@@ -23,10 +23,11 @@ type Queue[T any] struct {
 	mu    sync.Mutex // guards the fields below
 	items []T
 	total int
+	large int // cost of the item that exceeds the limit by itself; 0 for none
 }
 
-// New returns a queue for items with a total cost of at most limit. An empty queue also
-// accepts a single item that costs more.
+// New returns a queue for items with a total cost of at most limit. The queue also accepts
+// one item that costs more, so that such an item neither fails nor displaces others.
 func New[T any](limit int, cost func(T) int) *Queue[T] {
 	return &Queue[T]{limit: limit, cost: cost, ready: make(chan struct{}, 1)}
 }
@@ -36,7 +37,9 @@ func (q *Queue[T]) Push(v T) error {
 	c := q.cost(v)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.items) > 0 && q.total+c > q.limit {
+	if c > q.limit && q.large == 0 {
+		q.large = c
+	} else if q.total-q.large+c > q.limit {
 		return ErrFull
 	}
 	q.add(v, c)
@@ -79,7 +82,7 @@ func (q *Queue[T]) Take(buf []T) []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	items := q.items
-	q.items, q.total = buf[:0], 0
+	q.items, q.total, q.large = buf[:0], 0, 0
 	return items
 }
 

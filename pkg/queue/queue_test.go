@@ -19,11 +19,14 @@ func TestQueueIsABoundedFIFO(t *testing.T) {
 		limit := rapid.IntRange(0, 20).Draw(t, "limit")
 		q := queue.New(limit, cost)
 		var model, buf []int
-		total := 0
+		total, large := 0, 0
 		t.Repeat(map[string]func(*rapid.T){
 			"push": func(t *rapid.T) {
 				v := rapid.IntRange(0, 30).Draw(t, "cost")
-				fits := len(model) == 0 || total+v <= limit
+				fits := total-large+v <= limit
+				if v > limit && large == 0 {
+					fits, large = true, v
+				}
 				if err := q.Push(v); (err == nil) != fits || err != nil && !errors.Is(err, queue.ErrFull) {
 					t.Fatalf("push %d on %v: %v", v, model, err)
 				}
@@ -40,7 +43,7 @@ func TestQueueIsABoundedFIFO(t *testing.T) {
 				if buf = q.Take(buf); !slices.Equal(buf, model) {
 					t.Fatalf("took %v, want %v", buf, model)
 				}
-				model, total = nil, 0
+				model, total, large = nil, 0, 0
 			},
 			"": func(t *rapid.T) {
 				if q.Cost() != total {

@@ -101,6 +101,13 @@ func (c *Conn) Send(f wsframe.Frame) {
 	}
 }
 
+// HasRoom reports whether the outbox can take a frame that could also wait elsewhere.
+func (c *Conn) HasRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.phase == open && c.out.HasRoom(c.mount.server.backlog)
+}
+
 // Close sends a close frame after all queued frames. The connection ends when the
 // client responds, or after [Limits.CloseWait]. Messages that the client sends during
 // this time are dropped, except with [wsframe.CodeRestart]: a client that moves to
