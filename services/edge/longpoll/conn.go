@@ -1,7 +1,6 @@
 package longpoll
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -17,10 +16,6 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
-
-// batchBytes is the approximate maximum size of the messages in one response. A larger
-// message is sent alone.
-const batchBytes = 256 << 10
 
 // lateTime is the time during which POSTs are still handled after a session ended
 // because its client moves to another edge. The client may have sent them before it
@@ -51,19 +46,15 @@ type Conn struct {
 	resumed chan struct{} // capacity one; signals that paused may have changed
 
 	// mu guards the fields below.
-	mu     sync.Mutex
-	outbox backlog.Queue
-	poller *poller   // the waiting GET; nil if there is none
-	seen   time.Time // end of the last poll
-	posts  int       // in progress
-	paused bool
-	ended  bool
-	cause  phx.Ending // reason of the end
-}
-
-// poller is one GET that waits for messages.
-type poller struct {
-	wake chan struct{} // capacity one; signals that the outbox or the session may have changed
+	mu          sync.Mutex
+	outbox      backlog.Queue
+	unconfirmed *batch    // nil for none
+	poller      *poller   // the waiting GET; nil if there is none
+	seen        time.Time // end of the last poll
+	posts       int       // in progress
+	paused      bool
+	ended       bool
+	cause       phx.Ending // reason of the end
 }
 
 func newConn(s *Server, mount string, id uint64, addr netip.Addr) *Conn {
@@ -116,6 +107,13 @@ func (c *Conn) Send(f wsframe.Frame) {
 	case slow:
 		c.server.opts.Slow(c)
 	}
+}
+
+// HasRoom reports whether the outbox can take a frame that could also wait elsewhere.
+func (c *Conn) HasRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.ended && c.outbox.HasRoom(c.server.backlog)
 }
 
 // Close ends the session. The next polls return the queued messages, and then the
@@ -182,73 +180,6 @@ func (c *Conn) end(why phx.Ending) {
 func (c *Conn) wake() {
 	if c.poller != nil {
 		signal(c.poller.wake)
-	}
-}
-
-// poll waits for messages, for at most the window. It ends without messages when ctx
-// ends or when a later poll replaces it.
-func (c *Conn) poll(ctx context.Context) *meshv1.PollResponse {
-	p := &poller{wake: make(chan struct{}, 1)}
-	c.mu.Lock()
-	c.wake()
-	c.poller = p
-	c.mu.Unlock()
-	defer c.leave(p)
-	window := time.NewTimer(c.server.opts.Limits.Window)
-	defer window.Stop()
-	for ctx.Err() == nil {
-		if response := c.tryRespond(p); response != nil {
-			return response
-		}
-		select {
-		case <-p.wake:
-		case <-window.C:
-			return status(http.StatusNoContent)
-		case <-ctx.Done():
-		}
-	}
-	return status(http.StatusNoContent)
-}
-
-// tryRespond returns the response to p, or nil if p must continue to wait.
-func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.poller != p:
-		return status(http.StatusNoContent)
-	case c.outbox.Len() > 0:
-		return c.take()
-	case c.ended:
-		return status(cmp.Or(phx.Endings[c.cause].Status, http.StatusGone))
-	}
-	return nil
-}
-
-// take removes messages from the outbox, up to the size of one response. The caller
-// holds mu.
-func (c *Conn) take() *meshv1.PollResponse {
-	response := status(http.StatusOK)
-	frames, _ := c.outbox.Take(nil)
-	size, read := 0, 0
-	for _, f := range frames {
-		if size += len(f.Payload()); read > 0 && size > batchBytes {
-			break
-		}
-		read += f.Len()
-		response.Messages = append(response.Messages, &meshv1.PollMessage{Data: f.Payload(), Binary: f.Op() == wsframe.Binary})
-	}
-	c.outbox.Progress(read)
-	c.outbox.Written(read)
-	c.outbox.Trim()
-	return response
-}
-
-func (c *Conn) leave(p *poller) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.poller == p {
-		c.poller, c.seen = nil, time.Now()
 	}
 }
 

@@ -31,12 +31,13 @@
 // # Sessions
 //
 // A session is in the memory of one edge. Its token contains the id of this edge and a
-// secret of 128 bits. Other edges forward requests to this edge through a router, so load
+// secret of 126 bits. Other edges forward requests to this edge through a router, so load
 // balancers do not need sticky sessions. A token is valid only for its own mount.
 //
-// HTTP has no acknowledgements. If a connection breaks during the response to a GET, the
-// messages in this response are lost. phoenix.js connects again after that. A GET whose
-// client is known to have disconnected removes no messages from the outbox.
+// Browsers and proxies repeat a GET whose connection broke. Each response with messages
+// therefore changes the token, and a GET with the previous token receives the same messages
+// again. Only the first such response of a session is not repeated; if it is lost, the joins
+// in it time out.
 //
 // # Goroutines
 //

@@ -245,10 +245,15 @@ func (e *edge) post(token string, lines ...string) answer {
 	return e.do(e.t.Context(), http.MethodPost, "vsn=2.0.0&token="+token, strings.Join(lines, "\n"), "Content-Type: "+ndjson)
 }
 
-// want checks the complete body of a response and the elapsed time.
+// want checks the body of a response, except for the receipt in its token, and the elapsed time.
 func (a answer) want(t *testing.T, after time.Duration, body string) {
 	t.Helper()
-	if a.Code != http.StatusOK || a.Body.String() != body || a.after != after {
+	got := a.Body.String()
+	if first, err := parseToken(a.Token); err == nil {
+		first.secret = first.secret.session()
+		got = strings.Replace(got, a.Token, first.String(), 1)
+	}
+	if a.Code != http.StatusOK || got != body || a.after != after {
 		t.Errorf("HTTP %d %s after %s, want %s after %s", a.Code, a.Body, a.after, body, after)
 	}
 }

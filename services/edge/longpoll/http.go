@@ -80,12 +80,15 @@ func (q request) get() {
 		q.open()
 		return
 	}
-	response := q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount})
+	response := q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Renews: true})
 	if response.GetStatus() == http.StatusGone {
 		q.open()
 		return
 	}
 	q.count(outcomeOf(response.GetStatus(), false))
+	if next, err := parseSecret(response.GetSession()); err == nil {
+		t.secret = next
+	}
 	body := pollBody{Messages: []string{}, Status: response.GetStatus(), Token: t.String()}
 	for _, m := range response.GetMessages() {
 		encoded, err := text(m)

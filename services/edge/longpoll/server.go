@@ -108,14 +108,14 @@ func (s *Server) serve(ctx context.Context, key secret, req *meshv1.PollRequest)
 	case req.GetPublish():
 		return c.publish(ctx, req.GetMessages())
 	}
-	return c.poll(ctx)
+	return c.poll(ctx, key, req.GetRenews())
 }
 
 // session returns a session of a mount, or nil if it does not exist.
 func (s *Server) session(key secret, mount string) *Conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.sessions[key]; c != nil && c.mount == mount {
+	if c := s.sessions[key.session()]; c != nil && c.mount == mount {
 		return c
 	}
 	return nil

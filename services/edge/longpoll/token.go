@@ -7,13 +7,30 @@ import (
 	"unicode/utf8"
 )
 
-// secret makes a session token hard to guess.
+// secret makes a session token hard to guess. Its lowest two bits are not random: they are
+// the receipt, which changes with each response that contains messages. The receipt is a
+// part of the secret because edges of every version forward that unchanged.
 type secret [16]byte
+
+const receiptBits = 3
+
+// session returns the secret without a receipt, as in the first token of a session.
+func (s secret) session() secret {
+	s[0] &^= receiptBits
+	return s
+}
+
+// next returns the secret with another receipt. It alternates between two, because browsers
+// cache the result of a CORS preflight for each URL.
+func (s secret) next() secret {
+	s[0] = s[0]&^receiptBits | (1 + s[0]&1)
+	return s
+}
 
 func newSecret() secret {
 	var s secret
 	_, _ = rand.Read(s[:]) // never returns an error
-	return s
+	return s.session()
 }
 
 // String returns the secret as it is sent between edges.

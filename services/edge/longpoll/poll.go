@@ -1,0 +1,115 @@
+package longpoll
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// batchBytes is the approximate maximum size of the messages in one response. A larger
+// message is sent alone.
+const batchBytes = 256 << 10
+
+// poller is one GET that waits for messages.
+type poller struct {
+	wake   chan struct{} // capacity one; signals that the outbox or the session may have changed
+	secret secret        // of the request, with its receipt
+	renews bool          // the response can change the client's token
+}
+
+// batch is the latest response with messages, until a poll with another receipt confirms it.
+type batch struct {
+	secret   secret // of the request
+	messages []*meshv1.PollMessage
+}
+
+// poll waits for messages, for at most the window. It ends without messages when ctx
+// ends or when a later poll replaces it.
+func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollResponse {
+	p := &poller{wake: make(chan struct{}, 1), secret: key, renews: renews}
+	c.mu.Lock()
+	c.wake()
+	c.poller = p
+	if c.unconfirmed != nil && c.unconfirmed.secret != key {
+		c.unconfirmed = nil
+	}
+	c.mu.Unlock()
+	defer c.leave(p)
+	window := time.NewTimer(c.server.opts.Limits.Window)
+	defer window.Stop()
+	for ctx.Err() == nil {
+		if response := c.tryRespond(p); response != nil {
+			return response
+		}
+		select {
+		case <-p.wake:
+		case <-window.C:
+			return status(http.StatusNoContent)
+		case <-ctx.Done():
+		}
+	}
+	return status(http.StatusNoContent)
+}
+
+// tryRespond returns the response to p, or nil if p must continue to wait.
+func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.poller != p:
+		return status(http.StatusNoContent)
+	case c.unconfirmed != nil:
+		return c.respond(p, c.unconfirmed.messages)
+	case c.outbox.Len() > 0:
+		return c.respond(p, c.take())
+	case c.ended:
+		return status(cmp.Or(phx.Endings[c.cause].Status, http.StatusGone))
+	}
+	return nil
+}
+
+// respond returns messages, and keeps them for a repetition of the request. A request without
+// a receipt is never a repetition, because some clients keep their first token. The caller
+// holds mu.
+func (c *Conn) respond(p *poller, messages []*meshv1.PollMessage) *meshv1.PollResponse {
+	response := &meshv1.PollResponse{Status: http.StatusOK, Messages: messages}
+	c.unconfirmed = nil
+	if p.renews {
+		response.Session = p.secret.next().String()
+		if p.secret != c.secret {
+			c.unconfirmed = &batch{p.secret, messages}
+		}
+	}
+	return response
+}
+
+// take removes messages from the outbox, up to the size of one response. The caller
+// holds mu.
+func (c *Conn) take() (messages []*meshv1.PollMessage) {
+	frames, _ := c.outbox.Take(nil)
+	size, read := 0, 0
+	for _, f := range frames {
+		if size += len(f.Payload()); read > 0 && size > batchBytes {
+			break
+		}
+		read += f.Len()
+		messages = append(messages, &meshv1.PollMessage{Data: f.Payload(), Binary: f.Op() == wsframe.Binary})
+	}
+	c.outbox.Progress(read)
+	c.outbox.Written(read)
+	c.outbox.Trim()
+	return messages
+}
+
+func (c *Conn) leave(p *poller) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.poller == p {
+		c.poller, c.seen = nil, time.Now()
+	}
+}
