@@ -49,7 +49,7 @@ type Namespace struct {
 	Topics   string        `conf:"topics" usage:"topics of this namespace: an exact name, a prefix such as room:*, or * for all"`
 	Join     Join          `conf:"join" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend"`
 	Push     Push          `conf:"push" usage:"rule for pushes: relay broadcasts them, relay_others does the same without the sender, deny rejects them, handler calls the backend"`
-	Handler  string        `conf:"handler" usage:"gRPC target of the backend that decides, such as dns:///chat:50051"`
+	Handler  string        `conf:"handler" usage:"URL or gRPC target of the backend that decides, such as https://app.example/skein or dns:///chat:50051"`
 	Timeout  time.Duration `conf:"timeout" usage:"timeout for calls of the handler"`
 	Dialect  Dialect       `conf:"dialect" usage:"supabase for clients of Supabase's realtime-js; empty for stock Phoenix"`
 	Presence Presence      `conf:"presence"`
@@ -144,7 +144,7 @@ func (n *Namespace) Validate() error {
 		"push: %q is none of relay, relay_others, deny and handler", n.Push)
 	check(n.Dialect == DialectPhoenix || n.Dialect == DialectSupabase, "dialect: %q is not supabase", n.Dialect)
 	needs := n.Join == JoinHandler || n.Push == PushHandler || n.Presence.Key == KeyHandler
-	check(!needs || n.Handler != "", "handler: a gRPC target is required, because join, push or presence uses it")
+	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
 	check(needs || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
 	n.Presence.validate(check)

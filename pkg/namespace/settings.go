@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // configure both.
 type Settings struct {
 	Namespaces     []Namespace   `conf:"namespaces" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
-	ConnectHandler string        `conf:"connect-handler" usage:"gRPC target of the backend that authorizes client connections and origins, such as dns:///chat:50051; routers call it"`
+	ConnectHandler string        `conf:"connect-handler" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" usage:"timeout for calls of connect-handler"`
 }
 
@@ -45,18 +46,26 @@ func (s Settings) Validate() error {
 
 func twice(topics string) error { return fmt.Errorf("namespaces: %q is given twice", topics) }
 
-// checkTarget detects mistakes that gRPC would only report as a name that does not
-// resolve: an HTTP URL, a space, or a missing port.
+// httpURL matches the URLs of handlers: credentials, a host, a port, and a path with a query.
+var httpURL = regexp.MustCompile(`(?i)^https?://(([\w.~!$&'()*+,;=:@-]|%[0-9a-f]{2})*@)?([\pL\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5})?([/?]([^#%\pC]|%[0-9a-f]{2})*)?$`)
+
+// checkTarget detects mistakes that would only be reported as a name that does not resolve.
 func checkTarget(name, target string) error {
-	const like = "want host:port or a gRPC target such as dns:///chat:50051"
-	scheme, _, hasScheme := strings.Cut(target, "://")
+	scheme, _, hasScheme := strings.Cut(strings.ToLower(target), ":/")
+	var problem string
 	switch {
 	case strings.ContainsAny(target, " \t\r\n"):
-		return fmt.Errorf("%s: %q has a space: %s", name, target, like)
+		problem = "has a space"
+	case httpURL.MatchString(target):
+		return nil
 	case hasScheme && (scheme == "http" || scheme == "https"):
-		return fmt.Errorf("%s: %q is an HTTP URL: %s", name, target, like)
+		problem = "is not a valid URL"
+	case !hasScheme && strings.Contains(target, "/") && !strings.HasPrefix(target, "unix"):
+		problem = "has a path, but no http:// or https://"
 	case !strings.Contains(target, ":"):
-		return fmt.Errorf("%s: %q has no port: %s", name, target, like)
+		problem = "has no port"
+	default:
+		return nil
 	}
-	return nil
+	return fmt.Errorf("%s: %q %s: want a URL such as https://app.example/skein, or a gRPC target such as chat:50051", name, target, problem)
 }

@@ -80,7 +80,7 @@ namespaces:
 
 func TestEveryProblemOfSettings(t *testing.T) {
 	_, err := load(t, `
-connect_handler: http://chat
+connect_handler: http:/chat
 connect_timeout: 0s
 namespaces:
   - {topics: "room:*", join: handler, handler: chat}
@@ -92,7 +92,7 @@ namespaces:
 	if !errors.As(err, &bad) {
 		t.Fatal(err)
 	}
-	const like = ": want host:port or a gRPC target such as dns:///chat:50051"
+	const like = ": want a URL such as https://app.example/skein, or a gRPC target such as chat:50051"
 	want := []string{
 		`namespace "room:*": handler: "chat" has no port` + like,
 		`namespace "room:*": join: "some" is none of open, token and handler`,
@@ -102,7 +102,7 @@ namespaces:
 		`namespace "a*b": handler: it is not used; set join or push to handler, or omit it`,
 		`namespace "a*b": handler: "chat :1" has a space` + like,
 		`namespace "": topics: an exact name, a prefix such as room:*, or * is required`,
-		`connect-handler: "http://chat" is an HTTP URL` + like,
+		`connect-handler: "http:/chat" is not a valid URL` + like,
 		`connect-timeout: must be positive, got 0s`,
 	}
 	if !slices.Equal(bad.Problems, want) {
@@ -113,5 +113,19 @@ namespaces:
 func TestDefaultSettingsAreValid(t *testing.T) {
 	if err := namespace.DefaultSettings().Validate(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestTargetsOfHandlers(t *testing.T) {
+	for target, valid := range map[string]bool{
+		"https://app.example/skein": true, "HTTP://web_1:8000": true, "http://[::1]:80/a%20b/": true, "https://u:p%2F@app/api?code=a=": true,
+		"chat:50051": true, "dns:///chat:1": true, "unix:run/chat.sock": true, "http:50051": true,
+		"http://": false, "http://app:port/": false, "http://app/#join": false, "http://app/100%": false, "localhost:8000/skein": false,
+	} {
+		s := namespace.DefaultSettings()
+		s.ConnectHandler = target
+		if err := s.Validate(); (err == nil) != valid {
+			t.Errorf("%s: got %v", target, err)
+		}
 	}
 }

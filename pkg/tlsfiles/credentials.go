@@ -31,7 +31,24 @@ func (f *Files) ServerCredentials(strict bool, refusals *refusal.Log) credential
 
 // ClientCredentials protects connections to gRPC servers with TLS 1.3.
 func (f *Files) ClientCredentials(refusals *refusal.Log) credentials.TransportCredentials {
-	return &transport{files: f, name: f.settings.Name, refusals: refusals}
+	return &transport{files: f, name: f.settings.Name, oldest: tls.VersionTLS13, refusals: refusals}
+}
+
+// BackendCredentials is [Files.ClientCredentials] for servers outside the fleet. It also
+// accepts TLS 1.2, which is all that many proxies support.
+func (f *Files) BackendCredentials(refusals *refusal.Log) credentials.TransportCredentials {
+	return &transport{files: f, name: f.settings.Name, oldest: tls.VersionTLS12, refusals: refusals}
+}
+
+// BackendConfig returns a configuration with the current certificates, for a connection to a
+// server outside the fleet.
+func (f *Files) BackendConfig() *tls.Config {
+	m := f.current()
+	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: m.authorities}
+	if m.certificate != nil {
+		config.Certificates = []tls.Certificate{*m.certificate}
+	}
+	return config
 }
 
 // transport creates a new TLS configuration for each handshake. Sessions are not resumed,
@@ -40,16 +57,14 @@ type transport struct {
 	files    *Files
 	clients  tls.ClientAuthType
 	name     string
+	oldest   uint16 // minimum version of TLS for a client
 	refusals *refusal.Log
 }
 
 // ClientHandshake implements [credentials.TransportCredentials].
 func (t *transport) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	m := t.files.current()
-	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: m.authorities}
-	if m.certificate != nil {
-		config.Certificates = []tls.Certificate{*m.certificate}
-	}
+	config := t.files.BackendConfig()
+	config.MinVersion = max(config.MinVersion, t.oldest)
 	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, cmp.Or(t.name, authority), conn)
 	if err != nil {
 		t.refused(ctx, conn, err, "TLS: server refused")

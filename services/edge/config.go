@@ -3,6 +3,7 @@ package edge
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -204,8 +205,12 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		errs = append(errs, m.inherit(Default().MountOptions).validate(fmt.Sprintf("mount %q: ", m.Path)))
 	}
 	tokens := c.Sockets.Config
+	connects := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })
 	for _, m := range c.mounts() {
-		check(!m.CallsHandler() || c.ConnectHandler != "", "mount %q: connect-handler is empty; set it to the gRPC target of the backend, such as dns:///chat:50051", m.Path)
+		check(!m.CallsHandler() || c.ConnectHandler != "", "mount %q: connect-handler is empty; set it to the URL or gRPC target of the backend, such as dns:///chat:50051", m.Path)
+		check(!m.ExposesCookies(), "mount %q: connect-cookies needs an origin check, or any web page could connect as its visitor; list your origins in check-origin", m.Path)
+		check(len(m.ConnectCookies)+len(m.ConnectHeaders) == 0 || connects,
+			"mount %q: only the connect handler receives connect-cookies and connect-headers; set connect to handler", m.Path)
 		check(m.Connect != admit.ConnectToken || tokens.Enabled(),
 			"mount %q: connect is token, but there are no keys to verify tokens; set token-keys or token-jwks", m.Path)
 	}

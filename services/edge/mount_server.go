@@ -78,6 +78,7 @@ func (p *mountServer) sockets() socket.Mount {
 func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
 	ctx = p.edge.within(ctx, r)
 	client, refusal := p.authorizer.Admit(ctx, r)
+	r.AllHeaders = nil
 	if refusal.Status != 0 {
 		return nil, refusal
 	}

@@ -32,7 +32,8 @@ type Config struct {
 
 	bridge.Options
 
-	HandlerCA string `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls handlers without TLS"`
+	HandlerCA     string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
+	HandlerSecret []string `conf:"handler-secret" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
 }
 
 // Limits has the maximum sizes of queues and the maximum number of concurrent calls.
@@ -65,8 +66,11 @@ func (c Config) Validate() error {
 	if c.HistoryWait < 0 {
 		err = errors.Join(err, fmt.Errorf("history-wait: must be 0 or more, got %d", c.HistoryWait))
 	}
-	return errors.Join(c.validateHTTP(), err, c.Config.Validate(), c.Settings.Validate(), c.Options.Validate(), c.Limits.Validate())
+	return errors.Join(c.validateHTTP(), err, c.Config.Validate(), c.proxy().Validate(), c.Options.Validate(), c.Limits.Validate())
 }
+
+// Warnings returns the settings that are risky or have no effect.
+func (c Config) Warnings() []conf.Warning { return c.proxy().Unprotected(c.HandlerCA != "") }
 
 func (c Config) validateHTTP() error {
 	if c.HTTP == "" {

@@ -21,7 +21,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
-	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -48,7 +47,7 @@ type Deps struct {
 	Membership cluster.Membership
 	Joined     func() bool                                    // reports whether the membership has reached its seeds; nil means that it has none
 	Dial       func(address string) (*grpc.ClientConn, error) // connects to other routers and presence instances; nil for [rpc.Dial]
-	Handlers   func(target string) (*grpc.ClientConn, error)  // connects to backends; nil for [handlers.Dial]
+	Handlers   func(target string) (*grpc.ClientConn, error)  // connects to gRPC backends; nil for [handlers.Dial]
 	Security   rpc.Security                                   // for the gRPC services and the default of Dial
 	Register   func(grpc.ServiceRegistrar)                    // registers additional services; may be nil
 	Histories  history.Store                                  // keeps the histories; nil keeps them in memory
@@ -92,7 +91,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log})
-	proxy, err := handlers.New(handlers.Config{Settings: cfg.Settings, Calls: cfg.HandlerCalls}, handlers.Deps{Dial: deps.Handlers, Meter: tel.Meter, Log: tel.Log})
+	proxy, err := deps.newProxy(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -158,11 +157,6 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 	if d.Register == nil {
 		d.Register = func(grpc.ServiceRegistrar) {}
 	}
-	if d.Handlers == nil {
-		if d.Handlers, err = d.toHandlers(cfg); err != nil {
-			return d, err
-		}
-	}
 	if d.Histories == nil {
 		if d.Histories, err = cfg.openStore(d.Telemetry.Log); err != nil {
 			return d, err
@@ -172,22 +166,6 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 		err = observeStore(d.Telemetry.Meter, d.Histories)
 	}
 	return d, err
-}
-
-// toHandlers returns the function that connects to backends. It uses TLS if
-// handler-tls-ca is set. Backends can then request the certificate of this router.
-func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (func(target string) (*grpc.ClientConn, error), error) {
-	if cfg.HandlerCA != "" {
-		files, err := tlsfiles.Load(tlsfiles.TLS{Cert: cfg.Cert, Key: cfg.Key, CA: cfg.HandlerCA}, d.Telemetry.Log)
-		if err != nil {
-			return nil, fmt.Errorf("handler-tls-ca: %w", err)
-		}
-		if err := files.Observe(d.Telemetry.Meter); err != nil {
-			return nil, err
-		}
-		extra = append(extra, grpc.WithTransportCredentials(files.ClientCredentials(d.Security.Refusals())))
-	}
-	return handlers.Dial(d.Telemetry, extra...), nil
 }
 
 // meshService serves edges and peers.

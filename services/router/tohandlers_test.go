@@ -41,12 +41,12 @@ func TestHandlersWithTLS(t *testing.T) {
 		} {
 			cfg := Default()
 			cfg.TLS, cfg.HandlerCA = own, ca
-			dial, err := Deps{Telemetry: telemetry.Nop()}.toHandlers(cfg, grpc.WithContextDialer(
+			deps, err := Deps{Telemetry: telemetry.Nop()}.toHandlers(cfg, grpc.WithContextDialer(
 				func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 			if err != nil {
 				t.Fatal(err)
 			}
-			conn, err := dial("passthrough:///chat:50051")
+			conn, err := deps.Dial("passthrough:///chat:50051")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -227,7 +227,7 @@ func (g *Authorizer) connect(ctx context.Context, r *handshake.Request, client s
 	if client.Grant != nil {
 		claims = client.Grant.Claims
 	}
-	a, err := g.deps.Backend.Connect(ctx, r, claims)
+	a, err := g.deps.Backend.Connect(ctx, g.config.forwarded(r), claims)
 	switch {
 	case err != nil:
 		return client, unavailable(handlerUnavailable, err)

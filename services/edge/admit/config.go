@@ -21,6 +21,8 @@ const (
 type Config struct {
 	CheckOrigin       []string `conf:"check-origin" usage:"allowed origins of web pages: own allows the host of the request (localhost and 127.0.0.1 are the same), conn also requires its scheme and port, off allows all, handler calls the backend, or a list such as https://example.com,//*.example.org,file://"`
 	Connect           Connect  `conf:"connect" usage:"condition for connections: open accepts all clients, token requires a valid token, handler calls the backend"`
+	ConnectCookies    []string `conf:"connect-cookies" usage:"cookies of the client that the connect handler receives, by name or as a prefix with *, such as sessionid; check-origin must not be off"`
+	ConnectHeaders    []string `conf:"connect-headers" usage:"headers of the client that the connect handler receives, such as authorization,accept-language"`
 	TokenParam        string   `conf:"token-param" usage:"name of the URL parameter with the client's token; the authToken of phoenix.js has priority"`
 	ExplainRejections bool     `conf:"explain-rejections" usage:"give clients without a valid token, or rejected by the handler, a socket on which every join fails with the reason; otherwise they get status 403 as from Phoenix, and phoenix.js in a browser cannot read the reason"`
 	FilterParams      []string `conf:"filter-params" usage:"words; parameters whose name contains one of them are logged without their value"`
@@ -45,6 +47,7 @@ func (c *Config) Validate() error {
 	p.Check(slices.Contains([]Connect{ConnectOpen, ConnectToken, ConnectHandler}, c.Connect), "connect: %q is none of open, token and handler", c.Connect)
 	p.Check(c.TokenParam != "", "token-param: a name is required")
 	p.Check(!slices.Contains(c.FilterParams, ""), "filter-params: words must not be empty")
+	c.validateForwarding(&p)
 	return p.Err()
 }
 

@@ -100,7 +100,7 @@ func params(r *handshake.Request) map[string]string {
 
 // info returns the configured parts of a request.
 func (c *Callout) info(r *handshake.Request) *handlerv1.ConnectInfo {
-	info := &handlerv1.ConnectInfo{Transport: string(r.Transport), Origin: clean(r.Origin)}
+	info := &handlerv1.ConnectInfo{Transport: string(r.Transport), Origin: clean(r.Origin), Cookies: r.Cookies, Headers: r.Forwarded}
 	if r.URL != nil {
 		info.Mount = clean(strings.TrimSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/"+string(r.Transport)))
 		if c.infoParts[URI] {

@@ -33,6 +33,10 @@ type Request struct {
 	HasOrigin  bool   // also true for an empty Origin header
 	AuthToken  string // authToken of phoenix.js, or ""
 	Header     http.Header
+
+	AllHeaders http.Header       // includes cookies and credentials; nil after the decision about the client
+	Cookies    map[string]string // chosen from AllHeaders, only for the connect handler
+	Forwarded  map[string]string // headers that are chosen in the same way, by their names in lower case
 }
 
 // Refusal is a response that rejects the connection.

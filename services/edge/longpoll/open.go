@@ -106,7 +106,8 @@ func (q request) handshake() (*handshake.Request, bool) {
 	if r.TLS != nil {
 		u.Scheme = "https"
 	}
-	header := handshake.VisibleHeader(cloneHeader(r.Header))
+	all := cloneHeader(r.Header)
+	header := handshake.VisibleHeader(all)
 	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // zero if the peer has no IP address
 	return &handshake.Request{
 		Connection: q.server.opts.NextID(),
@@ -119,6 +120,7 @@ func (q request) handshake() (*handshake.Request, bool) {
 		HasOrigin:  len(header.Values("Origin")) > 0,
 		AuthToken:  strings.Clone(r.Header.Get(authHeader)),
 		Header:     header,
+		AllHeaders: all,
 	}, true
 }
 

@@ -181,9 +181,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 	}
 	all := http.Header{}
 	for name, value := range head.All() {
-		if handshake.Visible(string(name)) {
-			all.Add(string(name), string(value))
-		}
+		all.Add(string(name), string(value))
 	}
 	header := handshake.VisibleHeader(all)
 	_, hasOrigin := header["Origin"]
@@ -196,6 +194,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 		Origin:     header.Get("Origin"),
 		HasOrigin:  hasOrigin,
 		Header:     header,
+		AllHeaders: all,
 	}, nil
 }
 

@@ -1,12 +1,14 @@
 package handlers
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
@@ -57,13 +59,44 @@ const serviceConfig = `{
 
 // Dial returns the function that connects a proxy to a backend, see [Deps].
 func Dial(tel *telemetry.Telemetry, extra ...grpc.DialOption) func(target string) (*grpc.ClientConn, error) {
-	options := append([]grpc.DialOption{rpc.Traced(tel)}, extra...)
+	options := append([]grpc.DialOption{rpc.Traced(tel), grpc.WithResolvers(polling{resolver.Get("dns")})}, extra...)
 	return func(target string) (*grpc.ClientConn, error) {
 		if strings.HasPrefix(target, "xds:") && resolver.Get("xds") == nil {
 			return nil, fmt.Errorf("this program does not support the target %s: start skein-router, or use host:port", target)
 		}
 		return rpc.DialBackend(target, serviceConfig, options...)
 	}
+}
+
+// transport is the connection to a backend, over gRPC or HTTP.
+type transport interface {
+	grpc.ClientConnInterface
+	// Check returns the reason why the backend cannot receive calls, or nil.
+	Check(ctx context.Context) error
+	Close() error
+}
+
+// grpcTransport is the connection to a gRPC backend.
+type grpcTransport struct{ *grpc.ClientConn }
+
+// Check implements transport. Any response proves that the backend is alive, even
+// UNIMPLEMENTED.
+func (t grpcTransport) Check(ctx context.Context) error {
+	resp, err := healthv1.NewHealthClient(t).Check(ctx, &healthv1.HealthCheckRequest{})
+	switch status.Code(err) { //nolint:exhaustive // any other code is a response
+	case codes.Unavailable, codes.DeadlineExceeded:
+		return err
+	}
+	if resp.GetStatus() == healthv1.HealthCheckResponse_NOT_SERVING {
+		return status.Error(codes.Unavailable, "its health check returns NOT_SERVING")
+	}
+	return nil
+}
+
+// client has the methods of a backend.
+type client struct {
+	handlerv1.ChannelHandlerClient
+	handlerv1.EventServiceClient
 }
 
 // errStopping is the error of calls that arrive after Run has returned.
@@ -73,20 +106,20 @@ var errStopping = status.Error(codes.Unavailable, "this router is stopping")
 // so that a backend that does not respond cannot block calls to other backends.
 type backend struct {
 	// Static after construction.
-	target string
-	dial   func(target string) (*grpc.ClientConn, error)
+	target string // without passwords
+	dial   func() (transport, error)
 	limit  int
 	health *backendHealth
 
-	mu       sync.Mutex       // guards the fields below
-	conn     *grpc.ClientConn // nil until the first call
+	mu       sync.Mutex // guards the fields below
+	conn     transport  // nil until the first call
 	inFlight int
 	closed   bool
 }
 
 // enter begins a call. The caller must call leave after the call, unless enter returns
 // an error.
-func (b *backend) enter() (handlerv1.ChannelHandlerClient, error) {
+func (b *backend) enter() (transport, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.inFlight >= b.limit {
@@ -97,11 +130,11 @@ func (b *backend) enter() (handlerv1.ChannelHandlerClient, error) {
 		return nil, err
 	}
 	b.inFlight++
-	return handlerv1.NewChannelHandlerClient(conn), nil
+	return conn, nil
 }
 
 // connection returns the connection for health checks, which have no limit.
-func (b *backend) connection() (*grpc.ClientConn, error) {
+func (b *backend) connection() (transport, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.openConn()
@@ -109,12 +142,12 @@ func (b *backend) connection() (*grpc.ClientConn, error) {
 
 // openConn returns the connection, and creates it for the first call. The caller holds
 // mu.
-func (b *backend) openConn() (*grpc.ClientConn, error) {
+func (b *backend) openConn() (transport, error) {
 	switch {
 	case b.closed:
 		return nil, errStopping
 	case b.conn == nil:
-		conn, err := b.dial(b.target)
+		conn, err := b.dial()
 		if err != nil {
 			return nil, status.Errorf(codes.Internal, "handler: %v", err)
 		}

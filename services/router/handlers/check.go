@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // Limits of a response of a backend.
@@ -23,15 +24,11 @@ const (
 	MaxReason   = 4096    // bytes of the reason of a rejection
 )
 
-// responseError describes an invalid field of a response. It never contains a payload,
-// because errors are logged.
-type responseError struct{ field, problem string }
-
-// Error implements error.
-func (b responseError) Error() string { return b.field + ": " + b.problem }
+// responseError describes an invalid field of a response, in both transports.
+type responseError = webhook.InvalidError
 
 func bad(field, format string, args ...any) error {
-	return responseError{field, fmt.Sprintf(format, args...)}
+	return responseError{Field: field, Problem: fmt.Sprintf(format, args...)}
 }
 
 func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {

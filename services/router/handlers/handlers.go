@@ -1,6 +1,6 @@
 // Package handlers forwards calls of edges to backends. Edges call skein.handler.v1 on
 // a router. The router calls the handler of the topic's namespace, or the connect
-// handler for new sockets.
+// handler for new sockets. A handler is a gRPC target or an HTTP URL.
 //
 // Edges do not call backends directly for two reasons: a backend has connections only
 // from the routers, which are fewer than the edges, and timeouts, retries, the circuit
@@ -12,6 +12,7 @@ package handlers
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -23,10 +24,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // DefaultCalls is the default of [Config.Calls].
@@ -36,12 +39,14 @@ const DefaultCalls = 1024
 type Config struct {
 	namespace.Settings
 
-	Calls int // maximum number of concurrent calls to one target; further calls are rejected
+	Calls   int      // maximum number of concurrent calls to one target; further calls are rejected
+	Secrets []string // sign the requests to HTTP handlers
 }
 
 // Deps are the dependencies of a proxy.
 type Deps struct {
 	Dial  func(target string) (*grpc.ClientConn, error) // see [Dial]
+	TLS   func() *tls.Config                            // for https:// handlers; nil trusts the authorities of the system
 	Meter metric.Meter
 	Log   *slog.Logger
 }
@@ -79,19 +84,22 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 		namespaces: set, backends: map[string]*backend{},
 		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, metrics: m,
 	}
-	add := func(target, topics string) {
-		if target == "" {
-			return
-		}
-		if p.backends[target] == nil {
-			p.backends[target] = &backend{target: target, dial: deps.Dial, limit: cfg.Calls, health: &backendHealth{target: target, log: deps.Log}}
-		}
-		h := p.backends[target].health
-		h.topics = append(h.topics, topics)
+	secrets, err := cfg.secrets()
+	if err != nil {
+		return nil, err
 	}
-	add(cfg.ConnectHandler, "new sockets")
-	for _, n := range set.All() {
-		add(n.Handler, n.Topics)
+	for target, uses := range cfg.uses() {
+		shown := conf.Redact(target)
+		dial := func() (transport, error) {
+			if base, ok := httpURL(target); ok {
+				return webhook.New(base, webhook.Config{
+					Secrets: secrets, TLS: deps.TLS, Calls: cfg.Calls, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
+				}), nil
+			}
+			conn, err := deps.Dial(target)
+			return grpcTransport{conn}, err
+		}
+		p.backends[target] = &backend{target: shown, dial: dial, limit: cfg.Calls, health: &backendHealth{target: shown, topics: uses, log: deps.Log}}
 	}
 	return p, nil
 }
@@ -124,7 +132,7 @@ func (p *Proxy) Findings() []*adminv1.Finding {
 
 // Connect implements skein.handler.v1.
 func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return forward(ctx, p.connectRoute("connect"), req, handlerv1.ChannelHandlerClient.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+	return forward(ctx, p.connectRoute("connect"), req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
 		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
 			return &handlerv1.ConnectResponse{Rejection: r}
@@ -134,7 +142,7 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 
 // Join implements skein.handler.v1.
 func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	resp, err := forward(ctx, p.topicRoute("join", req.GetCaller()), req, handlerv1.ChannelHandlerClient.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+	resp, err := forward(ctx, p.topicRoute("join", req.GetCaller()), req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check:  checkJoin,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
 	})
@@ -146,7 +154,7 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 
 // Push implements skein.handler.v1.
 func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	return forward(ctx, p.topicRoute("push", req.GetCaller()), req, handlerv1.ChannelHandlerClient.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+	return forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
 		check: checkPush,
 		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse {
 			return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
@@ -156,12 +164,12 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 
 // Leave implements skein.handler.v1.
 func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	return forward(ctx, p.topicRoute("leave", req.GetCaller()), req, handlerv1.ChannelHandlerClient.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+	return forward(ctx, p.topicRoute("leave", req.GetCaller()), req, client.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
 }
 
 // CheckOrigin implements skein.handler.v1.
 func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
-	return forward(ctx, p.connectRoute("check_origin"), req, handlerv1.ChannelHandlerClient.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+	return forward(ctx, p.connectRoute("check_origin"), req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
 		reject: func(r *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
 			return &handlerv1.CheckOriginResponse{Rejection: r}
 		},
@@ -205,7 +213,7 @@ type response[Req, Resp any] struct {
 // the deadline of ctx, whichever is earlier.
 func forward[Req, Resp any](
 	ctx context.Context, r route, req *Req,
-	call func(handlerv1.ChannelHandlerClient, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
+	call func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
 	handle response[Req, Resp],
 ) (*Resp, error) {
 	if r.backend == nil {
@@ -213,7 +221,7 @@ func forward[Req, Resp any](
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
-	client, err := r.backend.enter()
+	conn, err := r.backend.enter()
 	if err != nil {
 		outcome := outcomeOf(ctx, err)
 		r.metrics.count(ctx, r.method, r.backend.target, outcome)
@@ -224,7 +232,7 @@ func forward[Req, Resp any](
 	done := r.metrics.begin(ctx, r.method, r.backend.target)
 	within, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	resp, err := call(client, within, req)
+	resp, err := call(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, within, req)
 	if r := rejectionOf(err); r != nil && handle.reject != nil {
 		resp, err = handle.reject(r), nil
 	}

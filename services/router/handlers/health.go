@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -151,8 +149,7 @@ func (b *backend) watch(ctx context.Context) error {
 	}
 }
 
-// check sends one health check. Any response proves that the backend is alive, even
-// UNIMPLEMENTED.
+// check sends one health check.
 func (b *backend) check(ctx context.Context) error {
 	conn, err := b.connection()
 	if err != nil {
@@ -160,13 +157,5 @@ func (b *backend) check(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	resp, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
-	switch status.Code(err) { //nolint:exhaustive // any other code is a response
-	case codes.Unavailable, codes.DeadlineExceeded:
-		return err //nolint:wrapcheck // health logs it with the target
-	}
-	if resp.GetStatus() == healthv1.HealthCheckResponse_NOT_SERVING {
-		return status.Error(codes.Unavailable, "its health check returns NOT_SERVING")
-	}
-	return nil
+	return conn.Check(ctx)
 }

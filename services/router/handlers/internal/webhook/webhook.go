@@ -1,0 +1,159 @@
+// Package webhook makes the calls of skein.handler.v1 as JSON over HTTP. A [Conn] takes the
+// place of a gRPC connection and returns the same status codes, so limits, metrics and the
+// validation of responses do not depend on the transport.
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/version"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+// Config configures the calls to one backend.
+type Config struct {
+	Secrets     Secrets
+	TLS         func() *tls.Config // returns the current certificates; nil trusts the authorities of the system
+	Calls       int                // maximum number of concurrent calls, which the caller enforces
+	MaxResponse int64              // bytes
+	Log         *slog.Logger
+}
+
+// endpoint is the HTTP form of a method.
+type endpoint struct {
+	path     string // below the URL of the backend
+	once     bool   // the backend must not receive a call twice
+	optional bool   // the backend may respond with 404
+}
+
+var endpoints = map[string]endpoint{ //nolint:gochecknoglobals // a constant table
+	handlerv1.ChannelHandler_Connect_FullMethodName:     {path: "/connect"},
+	handlerv1.ChannelHandler_CheckOrigin_FullMethodName: {path: "/check-origin"},
+	handlerv1.ChannelHandler_Join_FullMethodName:        {path: "/join"},
+	handlerv1.ChannelHandler_Push_FullMethodName:        {path: "/push", once: true},
+	handlerv1.ChannelHandler_Leave_FullMethodName:       {path: "/leave", optional: true},
+	handlerv1.EventService_HandleEvents_FullMethodName:  {path: "/events"},
+}
+
+// Conn calls one backend. All methods may be called concurrently.
+type Conn struct {
+	cfg     Config
+	base    *url.URL
+	pool    pool
+	retries retries
+	large   chan struct{} // has an element for each large response that is being read
+	csrf    sync.Once     // logs that the backend requires a CSRF token
+}
+
+// New returns a connection to the backend at an HTTP URL. It does not connect yet.
+func New(base *url.URL, cfg Config) *Conn {
+	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, size: cfg.Calls}, large: make(chan struct{}, largeResponses)}
+}
+
+// Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status or an [InvalidError].
+func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+	at, known := endpoints[method]
+	req, isRequest := args.(proto.Message)
+	resp, isResponse := reply.(proto.Message)
+	if !known || !isRequest || !isResponse {
+		return status.Errorf(codes.Unimplemented, "%s has no HTTP form", method)
+	}
+	ctx, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
+	defer span.End()
+	body := appendMessage(make([]byte, 0, 512), req.ProtoReflect())
+	header := c.header(ctx, req, body)
+	err := c.retries.do(ctx, at.once, func() error { return c.post(ctx, at, header, body, resp) })
+	telemetry.Fail(span, err)
+	return err
+}
+
+// header returns the header for all attempts of a call.
+func (c *Conn) header(ctx context.Context, req proto.Message, body []byte) http.Header {
+	h := http.Header{"User-Agent": {"skein/" + version.Version}}
+	if connect, ok := req.(*handlerv1.ConnectRequest); ok {
+		forward(h, connect.GetInfo())
+	}
+	h.Set("Content-Type", "application/json")
+	h.Set("Accept", "application/json") // otherwise Laravel and Rails redirect to their login page
+	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
+	c.cfg.Secrets.sign(h, "msg_"+rand.Text(), time.Now(), body)
+	return h
+}
+
+// forward adds the chosen cookies and headers of a client, so that the session middleware of
+// the backend finds them. A value that HTTP does not allow is only in the body.
+func forward(h http.Header, info *handlerv1.ConnectInfo) {
+	set := func(name, value string) {
+		if value != "" && !strings.ContainsFunc(value, unicode.IsControl) {
+			h.Set(name, value)
+		}
+	}
+	for name, value := range info.GetHeaders() {
+		set(name, value)
+	}
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(info.GetCookies())) {
+		pairs = append(pairs, name+"="+info.GetCookies()[name])
+	}
+	set("Cookie", strings.Join(pairs, "; "))
+}
+
+// post makes one attempt. A transport, unlike a client, follows no redirects.
+func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body []byte, into proto.Message) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base.JoinPath(at.path).String(), bytes.NewReader(body))
+	if err != nil {
+		return status.Errorf(codes.Internal, "POST %s: %v", at.path, err)
+	}
+	req.Header = header
+	if user := c.base.User; user != nil {
+		password, _ := user.Password()
+		req.Header = header.Clone() // the transport may still read that of an earlier attempt
+		req.SetBasicAuth(user.Username(), password)
+	}
+	resp, err := c.pool.current().RoundTrip(req)
+	if err != nil {
+		return interrupted(ctx, "POST "+at.path+": no response", err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	return c.receive(ctx, at, resp, into)
+}
+
+// NewStream implements [grpc.ClientConnInterface].
+func (*Conn) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, status.Error(codes.Unimplemented, "streams have no HTTP form")
+}
+
+// Check reports whether the backend accepts connections. It sends no request, which would
+// fill the log of the backend, or start a function that is paid by the call.
+func (c *Conn) Check(ctx context.Context) error {
+	if err := c.pool.probe(ctx, c.base); err != nil {
+		return interrupted(ctx, "no connection", err)
+	}
+	return nil
+}
+
+// Close closes the connections that have no call.
+func (c *Conn) Close() error {
+	c.pool.current().CloseIdleConnections()
+	return nil
+}

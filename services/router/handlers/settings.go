@@ -1,0 +1,67 @@
+package handlers
+
+import (
+	"fmt"
+	"net"
+	"net/url"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+)
+
+// Validate reports an invalid secret, or else all errors in the settings.
+func (c Config) Validate() error {
+	if _, err := c.secrets(); err != nil {
+		return err
+	}
+	return c.Settings.Validate()
+}
+
+func (c Config) secrets() (webhook.Secrets, error) {
+	keys, err := webhook.ParseSecrets(c.Secrets)
+	if err != nil {
+		return nil, fmt.Errorf("handler-secret: %w", err)
+	}
+	return keys, nil
+}
+
+// uses returns what each target decides about, for operators.
+func (c Config) uses() map[string][]string {
+	uses := map[string][]string{c.ConnectHandler: {"new sockets"}}
+	for _, n := range c.Namespaces {
+		uses[n.Handler] = append(uses[n.Handler], n.Topics)
+	}
+	delete(uses, "")
+	return uses
+}
+
+// Unprotected returns warnings about requests to HTTP handlers. withCA reports whether
+// handler-tls-ca is set.
+func (c Config) Unprotected(withCA bool) []conf.Warning {
+	var anyURL, remote, plain bool
+	for target := range c.uses() {
+		if u, ok := httpURL(target); ok {
+			anyURL, plain = true, plain || u.Scheme == "http"
+			remote = remote || !cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
+		}
+	}
+	var all []conf.Warning
+	warn := func(applies bool, option, text, fix string) {
+		if applies {
+			all = append(all, conf.Warning{Option: option, Text: text, Fix: fix})
+		}
+	}
+	warn(remote && len(c.Secrets) == 0, "handler-secret", "it is empty, so HTTP handlers cannot distinguish routers from other callers",
+		"Set it, and verify the signatures in the backend.")
+	warn(!anyURL && len(c.Secrets) > 0, "handler-secret", "it signs only HTTP requests, and no handler is a URL",
+		"Remove it, and protect gRPC handlers with handler-tls-ca.")
+	warn(plain && withCA, "handler-tls-ca", "handlers with http:// are called without TLS", "Use https://.")
+	return all
+}
+
+// httpURL parses a target, and reports whether it is called over HTTP.
+func httpURL(target string) (*url.URL, bool) {
+	u, err := url.Parse(target)
+	return u, err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+}

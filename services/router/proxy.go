@@ -1,0 +1,46 @@
+package router
+
+import (
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	"github.com/skein-mesh/skein/services/router/handlers"
+)
+
+// proxy returns the configuration of the calls to backends.
+func (c Config) proxy() handlers.Config {
+	return handlers.Config{Settings: c.Settings, Calls: c.HandlerCalls, Secrets: c.HandlerSecret}
+}
+
+// newProxy returns the component that calls backends.
+func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
+	deps, err := d.toHandlers(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if d.Handlers != nil {
+		deps.Dial = d.Handlers
+	}
+	return handlers.New(cfg.proxy(), deps)
+}
+
+// toHandlers returns how to connect to backends. With handler-tls-ca, gRPC uses TLS, and
+// backends of both transports can request the certificate of this router.
+func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, error) {
+	deps := handlers.Deps{Meter: d.Telemetry.Meter, Log: d.Telemetry.Log}
+	if cfg.HandlerCA != "" {
+		files, err := tlsfiles.Load(tlsfiles.TLS{Cert: cfg.Cert, Key: cfg.Key, CA: cfg.HandlerCA}, d.Telemetry.Log)
+		if err != nil {
+			return deps, fmt.Errorf("handler-tls-ca: %w", err)
+		}
+		if err := files.Observe(d.Telemetry.Meter); err != nil {
+			return deps, err
+		}
+		deps.TLS = files.BackendConfig
+		extra = append(extra, grpc.WithTransportCredentials(files.BackendCredentials(d.Security.Refusals())))
+	}
+	deps.Dial = handlers.Dial(d.Telemetry, extra...)
+	return deps, nil
+}
