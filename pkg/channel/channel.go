@@ -5,6 +5,7 @@ package channel
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -51,6 +52,12 @@ type Connection struct {
 	ID   uint64 // unique within one incarnation of the edge, from 1
 
 	Incarnation uint64 // of the edge; 0 if it is unknown
+}
+
+// Text returns the id of the connection for clients and backends, such as
+// "edge-1/mjd1q2k8/42".
+func (c Connection) Text() string {
+	return fmt.Sprintf("%s/%s/%d", c.Edge, strconv.FormatUint(c.Incarnation, base), c.ID)
 }
 
 // Errors of [ValidateTopic], [ValidateEvent] and [Broadcast.Validate].

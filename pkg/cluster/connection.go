@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/skein-mesh/skein/pkg/channel"
 )
 
 // ConnectionID names one client connection in the fleet, also after it ended: an
@@ -18,7 +20,7 @@ type ConnectionID struct {
 // String returns the form for backends and operators, such as
 // "edge-1/mjd1q2k8/42".
 func (c ConnectionID) String() string {
-	return fmt.Sprintf("%s/%s/%d", c.Edge, strconv.FormatUint(c.Incarnation, 36), c.Number)
+	return channel.Connection{Edge: c.Edge, Incarnation: c.Incarnation, ID: c.Number}.Text()
 }
 
 var errConnectionID = errors.New("is not the id of a connection")

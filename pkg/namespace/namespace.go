@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -46,7 +47,7 @@ const (
 
 // Namespace contains the rules for one kind of topics.
 type Namespace struct {
-	Topics   string        `conf:"topics" usage:"topics of this namespace: an exact name, a prefix such as room:*, or * for all"`
+	Topics   string        `conf:"topics" each:"true" usage:"topics of this namespace: an exact name, a prefix such as room:*, * for all, or a list of these. With a claim in braces, such as user:{sub}, a client can join only the topics with its own value"`
 	Join     Join          `conf:"join" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend"`
 	Push     Push          `conf:"push" usage:"rule for pushes: relay broadcasts them, relay_others does the same without the sender, deny rejects them, handler calls the backend"`
 	Handler  string        `conf:"handler" usage:"URL or gRPC target of the backend that decides, such as https://app.example/skein or dns:///chat:50051"`
@@ -55,14 +56,18 @@ type Namespace struct {
 	Presence Presence      `conf:"presence"`
 	History  History       `conf:"history"`
 	Replay   int           `conf:"replay" usage:"number of messages from the history that every join receives, also from clients that do not resume; 1 sends the latest value"`
+
+	ClientEvents []string `conf:"client-events" usage:"events that clients may push: names, or prefixes such as cursor:*; all events if omitted"`
+	Sender       string   `conf:"sender" usage:"field of each relayed payload that the edge sets to the user who pushed it, such as from; empty relays payloads unchanged"`
+	SkipHistory  []string `conf:"skip-history" usage:"events that the history does not store, such as typing: names, or prefixes with *"`
 }
 
 // History configures how many messages of each topic routers keep, for clients that
 // reconnect. Messages are removed when any limit is reached.
 type History struct {
 	Size  int           `conf:"size" usage:"maximum number of messages to keep for each topic; 0 turns the history off"`
-	TTL   time.Duration `conf:"ttl" usage:"maximum age of these messages"`
-	Bytes conf.Size     `conf:"bytes" usage:"maximum size of these messages"`
+	TTL   time.Duration `conf:"ttl" default:"5m" needs:"history.size" usage:"maximum age of these messages"`
+	Bytes conf.Size     `conf:"bytes" default:"1MiB" needs:"history.size" usage:"maximum size of these messages"`
 }
 
 // Enabled reports whether topics have a history.
@@ -73,23 +78,6 @@ func (h History) validate(check func(ok bool, format string, args ...any)) {
 	check(h.TTL > 0 || !h.Enabled(), "history.ttl: must be positive, got %s", h.TTL)
 	check(h.Bytes > 0 || !h.Enabled(), "history.bytes: must be positive, got %d", h.Bytes)
 }
-
-// Presence configures the list of online users in a topic.
-type Presence struct {
-	Key       string   `conf:"key" usage:"source of the user's key: claims.NAME of the token, params.NAME of the join, or handler; empty turns presence off"`
-	Meta      []string `conf:"meta" usage:"data about the user that clients receive: names of join params, NAME.* for the members of a param, online_at for the time in seconds"`
-	MaxListed int      `conf:"max-listed" usage:"maximum number of presences in the list of a topic; above it, clients receive only their number"`
-}
-
-// Enabled reports whether topics have a presence list.
-func (p Presence) Enabled() bool { return p.Key != "" }
-
-// Sources of a presence key.
-const (
-	KeyHandler = "handler"
-	KeyClaims  = "claims."
-	KeyParams  = "params."
-)
 
 // Defaults of a namespace.
 const (
@@ -121,13 +109,13 @@ func (n *Namespace) SetDefaults() {
 // CallsHandler reports whether n has a handler.
 func (n *Namespace) CallsHandler() bool { return n.Handler != "" }
 
-// Match reports whether a topic belongs to n.
-func (n *Namespace) Match(topic string) bool {
-	if prefix, ok := strings.CutSuffix(n.Topics, "*"); ok {
-		return strings.HasPrefix(topic, prefix)
-	}
-	return topic == n.Topics
+// AllowsEvent reports whether clients may push an event, as far as its name decides.
+func (n *Namespace) AllowsEvent(event string) bool {
+	return n.ClientEvents == nil || matchesAny(n.ClientEvents, event)
 }
+
+// SkipsHistory reports whether an event is kept out of the history.
+func (n *Namespace) SkipsHistory(event string) bool { return matchesAny(n.SkipHistory, event) }
 
 // Validate returns all errors in n.
 func (n *Namespace) Validate() error {
@@ -137,8 +125,7 @@ func (n *Namespace) Validate() error {
 			errs = append(errs, fmt.Errorf("namespace %q: "+format, append([]any{n.Topics}, args...)...))
 		}
 	}
-	check(n.Topics != "", "topics: an exact name, a prefix such as room:*, or * is required")
-	check(!strings.Contains(strings.TrimSuffix(n.Topics, "*"), "*"), "topics: * is only allowed at the end")
+	validateTopics(n.Topics, check)
 	check(slices.Contains([]Join{JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
 	check(slices.Contains([]Push{PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),
 		"push: %q is none of relay, relay_others, deny and handler", n.Push)
@@ -147,97 +134,23 @@ func (n *Namespace) Validate() error {
 	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
 	check(needs || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
+	n.validateEvents(check)
 	n.Presence.validate(check)
+	check(len(n.Presence.Update) == 0 || n.Dialect == DialectPhoenix, "presence.update: Supabase clients call track instead; omit it")
 	n.History.validate(check)
 	check(n.Replay >= 0 && n.Replay <= MaxReplay, "replay: must be 0 to %d, got %d", MaxReplay, n.Replay)
 	check(n.Replay == 0 || n.History.Enabled(), "replay: it needs a history; set history.size")
 	return errors.Join(errs...)
 }
 
-func (p Presence) validate(check func(ok bool, format string, args ...any)) {
-	name, claims := strings.CutPrefix(p.Key, KeyClaims)
-	if !claims {
-		name, _ = strings.CutPrefix(p.Key, KeyParams)
+func (n *Namespace) validateEvents(check func(ok bool, format string, args ...any)) {
+	for _, event := range slices.Concat(n.ClientEvents, n.SkipHistory) {
+		check(!strings.Contains(strings.TrimSuffix(event, "*"), "*"), "event %q: * is only allowed at the end", event)
 	}
-	known := p.Key == "" || p.Key == KeyHandler || name != p.Key && name != ""
-	check(known, "presence.key: %q is none of claims.NAME, params.NAME and handler", p.Key)
-	check(p.MaxListed > 0, "presence.max_listed: must be positive, got %d", p.MaxListed)
-}
-
-// Set finds the namespace of a topic. It is immutable, and may be used concurrently.
-type Set struct {
-	history  bool // at least one namespace has a history
-	exact    map[string]*Namespace
-	prefixes []*Namespace // longest first
-}
-
-// Default returns the namespaces of a fleet without configuration: every topic can be
-// joined, pushes are relayed, and topics "presence:*" have a presence list.
-func Default() []Namespace {
-	presence := Namespace{Topics: "presence:*", Presence: Presence{Key: KeyParams + "user_id", Meta: []string{"meta.*", "online_at"}}}
-	all := Namespace{Topics: "*"}
-	presence.SetDefaults()
-	all.SetDefaults()
-	return []Namespace{presence, all}
-}
-
-// NewSet returns a set of namespaces. Each namespace must be valid.
-func NewSet(all []Namespace) (*Set, error) {
-	s := &Set{exact: map[string]*Namespace{}}
-	seen := map[string]bool{}
-	for _, n := range all {
-		if seen[n.Topics] {
-			return nil, twice(n.Topics)
-		}
-		seen[n.Topics] = true
-		s.history = s.history || n.History.Enabled()
-		if strings.HasSuffix(n.Topics, "*") {
-			s.prefixes = append(s.prefixes, &n)
-		} else {
-			s.exact[n.Topics] = &n
-		}
+	for _, event := range n.ClientEvents {
+		check(!channel.ServerOwns(event, false), "client_events: %q belongs to the server; remove it", event)
 	}
-	slices.SortStableFunc(s.prefixes, func(a, b *Namespace) int { return cmp.Compare(len(b.Topics), len(a.Topics)) })
-	return s, nil
-}
-
-// Of returns the namespace of a topic. An exact name takes precedence over a prefix, and
-// a longer prefix over a shorter one. Of returns nil if no namespace matches; such a
-// topic cannot be joined.
-func (s *Set) Of(topic string) *Namespace {
-	if n := s.exact[topic]; n != nil {
-		return n
-	}
-	for _, n := range s.prefixes {
-		if n.Match(topic) {
-			return n
-		}
-	}
-	return nil
-}
-
-// History returns the limits of the history of a topic, or nil if it has none.
-func (s *Set) History(topic string) *History {
-	if n := s.Of(topic); n != nil && n.History.Enabled() {
-		return &n.History
-	}
-	return nil
-}
-
-// HistoryLimits returns the method History, or nil if no topic has a history.
-func (s *Set) HistoryLimits() func(topic string) *History {
-	if !s.history {
-		return nil
-	}
-	return s.History
-}
-
-// All returns all namespaces, exact names first.
-func (s *Set) All() []*Namespace {
-	all := make([]*Namespace, 0, len(s.exact)+len(s.prefixes))
-	for _, n := range s.exact {
-		all = append(all, n)
-	}
-	slices.SortFunc(all, func(a, b *Namespace) int { return strings.Compare(a.Topics, b.Topics) })
-	return append(all, s.prefixes...)
+	check(len(n.ClientEvents) == 0 || n.Push != PushDeny, "client_events: push is deny; set it to relay, relay_others or handler")
+	check(n.Sender == "" || n.Push == PushRelay || n.Push == PushRelayOthers, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)
+	check(len(n.SkipHistory) == 0 || n.History.Enabled(), "skip_history: it needs a history; set history.size")
 }

@@ -25,17 +25,14 @@ func DefaultSettings() Settings {
 // Validate returns all errors in s.
 func (s Settings) Validate() error {
 	var p conf.Problems
-	seen := map[string]bool{}
+	seen := map[string]string{}
 	for i := range s.Namespaces {
 		n := &s.Namespaces[i]
 		p.Add(n.Validate())
 		if n.Handler != "" {
 			p.Add(checkTarget(fmt.Sprintf("namespace %q: handler", n.Topics), n.Handler))
 		}
-		if seen[n.Topics] && n.Topics != "" {
-			p.Add(twice(n.Topics))
-		}
-		seen[n.Topics] = true
+		p.Add(n.distinct(seen))
 	}
 	if s.ConnectHandler != "" {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
@@ -43,8 +40,6 @@ func (s Settings) Validate() error {
 	p.Check(s.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", s.ConnectTimeout)
 	return p.Err()
 }
-
-func twice(topics string) error { return fmt.Errorf("namespaces: %q is given twice", topics) }
 
 // httpURL matches the URLs of handlers: credentials, a host, a port, and a path with a query.
 var httpURL = regexp.MustCompile(`(?i)^https?://(([\w.~!$&'()*+,;=:@-]|%[0-9a-f]{2})*@)?([\pL\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5})?([/?]([^#%\pC]|%[0-9a-f]{2})*)?$`)

@@ -90,7 +90,7 @@ func (v Version) Push(p Push) (wsframe.Frame, error) {
 	case !ok1 || !ok2:
 		return wsframe.Frame{}, ErrHeader
 	case v == Supabase:
-		return userBroadcast(topic, p.Event, nil, p.Payload)
+		return userBroadcast(topic, p.Event, opaqueEncoding, nil, p.Payload)
 	}
 	return binaryFrame(pushKind, p.Payload, joinRef, topic, p.Event)
 }
@@ -104,7 +104,7 @@ func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
 	case v == V1:
 		return wsframe.Frame{}, ErrBinary
 	case v == Supabase:
-		return userBroadcast(b.Topic, b.Event, nil, b.Payload)
+		return userBroadcast(b.Topic, b.Event, opaqueEncoding, nil, b.Payload)
 	}
 	return binaryFrame(broadcastKind, b.Payload, b.Topic, b.Event)
 }

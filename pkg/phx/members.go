@@ -40,3 +40,25 @@ func Members(data []byte, names ...string) [][]byte {
 	}
 	return values
 }
+
+// WithMember returns a copy of a JSON object in which name occurs once, as the last member,
+// so that every parser reads value. A nil value removes the member. The other values keep
+// their bytes. Data that is no object counts as an empty object.
+func WithMember(object []byte, name string, value []byte) []byte {
+	b := append(make([]byte, 0, len(object)+len(name)+len(value)+len(`{"":,}`)), '{')
+	add := func(name string, value []byte) {
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = append(append(AppendText(b, name), ':'), value...)
+	}
+	for other, value := range Each(object) {
+		if string(other) != name {
+			add(string(other), value)
+		}
+	}
+	if value != nil {
+		add(name, value)
+	}
+	return append(b, '}')
+}

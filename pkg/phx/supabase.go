@@ -1,9 +1,8 @@
 package phx
 
 import (
-	"bytes"
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -19,7 +18,10 @@ const (
 	jsonEncoding   = 1
 )
 
-const eventBroadcast Term = `"broadcast"`
+const (
+	envelopeEvent       = "broadcast"
+	eventBroadcast Term = `"` + envelopeEvent + `"`
+)
 
 // decodeUserPush decodes 3, five lengths of one byte (join_ref, ref, topic, event,
 // metadata), the encoding, these five strings, and the payload. It ignores the metadata,
@@ -63,31 +65,62 @@ func wrapUserPush(event Term, payload []byte) []byte {
 	return append(b, '}')
 }
 
+// SupabaseEvent returns the name under which Supabase clients receive a broadcast. Their own
+// JSON broadcasts all have the event "broadcast", and the name in the payload.
+func SupabaseEvent(b channel.Broadcast) string {
+	if b.Binary || b.Event != envelopeEvent {
+		return b.Event
+	}
+	event, _ := Term(Members(b.Payload, "event")[0]).Text()
+	return event
+}
+
+// SupabaseBroadcast is [Version.Broadcast] for Supabase clients, in [V1] or [Supabase]. Their
+// listeners need each event of an application in an envelope {"type","event","payload"}.
+func (v Version) SupabaseBroadcast(b channel.Broadcast) (wsframe.Frame, error) {
+	return v.supabaseBroadcast(b, nil)
+}
+
 // Replayed encodes a broadcast from a history for a Supabase client. Its metadata says so,
 // and contains the position as id.
 func (v Version) Replayed(b channel.Broadcast) (wsframe.Frame, error) {
-	meta := []byte(`{"replayed":true,"id":"` + b.Position.String() + `"}`)
-	if b.Binary {
-		if v != Supabase {
-			return wsframe.Frame{}, ErrBinary
-		}
-		return userBroadcast(b.Topic, b.Event, meta, b.Payload)
+	return v.supabaseBroadcast(b, []byte(`{"replayed":true,"id":"`+b.Position.String()+`"}`))
+}
+
+func (v Version) supabaseBroadcast(b channel.Broadcast, meta []byte) (wsframe.Frame, error) {
+	b.Topic = strings.TrimSuffix(b.Topic, channel.PrivateSuffix)
+	switch {
+	case b.Binary && v != Supabase:
+		return wsframe.Frame{}, ErrBinary
+	case b.Binary:
+		return userBroadcast(b.Topic, b.Event, opaqueEncoding, meta, b.Payload)
+	case channel.ServerOwns(b.Event, true):
+		return v.Broadcast(b)
+	case b.Event != envelopeEvent:
+		b.Event, b.Payload = envelopeEvent, wrapUserPush(Text(b.Event), b.Payload)
 	}
-	if end := bytes.LastIndexByte(b.Payload, '}'); b.Event == "broadcast" && end > 0 {
-		b.Payload = slices.Concat(b.Payload[:end], []byte(`,"meta":`), meta, []byte("}"))
+	// The Kotlin client reads a payload that is no object only from a binary frame. Names
+	// that are too long for its header still fit into a text frame.
+	if payload := Members(b.Payload, "payload")[0]; v == Supabase && len(payload) > 0 && payload[0] != '{' {
+		if f, err := userBroadcast(b.Topic, SupabaseEvent(b), jsonEncoding, meta, payload); err == nil {
+			return f, nil
+		}
+	}
+	if meta != nil {
+		b.Payload = WithMember(b.Payload, "meta", meta)
 	}
 	return v.Broadcast(b)
 }
 
 // userBroadcast encodes 4, three lengths of one byte (topic, event, metadata), the
 // encoding, topic, event and metadata, and the payload.
-func userBroadcast(topic, event string, meta, payload []byte) (wsframe.Frame, error) {
+func userBroadcast(topic, event string, encoding byte, meta, payload []byte) (wsframe.Frame, error) {
 	if len(topic) > maxHeaderField || len(event) > maxHeaderField {
 		return wsframe.Frame{}, ErrHeader
 	}
 	const fixed = 5
 	return wsframe.Build(wsframe.Binary, fixed+len(topic)+len(event)+len(meta)+len(payload), func(b []byte) []byte {
-		b = append(b, userBroadcastKind, byte(len(topic)), byte(len(event)), byte(len(meta)), opaqueEncoding) //nolint:gosec // at most maxHeaderField
+		b = append(b, userBroadcastKind, byte(len(topic)), byte(len(event)), byte(len(meta)), encoding) //nolint:gosec // at most maxHeaderField
 		b = append(append(append(b, topic...), event...), meta...)
 		return append(b, payload...)
 	}), nil

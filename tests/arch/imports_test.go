@@ -52,7 +52,7 @@ var layers = []struct {
 	{"pkg/channel/", nil},
 	{"pkg/grant/", nil},
 	{"pkg/metrics/", nil},
-	{"pkg/namespace/", []string{"pkg/conf/"}},
+	{"pkg/namespace/", []string{"pkg/channel/", "pkg/conf/"}},
 	{"pkg/token/", []string{"pkg/conf/", "pkg/grant/", "pkg/metrics/"}},
 	{"pkg/ring/", nil},
 	{"pkg/queue/", nil},
@@ -69,7 +69,7 @@ var layers = []struct {
 	{"pkg/doctor/", []string{"proto/gen/skein/admin/", "proto/gen/skein/fleet/"}},
 	{"pkg/daemon/", []string{"pkg/", "proto/gen/skein/admin/"}},
 	{"pkg/kube/", []string{"pkg/version/"}},
-	{"pkg/cluster/", []string{"pkg/conf/", "pkg/kube/", "pkg/metrics/", "pkg/refusal/", "pkg/version/", "pkg/bubble/", "pkg/lifecycle/", "proto/gen/skein/admin/", "proto/gen/skein/mesh/"}},
+	{"pkg/cluster/", []string{"pkg/channel/", "pkg/conf/", "pkg/kube/", "pkg/metrics/", "pkg/refusal/", "pkg/version/", "pkg/bubble/", "pkg/lifecycle/", "proto/gen/skein/admin/", "proto/gen/skein/mesh/"}},
 	{"pkg/bridge/", []string{"pkg/", "proto/gen/skein/admin/", "proto/gen/skein/mesh/"}},
 	{"pkg/", []string{"pkg/"}},
 
