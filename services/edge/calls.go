@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -60,7 +61,7 @@ func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	switch {
 	case c == nil && what.GetUser() == "" && what.GetTopic() == "": // an empty request must not disconnect all clients
 		return result
-	case c != nil && (c.GetEdge() != e.cfg.ID || c.GetIncarnation() != 0 && c.GetIncarnation() != e.incarnation):
+	case c != nil && (c.GetEdge() != e.cfg.ID && c.GetEdge() != cluster.OpaqueID(e.cfg.ID) || c.GetIncarnation() != 0 && c.GetIncarnation() != e.incarnation):
 		return result
 	}
 	for conn := range e.conns {

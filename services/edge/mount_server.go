@@ -41,6 +41,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
+		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Rejected: func(topic, user, reason string) {
 			e.rejected.Add(context.Background(), reason, "join refused", "mount", m.Path, "topic", topic, "user", user) //nolint:forbidigo // the join's context is that of its socket
 		},

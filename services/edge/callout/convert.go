@@ -22,7 +22,7 @@ func (c *Callout) connectionID(number uint64) string {
 func (c *Callout) caller(who session.Caller) *handlerv1.Caller {
 	return &handlerv1.Caller{
 		ConnectionId: c.connectionID(who.Connection), Topic: clean(who.Topic), JoinRef: clean(who.JoinRef),
-		User: clean(who.User), Claims: clean(string(who.Claims)), Assigns: clean(string(who.Assigns)),
+		User: clean(who.User), Claims: clean(string(who.Claims)), Assigns: clean(string(who.Assigns)), Private: who.Private,
 	}
 }
 

@@ -11,6 +11,9 @@ type Format struct {
 	Version phx.Version
 	Deflate bool // frames may be compressed
 	Cursor  bool // the ref of a broadcast is its position
+
+	// Supabase selects the dialect of Supabase. It is the same for all subscribers of a topic.
+	Supabase bool
 }
 
 // Message is a broadcast for the subscribers of this edge. Only the goroutine that
@@ -70,7 +73,8 @@ func (m *Message) other(f Format) *variant {
 
 func (m *Message) encode(f Format) variant {
 	if f.Deflate {
-		frame, ok := m.Frame(Format{Version: f.Version, Cursor: f.Cursor})
+		f.Deflate = false
+		frame, ok := m.Frame(f)
 		switch {
 		case !ok:
 			return variant{state: unfit}
@@ -82,6 +86,9 @@ func (m *Message) encode(f Format) variant {
 	encode := f.Version.Broadcast
 	if f.Cursor {
 		encode = f.Version.BroadcastAt
+	}
+	if f.Supabase {
+		encode = f.Version.SupabaseBroadcast
 	}
 	frame, err := encode(m.broadcast)
 	if err != nil {
@@ -117,24 +124,25 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 
 // send delivers b to all subscribers except for the excluded connection.
 func (h *Hub) send(t *topic, b channel.Broadcast) int {
-	n := t.deliver(&Message{broadcast: b}, h.excluded(b))
+	n := t.deliver(&Message{broadcast: b}, h.edge)
 	h.counts.delivered.Add(uint64(n)) //nolint:gosec // a count
 	return n
 }
 
-// excluded returns the id of the connection on this edge that does not receive b, or 0.
-func (h *Hub) excluded(b channel.Broadcast) uint64 {
-	if b.Except.Edge != h.edge {
-		return 0
+// excludes reports whether b is not for a subscriber of this edge. A subscriber that knows
+// more about its client than the connection decides itself.
+func excludes(b *channel.Broadcast, s Subscriber, edge string) bool {
+	if client, ok := s.(interface{ Excludes(*channel.Broadcast) bool }); ok {
+		return client.Excludes(b)
 	}
-	return b.Except.ID
+	return b.Except.Edge == edge && b.Except.ID == s.subscription().Connection
 }
 
 // Position returns the position of the broadcast in the history of its topic.
 func (m *Message) Position() channel.Position { return m.broadcast.Position }
 
-func (t *topic) deliver(m *Message, except uint64) int {
-	if except == 0 {
+func (t *topic) deliver(m *Message, edge string) int {
+	if m.broadcast.Except.ID == 0 && m.broadcast.ExceptUser == "" {
 		for _, s := range t.members {
 			s.Deliver(m)
 		}
@@ -143,10 +151,10 @@ func (t *topic) deliver(m *Message, except uint64) int {
 	n := 0
 	for _, s := range t.members {
 		switch subscription := s.subscription(); {
-		case subscription.Connection != except:
+		case !excludes(&m.broadcast, s, edge):
 			s.Deliver(m)
 			n++
-		case subscription.Resumes:
+		case subscription.Resumes && m.Position().Epoch != 0:
 			s.Excluded(m.Position())
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 // Limits for one presence, in bytes.
 const (
-	MaxKeyLen  = 255
-	MaxMetaLen = 4 << 10
+	MaxKeyLen  = session.MaxPresenceKey
+	MaxMetaLen = session.MaxPresenceMeta
 )
 
 // refused is the reason why a presence was rejected.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ type Caller struct {
 	Claims     []byte // of the token as JSON text; nil for none
 	Assigns    []byte // of the channel as JSON text, or of the socket if the channel has none
 	Trace      []byte // context of the trace that the call belongs to; nil for none
+	Private    bool   // a private channel of a Supabase client; Topic is its name
 }
 
 // Payload is JSON text, or opaque bytes.
@@ -108,7 +110,7 @@ const (
 
 // encoder creates the frames of one channel.
 type encoder struct {
-	topic     string
+	topic     string   // in the hub and the mesh
 	ref       phx.Term // join_ref of the join, or its ref if that was null
 	format    hub.Format
 	anonymous bool // the join_ref was null
@@ -122,6 +124,9 @@ func (e *encoder) joinRef() phx.Term {
 	return e.ref
 }
 
+// name returns the topic as the client knows it.
+func (e *encoder) name() string { return nameOf(e.topic, e.format.Supabase) }
+
 func (e *encoder) version() phx.Version { return e.format.Version }
 
 func (e *encoder) encodeEvents(events []Event) ([]wsframe.Frame, error) {
@@ -134,15 +139,20 @@ func (e *encoder) encodeEvents(events []Event) ([]wsframe.Frame, error) {
 		if err != nil {
 			return nil, fmt.Errorf("push: %w", err)
 		}
-		f, err := e.version().Push(phx.Push{
-			JoinRef: e.ref, Topic: phx.Text(e.topic), Event: event.Name, Payload: payload, Binary: event.Binary,
-		})
+		f, err := e.encodeEvent(event.Name, Payload{payload, event.Binary})
 		if err != nil {
 			return nil, fmt.Errorf("push: %w", err)
 		}
 		frames = append(frames, f)
 	}
 	return frames, nil
+}
+
+func (e *encoder) encodeEvent(event string, p Payload) (wsframe.Frame, error) {
+	if e.format.Supabase {
+		return e.version().SupabaseBroadcast(channel.Broadcast{Topic: e.topic, Event: event, Payload: p.Data, Binary: p.Binary})
+	}
+	return e.version().Push(phx.Push{JoinRef: e.ref, Topic: phx.Text(e.name()), Event: event, Payload: p.Data, Binary: p.Binary})
 }
 
 func (e *encoder) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Frame, error) {
@@ -162,22 +172,10 @@ func (e *encoder) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Fr
 	return f, nil
 }
 
-// validate reports whether p, which may be nil, can be sent to clients.
-func (p *Presence) validate() error {
-	switch {
-	case p == nil:
-		return nil
-	case p.Key == "":
-		return errNobody
-	case len(p.Meta) > 0 && !phx.Valid(p.Meta):
-		return fmt.Errorf("presence: %w", errNotJSON)
-	}
-	return checkKey(p.Key)
-}
-
-var errNobody = errors.New("presence has no key")
-
 var errNotJSON = errors.New("payload is not JSON")
+
+// isObject reports whether valid JSON text is an object.
+func isObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
 
 // json returns the payload, or nil if it is binary.
 func (p Payload) json() []byte {
@@ -204,7 +202,7 @@ func (p Payload) payload() ([]byte, error) {
 func (c *Channel) caller() Caller {
 	id := c.session.who()
 	caller := Caller{
-		Connection: c.Connection, Topic: c.topic, JoinRef: plain(c.joinRef()), User: id.user, Assigns: c.extra.assigns,
+		Connection: c.Connection, Topic: c.name(), Private: c.rules().private, JoinRef: plain(c.joinRef()), User: id.user, Assigns: c.extra.assigns,
 	}
 	if g := c.validGrant(time.Now()); g != nil {
 		caller.User, caller.Claims = cmp.Or(id.user, g.User), g.Claims

@@ -50,6 +50,7 @@ type extra struct {
 	replaceTimedOut atomic.Bool                 // the next join has waited too long, so the handler receives no more pushes
 	entered         atomic.Bool                 // the client receives the presence list; set while the hub has the channel in its topic
 	user            atomic.Pointer[string]      // that the handler returned for the join; nil for none
+	entry           atomic.Pointer[Presence]    // in the presence list, if the client can change it
 	expiry          *time.Timer                 // ends the channel when the decision of the handler expires; nil for never
 	warned          *grant.Grant                // expired grant that the client was warned about
 	assigns         []byte                      // of the handler; owned by the join, then by the mailbox
@@ -71,6 +72,7 @@ func newChannel(s *Session, ns *namespace.Namespace, topic string, m phx.Message
 	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
 	c.join = &pendingJoin{joinState: joinState{encoder: &c.encoder, ns: ns, messageRef: m.Ref, messageTopic: m.Topic}}
 	supabase := ns.Dialect == namespace.DialectSupabase
+	c.format.Supabase = supabase
 	switch {
 	case !ns.History.Enabled() || m.Binary:
 	case supabase:
@@ -82,10 +84,10 @@ func newChannel(s *Session, ns *namespace.Namespace, topic string, m phx.Message
 	if supabase && s.format.Version == phx.V2 {
 		c.format.Version = phx.Supabase
 	}
-	if supabase || ns.Join != namespace.JoinOpen || ns.CallsHandler() || ns.Presence.Enabled() || c.join.history.needed() {
+	if supabase || c.rules().usesClaims() || ns.Presence.Enabled() || c.join.history.needed() {
 		c.extra = new(extra)
 		c.join.params = Payload{bytes.Clone(m.Payload), m.Binary}
-		c.join.verifies = s.shared.Tokens != nil && c.usesClaims()
+		c.join.verifies = s.shared.Tokens != nil && c.rules().usesClaims()
 	}
 	if supabase {
 		c.extra.realtime = newRealtime(c.join.params.json())
@@ -128,7 +130,7 @@ func (c *Channel) forward(f wsframe.Frame, at channel.Position) {
 
 // Push implements [Watcher].
 func (c *Channel) Push(event string, payload []byte) {
-	f, err := c.version().Push(phx.Push{JoinRef: c.ref, Topic: phx.Text(c.topic), Event: event, Payload: payload})
+	f, err := c.version().Push(phx.Push{JoinRef: c.ref, Topic: phx.Text(c.name()), Event: event, Payload: payload})
 	if err == nil { // never fails for text
 		c.send(f)
 	}
@@ -138,9 +140,10 @@ func (c *Channel) Push(event string, payload []byte) {
 func (c *Channel) Failed() {
 	if c.state.Load() == joined {
 		c.session.shared.counts.add(failed)
-		c.session.conn.Send(c.version().Error(c.joinRef(), phx.Text(c.topic), reason(channel.ErrUnavailable)))
+		c.session.conn.Send(c.version().Error(c.joinRef(), phx.Text(c.name()), reason(channel.ErrUnavailable)))
 		c.state.Store(gone)
 		c.notifyEnded(LeftLost)
+		c.reconnect()
 	}
 }
 
@@ -185,7 +188,7 @@ func (c *Channel) kick(reason string) bool {
 	case joining:
 		return true // accept ends the channel
 	case joined:
-		return c.closePending.Swap(nil) == nil || c.end(LeftKicked, c.version().Close(c.joinRef(), phx.Text(c.topic), reason))
+		return c.closePending.Swap(nil) == nil || c.end(LeftKicked, c.version().Close(c.joinRef(), phx.Text(c.name()), reason))
 	}
 	return false
 }
@@ -246,87 +249,17 @@ func (c *Channel) release() {
 // reason returns the text of an error for clients. The error itself may contain
 // internal details.
 func reason(err error) string {
+	if rule, ok := errors.AsType[ruleError](err); ok {
+		return rule.Error()
+	}
 	for _, e := range []error{
-		channel.ErrOverloaded, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic, errPresenceKey,
+		channel.ErrOverloaded, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
 	} {
 		if errors.Is(err, e) {
 			return e.Error()
 		}
 	}
 	return channel.ErrUnavailable.Error()
-}
-
-// mailbox runs the functions of one channel one after the other, like the process of a
-// Phoenix channel. A function can complete later and in another goroutine; the next one
-// starts after that. The zero value is ready. No lock is held while a function runs.
-type mailbox struct {
-	mu      sync.Mutex // guards the fields below
-	waiting []func()
-	busy    bool   // a function has started, but is not complete
-	running bool   // a goroutine is starting functions
-	goodbye func() // function of [mailbox.last], to be called
-}
-
-// add runs do after all earlier functions. do must call done once when it is complete,
-// possibly from another goroutine.
-func (b *mailbox) add(do func()) {
-	b.mu.Lock()
-	b.waiting = append(b.waiting, do)
-	b.mu.Unlock()
-	b.run()
-}
-
-// done completes the current function.
-func (b *mailbox) done() {
-	b.mu.Lock()
-	b.busy = false
-	goodbye := b.goodbye
-	b.goodbye = nil
-	b.mu.Unlock()
-	if goodbye != nil {
-		goodbye()
-	}
-	b.run()
-}
-
-// last calls do between two functions: immediately, or when the current one is
-// complete. It may be called only once. The caller may hold a lock that the other
-// functions need.
-func (b *mailbox) last(do func()) {
-	b.mu.Lock()
-	if b.busy {
-		b.goodbye, do = do, nil
-	}
-	b.mu.Unlock()
-	if do != nil {
-		do()
-	}
-}
-
-// run runs the waiting functions, unless one is already running.
-func (b *mailbox) run() {
-	for do := b.next(false); do != nil; do = b.next(true) {
-		do()
-	}
-}
-
-// next returns the function to run; nil if there is none, or if another goroutine runs
-// them. mine is set if the caller is that goroutine.
-func (b *mailbox) next(mine bool) func() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.running && !mine {
-		return nil
-	}
-	b.running = !b.busy && len(b.waiting) > 0
-	if !b.running {
-		return nil
-	}
-	do := b.waiting[0]
-	b.waiting[0] = nil
-	b.waiting = b.waiting[1:]
-	b.busy = true
-	return do
 }
 
 // Limits for the buffer of one join. An outbox that receives the whole buffer in one

@@ -187,7 +187,7 @@ func (c *Channel) follows(at channel.Position) bool {
 		p.lost = true
 		time.AfterFunc(0, func() { // without the lock
 			c.session.shared.counts.add(failed)
-			c.end(LeftLost, c.version().Error(c.joinRef(), phx.Text(c.topic), reason(channel.ErrUnavailable)))
+			c.end(LeftLost, c.version().Error(c.joinRef(), phx.Text(c.name()), reason(channel.ErrUnavailable)))
 		})
 		return false
 	}

@@ -164,8 +164,7 @@ func TestHandlerDecidesAboutTrack(t *testing.T) {
 	p.told(t, "enter r", "track r ann {}", "track r bob {}")
 }
 
-// A handler accepted one user. With the token of another user, the client must join the
-// channel again.
+// Handlers and presence lists know the first user, so a renewal cannot change it.
 func TestTokenOfAnotherUser(t *testing.T) {
 	m, _ := gated(t, session.DefaultLimits())
 	a := m.clientOf(1, session.Client{Grant: granted(t, `{"sub":"ann"}`)})
@@ -176,8 +175,10 @@ func TestTokenOfAnotherUser(t *testing.T) {
 	a.got(t, ok("1", "2", "t"))
 	a.text(`["1","3","t","skein:token",{"token":"{'sub':'bob'}"}]`)
 	m.settle(a)
-	a.got(t, `["1","1","room:1","phx_error",{"reason":"token of another user"}]`, ok("1", "3", "t"))
-	m.joined(t, a, "room:1")
+	a.got(t, refusal("1", "3", "t", "token of another user"))
+	if a.session.Has("bob", "") || !a.session.Has("ann", "t") {
+		t.Error("the socket is not ann's any more")
+	}
 }
 
 // later verifies tokens when the test calls it.

@@ -40,6 +40,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
@@ -169,13 +170,15 @@ func (s *Session) handle(m phx.Message) {
 func (s *Session) toChannel(c *Channel, event string, m phx.Message) {
 	switch {
 	case event == channel.EventJoin:
-		s.join(newChannel(s, c.ns, c.topic, m), c)
+		s.open(c.ns, c.name(), m, c)
 	case c.leaving || m.JoinRef != phx.Null && m.JoinRef != c.joinRef():
 		s.shared.counts.add(staleRef)
 	case event == channel.EventLeave:
 		s.leave(c, m)
 	case event == eventToken || event == eventAccessToken:
 		s.refresh(c, event, m)
+	case event == eventConnection:
+		c.replyConnectionID(m)
 	default:
 		s.push(c, event, m)
 	}
@@ -199,7 +202,22 @@ func (s *Session) firstJoin(topic string, m phx.Message) {
 		s.conn.Send(s.format.Version.Refusal(m.JoinRef, m.Ref, m.Topic, "too many channels joined"))
 		return
 	}
-	s.join(newChannel(s, ns, s.shared.Hub.Name(strings.Clone(topic)), m), nil)
+	s.open(ns, topic, m, nil)
+}
+
+// open creates the channel for a join. It replaces old unless old is nil.
+func (s *Session) open(ns *namespace.Namespace, name string, m phx.Message, old *Channel) {
+	topic := name
+	if ns.Dialect == namespace.DialectSupabase {
+		var err error
+		if topic, err = supabaseTopic(ns, name, m.Payload); err != nil {
+			s.shared.counts.add(joinRefused)
+			s.shared.rejected(name, s.user(nil), err.Error())
+			s.conn.Send(s.format.Version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()))
+			return
+		}
+	}
+	s.join(newChannel(s, ns, s.shared.Hub.Name(strings.Clone(topic)), m), old)
 }
 
 func (s *Session) leave(c *Channel, m phx.Message) {
@@ -280,28 +298,6 @@ func (s *Session) Move(reason string) bool {
 	return moved
 }
 
-// Disconnect ends the channel in a topic with phx_close, or the socket with 1001 if
-// topic is empty. It does so only if the client or one of its channels belongs to the
-// given user; an empty user matches every client. The client receives the reason. It may be called by any
-// goroutine. It reports whether the socket is being closed, and how many channels ended.
-func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels int) {
-	if topic == "" {
-		if !s.Has(user, "") {
-			return false, 0
-		}
-		s.shared.counts.add(kicked)
-		s.conn.Close(wsframe.CodeGoingAway, reason)
-		return true, 0
-	}
-	for _, c := range s.snapshot() {
-		if c.topic == topic && (user == "" || user == c.user()) && c.kick(reason) {
-			s.shared.counts.add(kicked)
-			channels++
-		}
-	}
-	return false, channels
-}
-
 // snapshot returns the channels, for goroutines other than the reader.
 func (s *Session) snapshot() []*Channel {
 	s.mu.Lock()
@@ -312,7 +308,7 @@ func (s *Session) snapshot() []*Channel {
 // find returns the channel of a topic, and removes it if it has failed.
 func (s *Session) find(topic string) *Channel {
 	for _, c := range s.channels {
-		if c.topic != topic {
+		if c.name() != topic {
 			continue
 		}
 		if c.state.Load() != gone {
@@ -350,43 +346,4 @@ func (s *Session) remove(c *Channel) {
 	defer s.mu.Unlock()
 	i := slices.Index(s.channels, c)
 	s.channels = slices.Delete(s.channels, i, i+1)
-}
-
-// Info is the state of a session.
-type Info struct {
-	User       string   // from connect or the socket's token; empty if unknown
-	Topics     []string // joined topics, in the order
-	Unanswered int      // pushes of the client
-}
-
-// Info returns the state of the session. It may be called by any goroutine.
-func (s *Session) Info() Info {
-	l := Info{User: s.user(nil), Unanswered: int(s.unanswered.Load())}
-	for _, c := range s.snapshot() {
-		if c.state.Load() == joined {
-			l.Topics = append(l.Topics, c.topic)
-		}
-	}
-	return l
-}
-
-// Has reports whether the user has joined the topic in this session. An empty user or
-// topic matches every one. A channel can have a token of another user than its socket.
-// It may be called by any goroutine.
-func (s *Session) Has(user, topic string) bool {
-	own := user == "" || user == s.user(nil)
-	if topic == "" && own {
-		return true
-	}
-	for _, c := range s.snapshot() {
-		if c.state.Load() == joined && (topic == "" || topic == c.topic) && (own || user == c.user()) {
-			return true
-		}
-	}
-	return false
-}
-
-// connection identifies the client in the fleet.
-func (s *Session) connection() channel.Connection {
-	return channel.Connection{Edge: s.shared.Edge, ID: s.conn.ID()}
 }

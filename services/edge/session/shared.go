@@ -84,6 +84,9 @@ type Deps struct {
 	// Rejected is called for each rejected join, so that operators can see the reason;
 	// nil for none. It must not keep the topic.
 	Rejected func(topic, user, reason string)
+
+	Incarnation uint64 // of the edge
+	OpaqueEdge  string // name of the edge in the connection ids that clients receive
 }
 
 // validate returns an error for each missing dependency that a namespace needs.

@@ -17,10 +17,10 @@ func supabase(tb testing.TB, p session.PresenceTracker) *mesh {
 }
 
 const (
-	joinRealtime = `→ ["1","1","realtime:r","phx_join",{"config":{"broadcast":{"ack":false,"self":false},"presence":{"key":"","enabled":false},"postgres_changes":[],"private":false}}]
+	joinRealtime = `→ ["1","1","realtime:r","phx_join",{"config":{"broadcast":{"ack":true,"self":false},"presence":{"key":"","enabled":false},"postgres_changes":[],"private":false}}]
 		← ["1","1","realtime:r","phx_reply",{"status":"ok","response":{"postgres_changes":[]}}]
 		`
-	joinRealtimeB = `B→ ["7","7","realtime:r","phx_join",{"config":{"broadcast":{"self":true},"presence":{"enabled":false}}}]
+	joinRealtimeB = `B→ ["7","7","realtime:r","phx_join",{"config":{"broadcast":{"self":true,"ack":true},"presence":{"enabled":false}}}]
 		B← ["7","7","realtime:r","phx_reply",{"status":"ok","response":{"postgres_changes":[]}}]
 		`
 )
@@ -108,7 +108,7 @@ func TestSupabaseKey(t *testing.T) {
 	m := supabase(t, p)
 	a := m.client(1)
 	a.text(`["1","1","realtime:r","phx_join",{"config":{"presence":{"enabled":false}}}]`)
-	a.text(`["1","2","realtime:r","presence",{"type":"presence","event":"track","payload":7}]`)
+	a.text(`["1","2","realtime:r","presence",{"type":"presence","event":"track","payload":null}]`)
 	m.settle(a)
 	uuid := regexp.MustCompile(`^enter realtime:r 1000 [0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12} \{\}$`)
 	if len(p.log) != 1 || !uuid.MatchString(p.log[0]) {

@@ -103,16 +103,13 @@ func TestJoinWithToken(t *testing.T) {
 	}
 }
 
-// The token of a join is also used for later joins of the socket, and identifies the
-// user.
-func TestTokenOfJoinIsKept(t *testing.T) {
+func TestTokenOfJoinIdentifiesTheUser(t *testing.T) {
 	m, b := gated(t, session.DefaultLimits())
 	a := m.clientOf(1, session.Client{Assigns: []byte(`{"n":1}`)})
 	a.text(`["1","1","t","phx_join",{"token":"{'sub':'ann'}"}]`)
 	m.settle(a)
 	a.got(t, ok("1", "1", "t"))
-	m.joined(t, a, "u")
-	a.text(`["1","1","room:1","phx_join",{}]`)
+	a.text(`["1","1","room:1","phx_join",{"token":"{'sub':'ann'}"}]`)
 	a.pump()
 	m.confirm()
 	c, _ := b.next()
