@@ -39,7 +39,18 @@ type SiteMessage struct {
 	// Lost is set if the sender could not send earlier items.
 	Lost bool `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"`
 	// SentUs is the time of the sender's clock, in microseconds since 1970.
-	SentUs        uint64 `protobuf:"varint,5,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	SentUs uint64 `protobuf:"varint,5,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
+	// Format of this message: 2, or 0 from releases without this field. A receiver treats a
+	// message in a later format as lost.
+	Format uint32 `protobuf:"varint,7,opt,name=format,proto3" json:"format,omitempty"`
+	// Database is the number in the sender's address of Redis. Channels of Redis ignore it, so
+	// receivers compare it.
+	Database uint32 `protobuf:"varint,8,opt,name=database,proto3" json:"database,omitempty"`
+	// Uncertain is set if the sender's connection failed soon after its previous message of the
+	// group. A receiver that does not have that message treats it as lost.
+	Uncertain bool `protobuf:"varint,9,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	// Status of a router, sent every second in group 0.
+	Status        *SiteStatus `protobuf:"bytes,10,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -116,6 +127,180 @@ func (x *SiteMessage) GetSentUs() uint64 {
 	return 0
 }
 
+func (x *SiteMessage) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *SiteMessage) GetDatabase() uint32 {
+	if x != nil {
+		return x.Database
+	}
+	return 0
+}
+
+func (x *SiteMessage) GetUncertain() bool {
+	if x != nil {
+		return x.Uncertain
+	}
+	return false
+}
+
+func (x *SiteMessage) GetStatus() *SiteStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+// SiteStatus lets routers notice that a sender ended before it had sent everything.
+type SiteStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Routers lists the id and incarnation of the running routers of the sender's site.
+	Routers []string `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
+	// Senders lists the routers of all sites from which the sender still expects messages.
+	Senders []*SiteSender `protobuf:"bytes,2,rep,name=senders,proto3" json:"senders,omitempty"`
+	// Ended is set in the last message of a router that has sent everything.
+	Ended bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Store is equal in sites that share their histories. It is empty while it is unknown.
+	Store string `protobuf:"bytes,4,opt,name=store,proto3" json:"store,omitempty"`
+	// Invalidations counts how often the sender has invalidated histories in its store.
+	Invalidations uint64 `protobuf:"varint,5,opt,name=invalidations,proto3" json:"invalidations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteStatus) Reset() {
+	*x = SiteStatus{}
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteStatus) ProtoMessage() {}
+
+func (x *SiteStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteStatus.ProtoReflect.Descriptor instead.
+func (*SiteStatus) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SiteStatus) GetRouters() []string {
+	if x != nil {
+		return x.Routers
+	}
+	return nil
+}
+
+func (x *SiteStatus) GetSenders() []*SiteSender {
+	if x != nil {
+		return x.Senders
+	}
+	return nil
+}
+
+func (x *SiteStatus) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *SiteStatus) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
+}
+
+func (x *SiteStatus) GetInvalidations() uint64 {
+	if x != nil {
+		return x.Invalidations
+	}
+	return 0
+}
+
+// SiteSender is a router that has not sent its last message.
+type SiteSender struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Site of the router.
+	Site string `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
+	// Sender is the id and incarnation of the router.
+	Sender string `protobuf:"bytes,2,opt,name=sender,proto3" json:"sender,omitempty"`
+	// Silent is set if its status is overdue.
+	Silent        bool `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiteSender) Reset() {
+	*x = SiteSender{}
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiteSender) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiteSender) ProtoMessage() {}
+
+func (x *SiteSender) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiteSender.ProtoReflect.Descriptor instead.
+func (*SiteSender) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SiteSender) GetSite() string {
+	if x != nil {
+		return x.Site
+	}
+	return ""
+}
+
+func (x *SiteSender) GetSender() string {
+	if x != nil {
+		return x.Sender
+	}
+	return ""
+}
+
+func (x *SiteSender) GetSilent() bool {
+	if x != nil {
+		return x.Silent
+	}
+	return false
+}
+
 // SiteItem is for the routers or for the presence instances of other sites.
 type SiteItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -132,7 +317,7 @@ type SiteItem struct {
 
 func (x *SiteItem) Reset() {
 	*x = SiteItem{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -144,7 +329,7 @@ func (x *SiteItem) String() string {
 func (*SiteItem) ProtoMessage() {}
 
 func (x *SiteItem) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[1]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -157,7 +342,7 @@ func (x *SiteItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiteItem.ProtoReflect.Descriptor instead.
 func (*SiteItem) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{1}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SiteItem) GetItem() isSiteItem_Item {
@@ -227,7 +412,7 @@ type SitePresences struct {
 
 func (x *SitePresences) Reset() {
 	*x = SitePresences{}
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +424,7 @@ func (x *SitePresences) String() string {
 func (*SitePresences) ProtoMessage() {}
 
 func (x *SitePresences) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_site_proto_msgTypes[2]
+	mi := &file_skein_mesh_v1_site_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +437,7 @@ func (x *SitePresences) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SitePresences.ProtoReflect.Descriptor instead.
 func (*SitePresences) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{2}
+	return file_skein_mesh_v1_site_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SitePresences) GetTopic() string {
@@ -308,14 +493,31 @@ var File_skein_mesh_v1_site_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/site.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\x1a skein/presence/v1/presence.proto\"\xad\x01\n" +
+	"\x18skein/mesh/v1/site.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\x1a skein/presence/v1/presence.proto\"\xb2\x02\n" +
 	"\vSiteMessage\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
 	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12-\n" +
 	"\x05items\x18\x04 \x03(\v2\x17.skein.mesh.v1.SiteItemR\x05items\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\bR\x04lost\x12\x17\n" +
-	"\asent_us\x18\x05 \x01(\x04R\x06sentUs\"\x84\x01\n" +
+	"\asent_us\x18\x05 \x01(\x04R\x06sentUs\x12\x16\n" +
+	"\x06format\x18\a \x01(\rR\x06format\x12\x1a\n" +
+	"\bdatabase\x18\b \x01(\rR\bdatabase\x12\x1c\n" +
+	"\tuncertain\x18\t \x01(\bR\tuncertain\x121\n" +
+	"\x06status\x18\n" +
+	" \x01(\v2\x19.skein.mesh.v1.SiteStatusR\x06status\"\xad\x01\n" +
+	"\n" +
+	"SiteStatus\x12\x18\n" +
+	"\arouters\x18\x01 \x03(\tR\arouters\x123\n" +
+	"\asenders\x18\x02 \x03(\v2\x19.skein.mesh.v1.SiteSenderR\asenders\x12\x14\n" +
+	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x14\n" +
+	"\x05store\x18\x04 \x01(\tR\x05store\x12$\n" +
+	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\"P\n" +
+	"\n" +
+	"SiteSender\x12\x12\n" +
+	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
+	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x16\n" +
+	"\x06silent\x18\x03 \x01(\bR\x06silent\"\x84\x01\n" +
 	"\bSiteItem\x122\n" +
 	"\apublish\x18\x01 \x01(\v2\x16.skein.mesh.v1.PublishH\x00R\apublish\x12<\n" +
 	"\tpresences\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SitePresencesH\x00R\tpresencesB\x06\n" +
@@ -341,24 +543,28 @@ func file_skein_mesh_v1_site_proto_rawDescGZIP() []byte {
 	return file_skein_mesh_v1_site_proto_rawDescData
 }
 
-var file_skein_mesh_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_skein_mesh_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_skein_mesh_v1_site_proto_goTypes = []any{
 	(*SiteMessage)(nil),   // 0: skein.mesh.v1.SiteMessage
-	(*SiteItem)(nil),      // 1: skein.mesh.v1.SiteItem
-	(*SitePresences)(nil), // 2: skein.mesh.v1.SitePresences
-	(*Publish)(nil),       // 3: skein.mesh.v1.Publish
-	(*v1.Presence)(nil),   // 4: skein.presence.v1.Presence
+	(*SiteStatus)(nil),    // 1: skein.mesh.v1.SiteStatus
+	(*SiteSender)(nil),    // 2: skein.mesh.v1.SiteSender
+	(*SiteItem)(nil),      // 3: skein.mesh.v1.SiteItem
+	(*SitePresences)(nil), // 4: skein.mesh.v1.SitePresences
+	(*Publish)(nil),       // 5: skein.mesh.v1.Publish
+	(*v1.Presence)(nil),   // 6: skein.presence.v1.Presence
 }
 var file_skein_mesh_v1_site_proto_depIdxs = []int32{
-	1, // 0: skein.mesh.v1.SiteMessage.items:type_name -> skein.mesh.v1.SiteItem
-	3, // 1: skein.mesh.v1.SiteItem.publish:type_name -> skein.mesh.v1.Publish
-	2, // 2: skein.mesh.v1.SiteItem.presences:type_name -> skein.mesh.v1.SitePresences
-	4, // 3: skein.mesh.v1.SitePresences.put:type_name -> skein.presence.v1.Presence
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 0: skein.mesh.v1.SiteMessage.items:type_name -> skein.mesh.v1.SiteItem
+	1, // 1: skein.mesh.v1.SiteMessage.status:type_name -> skein.mesh.v1.SiteStatus
+	2, // 2: skein.mesh.v1.SiteStatus.senders:type_name -> skein.mesh.v1.SiteSender
+	5, // 3: skein.mesh.v1.SiteItem.publish:type_name -> skein.mesh.v1.Publish
+	4, // 4: skein.mesh.v1.SiteItem.presences:type_name -> skein.mesh.v1.SitePresences
+	6, // 5: skein.mesh.v1.SitePresences.put:type_name -> skein.presence.v1.Presence
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_site_proto_init() }
@@ -367,7 +573,7 @@ func file_skein_mesh_v1_site_proto_init() {
 		return
 	}
 	file_skein_mesh_v1_mesh_proto_init()
-	file_skein_mesh_v1_site_proto_msgTypes[1].OneofWrappers = []any{
+	file_skein_mesh_v1_site_proto_msgTypes[3].OneofWrappers = []any{
 		(*SiteItem_Publish)(nil),
 		(*SiteItem_Presences)(nil),
 	}
@@ -377,7 +583,7 @@ func file_skein_mesh_v1_site_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_site_proto_rawDesc), len(file_skein_mesh_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
