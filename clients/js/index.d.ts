@@ -16,6 +16,11 @@ export interface ResumeOptions {
    * backend. Later messages are delivered as usual.
    */
   onGap?: () => void;
+  /**
+   * Called whenever the page has to load its state: after the first join, unless `since` is
+   * set, and after each gap.
+   */
+  onLoad?: () => void;
 }
 
 export interface Resumption {
@@ -28,6 +33,25 @@ export interface Resumption {
  * before new ones. Call it before `channel.join()`.
  */
 export function resume(channel: ResumableChannel, options?: ResumeOptions): Resumption;
+
+/** AuthenticatedSocket is the part of a Socket of phoenix.js that authenticate needs. */
+export interface AuthenticatedSocket {
+  connect(): unknown;
+  disconnect(): unknown;
+}
+
+export interface AuthenticateOptions {
+  /** The URL parameter for the token. The default is `authToken` with phoenix 1.8, and the parameter `token` with 1.7. */
+  param?: string;
+  /** Called if getToken fails; it is called again later. The default is `console.error`. */
+  onError?: (error: unknown) => void;
+}
+
+/**
+ * Connects a socket with a token of getToken, and gets a new one when it expires, also while
+ * the socket is offline. Call it before `socket.connect()`.
+ */
+export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): void;
 
 /** Random times between attempts, as options for Socket: `new Socket(url, { ...backoff })`. */
 export const backoff: {

@@ -1,0 +1,50 @@
+// clients/js as users install it: from the archive of npm pack, outside the checkout.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { after, before, test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const app = mkdtempSync(path.join(tmpdir(), "skein-app-"));
+const run = (program, ...args) => execFileSync(program, args, { cwd: app, encoding: "utf8" }).trim();
+const tool = (name, ...args) => run(path.join(root, "web/node_modules/.bin", name), ...args);
+const write = (name, text) => (writeFileSync(path.join(app, name), text), name);
+const program = `
+  const socket = new Socket("ws://127.0.0.1/socket", { ...backoff });
+  authenticate(socket, () => "token");
+  console.log(resume(socket.channel("room:1"), { since: "s:1:2" }).cursor);`;
+const sources = {
+  "app.mjs": `import { Socket } from "phoenix"; import { authenticate, backoff, resume } from "@skein-mesh/client"; ${program}`,
+  "app.cjs": `const { Socket } = require("phoenix"), { authenticate, backoff, resume } = require("@skein-mesh/client"); ${program}`,
+};
+
+before(() => {
+  cpSync(path.join(root, "clients/js"), path.join(app, "source"), { recursive: true, filter: (name) => path.basename(name) !== "dist" });
+  write("package.json", "{}");
+  run("npm", "install", "--offline", "--legacy-peer-deps", "--no-audit", run("npm", "pack", "--silent", "./source"));
+  cpSync(path.join(root, "tests/phoenixjs/node_modules/phoenix"), path.join(app, "node_modules/phoenix"), { recursive: true });
+});
+after(() => rmSync(app, { recursive: true }));
+
+for (const [name, source] of Object.entries(sources)) {
+  test(`${name} runs as it is, and bundled`, () => {
+    assert.equal(run("node", "--no-experimental-require-module", write(name, source)), "s:1:2");
+    tool("rolldown", name, "--minify", "--format", "iife", "--file", "bundle.js");
+    assert.equal(run("node", "bundle.js"), "s:1:2");
+  });
+}
+
+test("TypeScript finds the types from both kinds of modules", () => {
+  const source = `import { resume, type ResumableChannel } from "@skein-mesh/client";
+    declare const room: ResumableChannel;
+    export const cursor: string | null = resume(room, { onLoad() {} }).cursor;
+    // @ts-expect-error a cursor is a string
+    resume(room, { since: 1 });`;
+  for (const module of ["node16", "preserve"]) {
+    assert.equal(tool("tsc", "--strict", "--noEmit", "--module", module, write("a.mts", source), write("b.cts", source)), "");
+  }
+});
