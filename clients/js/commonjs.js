@@ -1,4 +1,4 @@
-// Writes the CommonJS form of the package to dist. npm runs this before it packs or links the
+// Writes the CommonJS form of the package to dist. npm runs this before it packs the
 // package. index.js imports nothing, so a checkout needs no installed tools for it.
 
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-// Tokens that expire, with authenticate of clients/js and with the lines of docs/tokens.md.
+// Tokens that expire, with authenticate of clients/js and with the lines of docs/backends.md.
 
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
@@ -46,6 +46,7 @@ function open(t, phoenix, options) {
   const socket = new phoenix.Socket(fleet.edges[0].socket, { transport: WebSocket, reconnectAfterMs: () => 50, rejoinAfterMs: () => 50, ...options });
   t.after(() => {
     socket.connect = () => {};
+    if (socket.conn) socket.conn.ajax = () => {}; // long-poll has timers that outlast disconnect
     socket.channels.forEach((channel) => channel.leave());
     socket.disconnect();
   });
@@ -69,7 +70,7 @@ async function interrupt(member, offline) {
   await eventually("the next join", () => member.joins > joins);
 }
 
-const guide = readFileSync(new URL("../../docs/tokens.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../../docs/backends.md", import.meta.url), "utf8");
 const lines = [...guide.matchAll(/```js\n([^]*?)```/g)].map((match) => match[1]).find((code) => code.includes("skein:token_expired"));
 const ways = {
   async package(create, getToken) {
@@ -78,7 +79,7 @@ const ways = {
     socket.connect();
     return socket.channel("room:1");
   },
-  guide: (create, getToken) => new Function("Socket", "freshToken", `return (async () => { ${lines}; return channel })()`)(function (_, options) {
+  guide: (create, getToken) => new Function("Socket", "freshToken", `return (async () => { ${lines}; return socket.channel("room:1") })()`)(function (_, options) {
     return create(options);
   }, getToken),
 };
