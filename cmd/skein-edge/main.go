@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	cfg := edge.Default()
 	err := conf.Load(&cfg, conf.Source{
 		Name: "skein-edge", About: "Accepts client connections and exchanges their messages with the routers.",
-		Args: args, Getenv: getenv, Stderr: stderr,
+		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
 	})
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func main() {
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
 	args, check := healthcheck.CutCommand(args)
 	cfg := presence.Default()
-	src := conf.Source{Name: name, About: "Tracks online users and rebalances the client connections of the edges.", Args: args, Getenv: getenv, Stderr: stderr}
+	src := conf.Source{Name: name, About: "Tracks online users and rebalances the client connections of the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
 	if err := conf.Load(&cfg, src); err != nil {
 		return err
 	}

@@ -17,10 +17,11 @@ func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
 	os.Exit(cli.Main(ctx, cli.Env{
-		Args:   os.Args[1:],
-		Getenv: os.Getenv,
-		Stdin:  os.Stdin,
-		Stdout: os.Stdout,
-		Stderr: os.Stderr,
+		Args:    os.Args[1:],
+		Getenv:  os.Getenv,
+		Environ: os.Environ(),
+		Stdin:   os.Stdin,
+		Stdout:  os.Stdout,
+		Stderr:  os.Stderr,
 	}))
 }

@@ -11,25 +11,32 @@
 // fields of an embedded struct have no prefix. The fields of a struct field with a tag
 // have the name of this field as a prefix: "limits" and "frame" make --limits-frame and
 // limits_frame. The value of a field with the tag secret:"true" is never printed, and
-// neither is the password in a URL of any option.
+// neither is the password in a URL of any option. With secret:"file", the value is printed
+// only if it looks like the name of a file.
 //
 // Fields can be strings, booleans, whole numbers, float64, [time.Duration], [Size] or
-// []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas. A
-// type based on []string can change the separator with a method Split(text string)
-// []string.
+// []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas,
+// or stand in a list of JSON or YAML. A type based on []string can change the separator with a
+// method Split(text string) []string.
 //
 // A field can also be a table: a slice of structs with such fields. In the file, it is a
 // list of mappings, where struct fields are nested mappings: limits: {frame: 3}. The flag
 // and the variable contain the same list as YAML or JSON text.
 // Each element starts as a zero value. If its pointer has a method SetDefaults(), this
 // method is called after decoding to set missing values. A text with the tag each:"true"
-// also takes a list; the table then has one element for each item.
+// also takes a list; the table then has one element for each item. A field with
+// needs:"KEY" can only be given together with this key, and default:"TEXT" documents what
+// its zero value means.
+//
+// A struct field with the tag except:"id tls-*" includes the configuration of another
+// program without these options. Fields with the same name are one option.
 package conf
 
 import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,6 +56,9 @@ type Source struct {
 	Args   []string            // command line without the program's name
 	Getenv func(string) string // [os.Getenv]; an empty value counts as not set
 	Stderr io.Writer           // receives the output of --help and --version
+
+	Environ []string // [os.Environ], to warn of misspelled variables; nil for no warnings
+	Alone   bool     // no other service reads these sources, so that their options cause warnings
 }
 
 // ErrHelp means that the command line requested help or the version, which has been
@@ -121,47 +131,63 @@ func Resolve(cfg Config, fs *pflag.FlagSet, src Source) error {
 // environment. It also checks overridden values, because they would cause an error later,
 // when the overriding value is removed.
 func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems []string) error {
-	flagged := func(name string) bool { f := fs.Lookup(name); return f != nil && f.Changed }
+	flagged := func(o *option) bool { return slices.ContainsFunc(allNames(o.name), fs.Changed) }
 	path, err := fs.GetString(configFlag)
 	if err != nil || path == "" {
 		path = src.Getenv(envName(configFlag))
 	}
-	set := map[string]bool{}
+	file := &fileReader{}
 	if path != "" {
-		given, bad := readFile(path, opts)
-		problems = append(problems, bad...)
-		for _, g := range given {
-			set[g.option.name] = true
-			if !flagged(g.option.name) {
-				g.option.field.Set(g.value)
-			}
-		}
+		file = readFile(path, opts)
 	}
+	values := file.given
+	problems = append(problems, file.problems...)
 	for _, o := range opts {
-		value := src.Getenv(envName(o.name))
-		if value == "" {
+		variable, text := src.lookup(o.name)
+		if text == "" {
 			continue
 		}
-		set[o.name] = true
-		if fresh, err := o.parse(value); err != nil {
-			problems = append(problems, fmt.Sprintf("%s: %v", envName(o.name), err))
-		} else if !flagged(o.name) {
-			o.field.Set(fresh)
+		if value, err := o.parse(text); err != nil {
+			problems = append(problems, fmt.Sprintf("%s: %v", variable, err))
+		} else {
+			values = append(values, given{o, value})
 		}
 	}
-	for _, o := range opts {
-		if o.name == listenFlag && !set[o.name] && !flagged(o.name) {
-			problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
+	set := map[*option]bool{}
+	for _, g := range values {
+		set[g.option] = true
+		if !flagged(g.option) {
+			g.option.store(g.value)
 		}
 	}
-	problems = append(problems, lines(cfg.Validate())...)
-	for i, problem := range problems {
-		problems[i] = conceal(problem, opts)
+	if o := named(opts, listenFlag); o != nil && !set[o] && !flagged(o) {
+		problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
 	}
-	if len(problems) > 0 {
-		return &Error{problems}
+	warnings := append(src.unknownVariables(opts), src.ignoredOptions(opts, file.skipped)...)
+	if l, ok := cfg.(interface{ loaded([]Warning) }); ok {
+		l.loaded(warnings)
 	}
-	return nil
+	return newError(append(problems, lines(cfg.Validate())...), warnings, opts)
+}
+
+// newError returns an [*Error] without secrets and repetitions, or nil if there are no
+// problems. It includes misspelled variables, because they may be the cause.
+func newError(problems []string, warnings []Warning, opts []*option) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	bad := &Error{}
+	for _, problem := range problems {
+		if problem = conceal(problem, opts); !slices.Contains(bad.Problems, problem) {
+			bad.Problems = append(bad.Problems, problem)
+		}
+	}
+	for _, w := range warnings {
+		if !w.Minor {
+			bad.Problems = append(bad.Problems, w.String())
+		}
+	}
+	return bad
 }
 
 // platformPort sets the listen address from $PORT. Hosting platforms choose the port with
@@ -177,7 +203,7 @@ func platformPort(o *option, port string) []string {
 	if err != nil {
 		return []string{fmt.Sprintf("PORT: %v", err)}
 	}
-	o.field.Set(fresh)
+	o.store(fresh)
 	return nil
 }
 

@@ -322,3 +322,9 @@ func TestKeysOfOtherServicesAreIgnored(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func readYAML(r io.Reader, path string, opts []*option) ([]given, []string) {
+	text, _ := io.ReadAll(r)
+	file := readText(string(text), path, opts)
+	return file.given, file.problems
+}

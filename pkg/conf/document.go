@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -12,7 +13,8 @@ import (
 // that is a list of mappings has a table of its keys.
 func Markdown(cfg Config) string {
 	var b, below strings.Builder
-	for _, section := range sections(options(cfg), func(o *option) string { return o.name }) {
+	own := slices.DeleteFunc(options(cfg), func(o *option) bool { return o.included })
+	for _, section := range sections(own, func(o *option) string { return o.name }) {
 		fmt.Fprintf(&b, "### %s\n\n| Flag | Environment | YAML | Default | Meaning |\n|---|---|---|---|---|\n", section.title)
 		for _, o := range section.options {
 			fmt.Fprintf(&b, "| `--%s` | `%s` | `%s` | %s | %s |\n",

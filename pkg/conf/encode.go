@@ -40,7 +40,7 @@ func (o *option) node() *yaml.Node {
 	case "list":
 		list := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, v := range o.values() {
-			list.Content = append(list.Content, scalar(Redact(v), yaml.DoubleQuotedStyle))
+			list.Content = append(list.Content, scalar(o.redact(v), yaml.DoubleQuotedStyle))
 		}
 		return list
 	case "text":

@@ -19,30 +19,50 @@ type given struct {
 
 // readFile reads a YAML file. It reports unknown keys, repeated keys and invalid values
 // with their lines.
-func readFile(path string, opts []*option) ([]given, []string) {
-	f, err := os.Open(path) //nolint:gosec // the operator names the file
+func readFile(path string, opts []*option) *fileReader {
+	text, err := os.ReadFile(path) //nolint:gosec // the operator names the file
 	if err != nil {
-		return nil, []string{fmt.Sprintf("--config: %v", err)}
+		return &fileReader{problems: []string{fmt.Sprintf("--config: %v", err)}}
 	}
-	defer f.Close() //nolint:errcheck // only read
-	return readYAML(f, path, opts)
+	return readText(string(text), path, opts)
 }
 
-func readYAML(r io.Reader, path string, opts []*option) ([]given, []string) {
-	var doc yaml.Node
-	if err := yaml.NewDecoder(r).Decode(&doc); errors.Is(err, io.EOF) {
-		return nil, nil
+func readText(text, path string, opts []*option) *fileReader {
+	r := newFileReader(path, opts)
+	r.others = map[string]string{}
+	for _, other := range otherOptions(opts) {
+		r.names = append(r.names, snake(other))
+		for _, name := range allNames(other) {
+			r.others[snake(name)] = other
+		}
+	}
+	err := r.documents(yaml.NewDecoder(strings.NewReader(text)))
+	if err == nil && len(r.problems) == 0 {
+		return r
+	}
+	if typos := findTypos(path+":", text); len(typos) > 0 {
+		r.problems = append(typos, r.problems...)
 	} else if err != nil {
-		return nil, []string{fmt.Sprintf("%s: %s", path, strings.TrimPrefix(err.Error(), "yaml: "))}
+		r.problems = append(r.problems, fmt.Sprintf("%s: %s", path, strings.TrimPrefix(err.Error(), "yaml: ")))
 	}
-	reader := newFileReader(path, opts)
-	reader.ignoreOthers()
-	if root := doc.Content[0]; root.Kind == yaml.MappingNode {
-		reader.mapping(root, "", "")
-	} else if root.Tag != "!!null" {
-		reader.problem(root, "must be a list of keys with values")
+	return r
+}
+
+// documents reads all documents of a file as one.
+func (r *fileReader) documents(decoder *yaml.Decoder) error {
+	for {
+		var doc yaml.Node
+		if err := decoder.Decode(&doc); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if root := doc.Content[0]; root.Kind == yaml.MappingNode {
+			r.mapping(root, "", "")
+		} else if root.Tag != "!!null" {
+			r.problem(root, "must be a list of keys with values")
+		}
 	}
-	return reader.given, reader.problems
 }
 
 // fileReader reads one set of options: those of a file, or of one element of a
@@ -51,10 +71,11 @@ type fileReader struct {
 	path   string // empty for a flag or variable
 	byKey  map[string]*option
 	names  []string
-	others map[string]bool // keys of other services
+	others map[string]string // options of other services, by key
 
 	seen     map[string]int // line where each key was given
 	given    []given
+	skipped  []string // given options of other services
 	problems []string
 }
 
@@ -62,6 +83,9 @@ func newFileReader(path string, opts []*option) *fileReader {
 	r := &fileReader{path: path, byKey: map[string]*option{}, seen: map[string]int{}}
 	for _, o := range opts {
 		r.byKey[o.key] = o
+		if former, ok := formerNames[o.name]; ok {
+			r.byKey[snake(former)] = o
+		}
 		r.names = append(r.names, o.key)
 	}
 	return r
@@ -83,15 +107,20 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 		full, name := prefix+key.Value, shown+key.Value
 		o, known := r.byKey[full]
 		switch {
-		case !known && r.others[full]:
-		case !known && value.Kind == yaml.MappingNode && r.isPrefix(full+"."):
+		case !known && r.others[full] != "":
+			r.skipped = append(r.skipped, r.others[full])
+		case !known && value.Kind == yaml.MappingNode && r.keysBelow(full) != nil:
 			r.mapping(value, full+".", name+".")
+		case !known && r.keysBelow(full) != nil:
+			r.problem(key, "%q takes a mapping with the keys %s", name, strings.Join(r.keysBelow(full), ", "))
+		case key.Tag == "!!merge":
+			r.problem(key, "merging with << is not supported; repeat the keys, or use an alias for a whole value")
 		case !known:
-			r.problem(key, "unknown key %q%s", name, suggest("", full, r.names))
-		case r.seen[full] != 0:
-			r.problem(key, "%q is given twice, first on line %d", name, r.seen[full])
+			r.problem(key, "unknown key %q%s", name, suggest("", strings.ToLower(full), r.names))
+		case r.seen[o.key] != 0:
+			r.problem(key, "%q is given twice, first on line %d", name, r.seen[o.key])
 		default:
-			r.seen[full] = key.Line
+			r.seen[o.key] = key.Line
 			r.value(o, name, key, value)
 		}
 	}
@@ -106,41 +135,47 @@ func followed(n *yaml.Node) *yaml.Node {
 }
 
 func (r *fileReader) value(o *option, name string, key, value *yaml.Node) {
-	var values []string
 	switch {
 	case value.Tag == "!!null":
 		r.problem(key, "%q has no value", name)
-		return
 	case o.isTable():
 		r.table(o, name, value)
-		return
 	case value.Kind == yaml.ScalarNode:
-		values = []string{value.Value}
-	case value.Kind == yaml.SequenceNode && o.Type() == "list":
+		if parsed, err := o.parse(r.text(name, value)); err != nil {
+			r.problem(key, "%s: %v", name, err)
+		} else {
+			r.given = append(r.given, given{o, parsed})
+		}
+	case value.Kind == yaml.SequenceNode && o.isList():
+		var items []string
 		for _, item := range value.Content {
-			if item.Kind != yaml.ScalarNode {
+			if item = followed(item); item.Kind != yaml.ScalarNode {
 				r.problem(item, "%q takes a list of plain values", name)
 				return
 			}
-			values = append(values, item.Value)
+			items = append(items, r.text(name, item))
 		}
+		r.given = append(r.given, given{o, o.list(items)})
 	default:
 		r.problem(key, "%q takes a %s", name, o.Type())
-		return
-	}
-	converted, err := o.convert(values)
-	if err != nil {
-		r.problem(key, "%s: %v", name, err)
-	} else {
-		r.given = append(r.given, given{o, converted})
 	}
 }
 
-func (r *fileReader) isPrefix(prefix string) bool {
+// text returns the value of a scalar.
+func (r *fileReader) text(name string, scalar *yaml.Node) string {
+	if found := pasted.FindString(scalar.Value); found != "" && scalar.Style == 0 {
+		r.problem(scalar, `%s: has a typographic quote or an invisible character (%+q) around it; remove it, or put the value in "straight quotes"`, name, found)
+	}
+	return scalar.Value
+}
+
+// keysBelow returns the keys of the nested mapping at key, or nil if there is none.
+func (r *fileReader) keysBelow(key string) []string {
+	var keys []string
 	for _, name := range r.names {
-		if strings.HasPrefix(name, prefix) {
-			return true
+		if rest, ok := strings.CutPrefix(name, key+"."); ok {
+			keys = append(keys, rest)
 		}
 	}
-	return false
+	return keys
 }

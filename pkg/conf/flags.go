@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -13,10 +14,12 @@ func flags(opts []*option) *pflag.FlagSet {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.SortFlags = false
 	for _, o := range opts {
-		f := fs.VarPF(o, o.name, "", o.usage)
-		f.DefValue = o.shown()
-		if o.Type() == "bool" {
-			f.NoOptDefVal = "true"
+		for _, name := range slices.Compact(allNames(o.name)) {
+			f := fs.VarPF(o, name, "", o.usage)
+			f.DefValue, f.Hidden = o.shown(), name != o.name
+			if o.Type() == "bool" {
+				f.NoOptDefVal = "true"
+			}
 		}
 	}
 	fs.String(configFlag, "", "YAML file with the same options; their names are in snake case, such as log_level")
@@ -52,6 +55,7 @@ func cause(err error) string {
 // sift returns the known flags with their values, and a problem for each unknown
 // argument.
 func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
+	secret := false // the last flag takes one, so that a stray argument may be a part of it
 	for i := 0; i < len(args); i++ {
 		arg := args[i]
 		if arg == "-h" {
@@ -60,11 +64,17 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		}
 		name, isFlag := strings.CutPrefix(arg, "--")
 		if !isFlag || name == "" {
+			if flag, _, _ := strings.Cut(arg, "="); strings.HasPrefix(arg, "-") {
+				arg, secret = flag, takesSecret(fs.Lookup(flag[1:]))
+			} else if secret {
+				arg = hidden
+			}
 			problems = append(problems, fmt.Sprintf("unexpected argument %q", arg))
 			continue
 		}
 		name, _, hasValue := strings.Cut(name, "=")
 		f := fs.Lookup(name)
+		secret = takesSecret(f)
 		wantsValue := !hasValue && (f == nil || f.NoOptDefVal == "")
 		if f == nil {
 			problems = append(problems, fmt.Sprintf("unknown flag --%s%s", name, suggest("--", name, flagNames(fs))))
@@ -82,10 +92,31 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 	return known, problems
 }
 
+func takesSecret(f *pflag.Flag) bool {
+	if f == nil {
+		return false
+	}
+	o, ok := f.Value.(*option)
+	return ok && o.secret
+}
+
 func flagNames(fs *pflag.FlagSet) []string {
 	var names []string
-	fs.VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	for _, f := range visible(fs) {
+		names = append(names, f.Name)
+	}
 	return names
+}
+
+// visible returns the flags without their former names.
+func visible(fs *pflag.FlagSet) []*pflag.Flag {
+	var all []*pflag.Flag
+	fs.VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			all = append(all, f)
+		}
+	})
+	return all
 }
 
 // FlagUsages returns the description of flags for --help, in lines of 120 characters.
@@ -100,9 +131,7 @@ func usage(src Source, fs *pflag.FlagSet) {
 		fmt.Fprintf(&b, "%s\n\n", src.About)
 	}
 	fmt.Fprintf(&b, "Usage:\n  %s [flags]\n\n", src.Name)
-	var all []*pflag.Flag
-	fs.VisitAll(func(f *pflag.Flag) { all = append(all, f) })
-	for _, s := range sections(all, func(f *pflag.Flag) string { return f.Name }) {
+	for _, s := range sections(visible(fs), func(f *pflag.Flag) string { return f.Name }) {
 		below := pflag.NewFlagSet("", pflag.ContinueOnError)
 		below.SortFlags = false
 		for _, f := range s.options {

@@ -2,6 +2,7 @@ package conf
 
 import (
 	_ "embed" // for fleetKeys
+	"slices"
 	"strings"
 )
 
@@ -21,13 +22,22 @@ func Keys(cfg Config) []string {
 	return keys
 }
 
-// ignoreOthers accepts keys that only other services read.
-func (r *fileReader) ignoreOthers() {
-	r.others = map[string]bool{}
-	for key := range strings.FieldsSeq(fleetKeys) {
-		if r.byKey[key] == nil {
-			r.others[key] = true
-			r.names = append(r.names, key)
+// otherOptions returns the names of the options that only other services have.
+func otherOptions(opts []*option) []string {
+	all := strings.Fields(strings.ReplaceAll(fleetKeys, "_", "-"))
+	return slices.DeleteFunc(all, func(name string) bool { return named(opts, name) != nil })
+}
+
+// ignoredOptions returns a warning for each option of other services that is in the file or
+// in the environment, if no other service reads them.
+func (s Source) ignoredOptions(opts []*option, inFile []string) []Warning {
+	var warnings []Warning
+	for _, name := range otherOptions(opts) {
+		if _, value := s.lookup(name); s.Alone && (value != "" || slices.Contains(inFile, name)) {
+			warnings = append(warnings, Warning{
+				Option: snake(name), Text: "is ignored by " + s.Name, Fix: "Run the services as separate processes to use it.", Minor: true,
+			})
 		}
 	}
+	return warnings
 }

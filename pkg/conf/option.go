@@ -4,7 +4,7 @@ import (
 	"encoding"
 	"fmt"
 	"reflect"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 )
@@ -23,18 +23,39 @@ type option struct {
 	key    string // YAML key in snake case; "." separates the keys of nested mappings
 	usage  string
 	secret bool
-	each   bool          // a list of values repeats the element of its table
+	tag    reflect.StructTag
 	field  reflect.Value // addressable
 	given  bool          // set by a flag; later values are then appended to a list
+
+	included bool            // comes from the configuration of another program
+	twins    []reflect.Value // further fields with the same name
 }
 
+const envPrefix = "SKEIN_"
+
 func envName(name string) string {
-	return "SKEIN_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // options lists the fields of the struct that cfg points to, in order.
 func options(cfg any) []*option {
-	return walk(reflect.ValueOf(cfg).Elem(), option{}, "_")
+	var all []*option
+	for _, o := range walk(reflect.ValueOf(cfg).Elem(), option{}, "_") {
+		if first := named(all, o.name); first != nil {
+			first.twins = append(first.twins, o.field)
+		} else {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+// named returns the option with a name, or nil.
+func named(opts []*option, name string) *option {
+	if i := slices.IndexFunc(opts, func(o *option) bool { return o.name == name }); i >= 0 {
+		return opts[i]
+	}
+	return nil
 }
 
 // walk lists the fields of a struct. The names and keys of parent are their prefixes.
@@ -46,13 +67,20 @@ func walk(v reflect.Value, parent option, below string) []*option {
 		switch {
 		case f.Anonymous && f.Type.Kind() == reflect.Struct:
 			all = append(all, walk(v.Field(i), parent.prefix(name, "_"), below)...)
+		case f.Tag.Get("except") != "":
+			for _, o := range walk(v.Field(i), parent, below) {
+				if !matches(f.Tag.Get("except"), o.name) {
+					o.included = true
+					all = append(all, o)
+				}
+			}
 		case name == "":
 		case f.Type.Kind() == reflect.Struct && unmarshaler(v.Field(i)) == nil:
 			all = append(all, walk(v.Field(i), parent.prefix(name, below), below)...)
 		default:
 			all = append(all, &option{
 				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"),
-				each: f.Tag.Get("each") == "true", secret: f.Tag.Get("secret") == "true", field: v.Field(i),
+				tag: f.Tag, secret: f.Tag.Get("secret") == "true", field: v.Field(i),
 			})
 		}
 	}
@@ -79,7 +107,7 @@ func (o *option) Set(text string) error {
 	if o.given && fresh.Kind() == reflect.Slice {
 		fresh = reflect.AppendSlice(o.field, fresh)
 	}
-	o.field.Set(fresh)
+	o.store(fresh)
 	o.given = true
 	return nil
 }
@@ -94,7 +122,7 @@ func (o *option) String() string {
 	}
 	values := o.values()
 	for i, v := range values {
-		values[i] = Redact(v)
+		values[i] = o.redact(v)
 	}
 	return strings.Join(values, ",")
 }
@@ -125,88 +153,26 @@ func (o *option) Type() string {
 	return "text"
 }
 
-// parse converts the text of a flag or variable.
+// parse converts the text of a flag, a variable or a key.
 func (o *option) parse(text string) (reflect.Value, error) {
-	if o.isTable() {
+	switch {
+	case strings.Contains(text, hidden+"@"):
+		return reflect.Value{}, fmt.Errorf("replace %s with the password, which skein config show has hidden", hidden)
+	case o.isTable():
 		return parseTable(o, text)
+	case o.isList():
+		return o.parseList(text)
 	}
-	return o.convert([]string{text})
-}
-
-// convert converts plain values. Only lists accept more than one.
-func (o *option) convert(values []string) (reflect.Value, error) {
 	fresh := reflect.New(o.field.Type()).Elem()
-	if fresh.Kind() == reflect.Slice {
-		fresh.Set(reflect.ValueOf(splitList(values, splitter(fresh))))
-		return fresh, nil
-	}
-	if len(values) != 1 {
-		return fresh, fmt.Errorf("takes one value, got %d", len(values))
-	}
-	return fresh, parseInto(fresh, values[0])
+	return fresh, parseInto(fresh, text)
 }
 
-// splitter returns the function that splits a text into the items of a list.
-func splitter(list reflect.Value) func(text string) []string {
-	if own, ok := reflect.TypeAssert[interface{ Split(text string) []string }](list); ok {
-		return own.Split
+// store sets the fields of the option.
+func (o *option) store(value reflect.Value) {
+	o.field.Set(value)
+	for _, twin := range o.twins {
+		twin.Set(value)
 	}
-	return func(text string) []string { return strings.Split(text, ",") }
-}
-
-func splitList(values []string, split func(text string) []string) []string {
-	list := []string{}
-	for _, v := range values {
-		for _, item := range split(v) {
-			if item = strings.TrimSpace(item); item != "" {
-				list = append(list, item)
-			}
-		}
-	}
-	return list
-}
-
-func parseInto(v reflect.Value, text string) error {
-	if u := unmarshaler(v); u != nil {
-		if err := u.UnmarshalText([]byte(text)); err != nil {
-			return fmt.Errorf("%q: %w", text, err)
-		}
-		return nil
-	}
-	if _, ok := reflect.TypeAssert[time.Duration](v); ok {
-		d, err := time.ParseDuration(text)
-		v.SetInt(int64(d))
-		return explain(err, text, `a duration such as "30s" or "1m30s"`)
-	}
-	switch v.Kind() { //nolint:exhaustive // the package documentation lists the allowed types
-	case reflect.String:
-		v.SetString(text)
-		return nil
-	case reflect.Bool:
-		b, err := strconv.ParseBool(text)
-		v.SetBool(b)
-		return explain(err, text, "true or false")
-	case reflect.Int, reflect.Int64:
-		n, err := strconv.ParseInt(text, 10, v.Type().Bits())
-		v.SetInt(n)
-		return explain(err, text, "a whole number")
-	case reflect.Uint64, reflect.Uint32:
-		n, err := strconv.ParseUint(text, 10, v.Type().Bits())
-		v.SetUint(n)
-		return explain(err, text, "a whole number of at least 0")
-	case reflect.Float64:
-		f, err := strconv.ParseFloat(text, 64)
-		v.SetFloat(f)
-		return explain(err, text, "a number")
-	}
-	return fmt.Errorf("a field of type %s cannot be configured", v.Type())
-}
-
-func explain(err error, text, want string) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%q is not %s", text, want)
 }
 
 // isList reports whether the option is a list of texts.

@@ -57,11 +57,20 @@ func sections[T any](all []T, name func(T) string) []section[T] {
 
 func headingOf(option string) int {
 	for i, h := range headings {
-		for pattern := range strings.FieldsSeq(h.options) {
-			if ok, err := path.Match(pattern, option); ok && err == nil {
-				return i
-			}
+		if matches(h.options, option) {
+			return i
 		}
 	}
 	return len(headings) - 1
+}
+
+// matches reports whether the name of an option matches one of the patterns, which are
+// separated by spaces.
+func matches(patterns, option string) bool {
+	for pattern := range strings.FieldsSeq(patterns) {
+		if ok, err := path.Match(pattern, option); ok && err == nil {
+			return true
+		}
+	}
+	return false
 }

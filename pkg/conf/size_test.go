@@ -13,6 +13,7 @@ func TestSizeUnits(t *testing.T) {
 		shown string
 	}{
 		"0": {0, "0B"}, "4096": {4096, "4KiB"}, "7B": {7, "7B"}, "64KiB": {64 << 10, "64KiB"}, "1024 KiB": {1 << 20, "1MiB"},
+		"1.5MB": {15e5, "1500kB"}, "0.5 GiB": {512 << 20, "512MiB"}, "1Mi": {1 << 20, "1MiB"}, "10 mb": {1e7, "10MB"}, "1.048576e+06": {1 << 20, "1MiB"},
 		"1MiB": {1 << 20, "1MiB"}, "3GiB": {3 << 30, "3GiB"}, "1kB": {1000, "1kB"}, "1KB": {1000, "1kB"}, "1MB": {1e6, "1MB"}, "2GB": {2e9, "2GB"},
 	} {
 		var got Size
@@ -20,7 +21,7 @@ func TestSizeUnits(t *testing.T) {
 			t.Errorf("%s: got %d, %s, %v; want %d, %s", text, got, got, err, want.size, want.shown)
 		}
 	}
-	for _, text := range []string{"", "B", "MiB", "many", "-1", "1.5MiB", "1M", "9223372036854775808", "9223372036854775807KiB"} {
+	for _, text := range []string{"", "B", "MiB", "many", "-1", "1.5", "4.096", "1,5MB", "-0.5MB", "1M", "9223372036854775808", "9223372036854775807KiB"} {
 		if err := new(Size).UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was accepted", text)
 		}

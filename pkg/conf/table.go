@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -71,7 +72,7 @@ func expand(element *yaml.Node, columns []*option) []*yaml.Node {
 	var copies []*yaml.Node
 	for i := 0; i+1 < len(element.Content); i += 2 {
 		key, list := element.Content[i].Value, followed(element.Content[i+1])
-		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, func(c *option) bool { return c.each && c.key == key }) {
+		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, func(c *option) bool { return c.tag.Get("each") == "true" && c.key == key }) {
 			continue
 		}
 		for _, item := range list.Content {
@@ -97,6 +98,9 @@ func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
 	inherits, ok := inheritingOf(element)
 	for _, g := range r.given {
 		g.option.field.Set(g.value)
+		if needed := g.option.tag.Get("needs"); needed != "" && r.seen[needed] == 0 {
+			r.problem(item, "%s.%s: %s is required", shown, g.option.key, needed)
+		}
 		if ok {
 			inherits.give(g.option.name)
 		}
@@ -119,6 +123,9 @@ func (r *fileReader) emptyTexts(shown string) {
 func parseTable(o *option, text string) (reflect.Value, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+		if typos := findTypos("line ", text); len(typos) > 0 {
+			err = errors.New(strings.Join(typos, "; "))
+		}
 		return reflect.Value{}, fmt.Errorf("not a list of mappings: %s", strings.TrimPrefix(err.Error(), "yaml: "))
 	}
 	if doc.Kind == 0 {
@@ -171,7 +178,7 @@ func (o *option) markdown() string {
 	fmt.Fprintf(&b, "\nEach element of `%s` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n", o.key)
 	element := blank(o.field.Type())
 	for _, c := range columns(element) {
-		value := code(c.shown())
+		value := code(cmp.Or(c.tag.Get("default"), c.shown()))
 		if leavesOut(element, c) {
 			value = ""
 		}

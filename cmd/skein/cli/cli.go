@@ -37,6 +37,8 @@ type Env struct {
 	Stdout io.Writer
 	Stderr io.Writer
 	Dial   []grpc.DialOption // added to every connection
+
+	Environ []string // all variables, to warn of misspelled ones; may be nil
 }
 
 // Main runs one command until it is done or ctx ends and returns the exit code:

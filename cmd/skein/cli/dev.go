@@ -22,13 +22,18 @@ func (a *app) devCommand() *cobra.Command {
 		// conf parses the flags, because it reports all problems and not only the first.
 		DisableFlagParsing: true,
 		ValidArgsFunction: func(*cobra.Command, []string, string) (flags []string, _ cobra.ShellCompDirective) {
-			conf.Flags(&cfg).VisitAll(func(f *pflag.Flag) { flags = append(flags, "--"+f.Name+"\t"+f.Usage) })
+			conf.Flags(&cfg).VisitAll(func(f *pflag.Flag) {
+				if !f.Hidden {
+					flags = append(flags, "--"+f.Name+"\t"+f.Usage)
+				}
+			})
 			return flags, cobra.ShellCompDirectiveDefault
 		},
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := conf.Load(&cfg, conf.Source{
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: a.Getenv, Stderr: a.Stderr,
+			Environ: a.Environ, Alone: true,
 		})
 		if errors.Is(err, conf.ErrHelp) {
 			return nil
