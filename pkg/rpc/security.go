@@ -16,6 +16,7 @@ import (
 type Security struct {
 	tls      *tlsfiles.Files // nil for plaintext
 	keys     *apikey.Keys    // nil for none
+	ownKey   string          // see [SecuritySettings]
 	insecure bool            // plaintext connections to other machines are allowed
 	refusals *refusal.Log    // nil in the zero value
 }
@@ -24,7 +25,8 @@ type Security struct {
 type SecuritySettings struct {
 	TLS      tlsfiles.TLS
 	Keys     apikey.List
-	Insecure bool // plaintext connections to other machines are allowed
+	Insecure bool   // plaintext connections to other machines are allowed
+	OwnKey   string // API key for the calls of this process without TLS; empty forwards the keys of callers
 }
 
 // Secure reads the files in the settings.
@@ -33,7 +35,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 	if err != nil {
 		return Security{}, err
 	}
-	security := Security{insecure: s.Insecure, refusals: refusals}
+	security := Security{ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals}
 	if s.TLS.Enabled() {
 		if security.tls, err = tlsfiles.Load(s.TLS, tel.Log); err != nil {
 			return Security{}, err
@@ -101,7 +103,9 @@ func (s Security) Client() []grpc.DialOption {
 		return []grpc.DialOption{grpc.WithTransportCredentials(s.tls.ClientCredentials(s.refusals))}
 	}
 	options := []grpc.DialOption{grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, s.refusals))}
-	if s.keys.Len() > 0 {
+	if s.ownKey != "" {
+		options = append(options, apikey.Send(s.ownKey))
+	} else if s.keys.Len() > 0 {
 		options = append(options, apikey.Forward()...)
 	}
 	return options
@@ -110,7 +114,7 @@ func (s Security) Client() []grpc.DialOption {
 // Trusted reports whether other servers of the fleet accept calls that this process makes
 // for itself. With API keys but without TLS, they accept only [apikey.Mesh] calls, because
 // this process has neither a certificate nor a key.
-func (s Security) Trusted() bool { return s.tls != nil || s.Open() }
+func (s Security) Trusted() bool { return s.tls != nil || s.ownKey != "" || s.Open() }
 
 // Certificates returns when the certificates of the process expire; nil without TLS.
 func (s Security) Certificates() []tlsfiles.Expiry {

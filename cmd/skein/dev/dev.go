@@ -5,7 +5,6 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -21,7 +20,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -42,65 +40,17 @@ const (
 // serverID names the whole process in its telemetry.
 const serverID = "dev"
 
-// Config of a fleet in one process.
-type Config struct {
-	Listen       string `conf:"listen"        usage:"host:port for clients and the demo page; without this option, $PORT sets the port"`
-	GRPC         string `conf:"grpc"          usage:"host:port of the gRPC API for backends and skein; empty turns it off"`
-	HTTP         string `conf:"http"          usage:"host:port of the same API as JSON over HTTP; empty turns it off"`
-	PresenceGRPC string `conf:"presence-grpc" usage:"host:port of the gRPC API of presence, for skein top and rebalance; empty turns it off"`
-	Admin        string `conf:"admin"         usage:"host:port of /healthz, /readyz, /metrics and /debug/pprof; empty turns it off"`
-	Demo         bool   `conf:"demo"          usage:"serve the demo page at /; turn it off if your backend authorizes topics room:*"`
-
-	edge.Sockets
-	namespace.Settings
-	telemetry.Config
-}
-
-// Default opens only the public port, and logs only warnings and errors.
-func Default() Config {
-	c := Config{
-		Listen: "127.0.0.1:4000", Demo: true, Sockets: edge.Default().Sockets, Settings: namespace.DefaultSettings(), Config: telemetry.Default(),
-	}
-	c.LogLevel = defaultLogLevel
-	c.Namespaces = append([]namespace.Namespace{rooms()}, c.Namespaces...)
-	return c
-}
-
-// rooms returns the namespace of the demo page, whose clients resume after a reconnect.
-func rooms() namespace.Namespace {
-	n := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: 1000}}
-	n.SetDefaults()
-	return n
-}
-
-// Validate reports everything that is wrong with c. The rules are those of the
-// services.
-func (c *Config) Validate() error {
-	var errs []error
-	for _, a := range [][2]string{{"grpc", c.GRPC}, {"http", c.HTTP}, {"presence-grpc", c.PresenceGRPC}} {
-		if _, _, err := cluster.SplitHostPort(a[1]); a[1] != "" && err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", a[0], err))
-		}
-	}
-	return errors.Join(append([]error{c.edge().Validate()}, errs...)...)
-}
-
-// edge is the configuration of the edge. It stops without a delay, because there is no
-// other edge for its clients.
-func (c *Config) edge() edge.Config {
-	e := edge.Default()
-	e.ID, e.Listen, e.Admin, e.Agent = edgeID, c.Listen, c.Admin, ""
-	e.Sockets, e.Settings, e.Config, e.Delay, e.Spread = c.Sockets, c.Settings, c.Config, 0, 0
-	return e
-}
-
 // Run serves until ctx ends. It writes the banner to out when all services are ready.
 func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 	tel, err := telemetry.New(ctx, cfg.Config, telemetry.Identity{Service: "skein-dev", ID: serverID, Version: version.Version}, stderr)
 	if err != nil {
 		return err
 	}
-	n := network{}
+	security, err := cfg.security(tel)
+	if err != nil {
+		return err
+	}
+	n := network{security: security}
 	if err := n.listen(ctx, cfg); err != nil {
 		return err
 	}
@@ -132,13 +82,11 @@ func assemble(cfg *Config, tel *telemetry.Telemetry, n *network) (*edge.Edge, []
 	}
 	routers := member(routerID, cluster.RoleRouter, n.router.address)
 	presences := member(presenceID, cluster.RolePresence, n.presence.address)
-	p, err := presence.New(presence.Default(), presence.Deps{Listener: n.presence.listener, Membership: presences, Dial: n.dial, Telemetry: tel})
+	p, err := presence.New(cfg.presence(), presence.Deps{Listener: n.presence.listener, Membership: presences, Dial: n.dial, Security: n.security, Telemetry: tel})
 	if err != nil {
 		return nil, nil, err
 	}
-	routing := router.Default()
-	routing.Settings = cfg.Settings
-	r, err := router.New(routing, router.Deps{Listener: n.router.listener, HTTP: n.http, Membership: routers, Dial: n.dial, Telemetry: tel})
+	r, err := router.New(cfg.router(), router.Deps{Listener: n.router.listener, HTTP: n.http, Membership: routers, Dial: n.dial, Security: n.security, Telemetry: tel})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -204,6 +152,7 @@ type network struct {
 	http     net.Listener // nil for none
 	router   port
 	presence port
+	security rpc.Security
 }
 
 // port is where one service listens.
@@ -259,9 +208,9 @@ func (n *network) dial(address string) (*grpc.ClientConn, error) {
 			continue
 		}
 		if memory, ok := p.listener.(rpc.Memory); ok {
-			return memory.Client()
+			return memory.Client(n.security.Client()...)
 		}
-		return rpc.Dial(p.address)
+		return rpc.Dial(p.address, n.security.Client()...)
 	}
 	return nil, fmt.Errorf("nothing in this process listens at %q", address)
 }
