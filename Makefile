@@ -3,6 +3,9 @@
 SHELL := /usr/bin/env bash
 .PHONY: help dev test check chaos faults kube build bench gen lint fuzz race clean e2e web release images
 
+# Go with the flags of the scripts, so that it finds their packages in its cache.
+go := source .ci/lib.sh && go
+
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
@@ -17,10 +20,10 @@ check: ## run the linters, and test load balancers, containers, documentation, m
 	@.ci/test check
 
 chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1 -run TestFaults"
-	go test -tags e2e -count 1 -timeout 5h -v ./tests/chaos $(or $(ARGS),-length 30m -clients 200 -storm 10000)
+	$(go) test -tags e2e -count 1 -timeout 5h -v ./tests/chaos $(or $(ARGS),-length 30m -clients 200 -storm 10000)
 
 faults: ## test random faults in virtual time, about a second each: make faults SEEDS=5000 FIRST=1000
-	cd tests/cluster && go test -count 1 -timeout 24h -run 'Faults$$' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0)
+	$(go) -C tests/cluster test -count 1 -timeout 24h -run 'Faults$$' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0)
 
 kube: ## update a fleet in a Kubernetes cluster on this machine; the first build takes long
 	@.ci/kube $(ARGS)
@@ -41,10 +44,10 @@ lint: ## check formatting, linters, protos, generated code and generated docs
 	@.ci/lint
 
 race: ## run only the Go tests, with the race detector: make race PKG=./services/...
-	go test -race $(or $(PKG),./...)
+	source .ci/lib.sh && CGO_ENABLED=1 go test -race $(or $(PKG),./...)
 
 e2e: build ## run only the tests with real processes: make e2e ARGS="-run TestPhoenixJS -v"
-	go test -tags e2e -count 1 ./tests/e2e/... $(ARGS)
+	$(go) test -tags e2e -count 1 ./tests/e2e/... $(ARGS)
 
 fuzz: ## run every fuzz target for the given time: make fuzz TIME=1m
 	@.ci/fuzz $(or $(TIME),10s)
@@ -56,4 +59,4 @@ gen: ## regenerate the Go code of proto/, docs/configuration.md and deploy/kuber
 	@.ci/gen
 
 clean: ## remove all build results and installed npm packages
-	rm -rf bin dist web/node_modules tests/*/node_modules
+	rm -rf bin dist {web,.ci/tools,clients/*,examples/*,tests/*}/node_modules

@@ -5,6 +5,12 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
 
+# Programs and data of this commit must keep working.
+released=5d8c853
+
+# Tools and the build of the released version, for all checkouts.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build
+
 # All builds use the same settings, so that Go compiles each package only once. Only the
 # race detector needs C and a separate build. The linker removes the data for debuggers, so
 # the compiler need not write it, and it is faster if it collects garbage less often.
@@ -27,12 +33,16 @@ fail() {
 # need COMMAND HINT: fails if a command is not installed.
 need() { command -v "$1" >/dev/null || fail "$1 is not installed: $2"; }
 
-# tool MODFILE NAME ARGS...: runs a pinned tool; Go builds it once and caches it.
-tool() {
-  local modfile=$1
-  shift
-  go tool -modfile="$root/.ci/tools/$modfile" "$@"
-}
+# need_commit COMMIT: fails if this clone does not have a commit.
+need_commit() { git cat-file -e "$1^{commit}" 2>/dev/null || fail "this clone lacks the commit $1: run git fetch --unshallow"; }
+
+# locked NAME COMMAND...: runs a command while no other script runs one with this name.
+locked() (
+  mkdir -p "$cache"
+  exec 9>"$cache/$1.lock"
+  if command -v flock >/dev/null; then flock 9; fi # macOS has none
+  "${@:2}"
+)
 
 # download PACKAGE...: downloads the modules that packages need. Go would download only one
 # module for each CPU at a time.
@@ -50,46 +60,36 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
+# declared PART: prints the programs of .ci/programs that a part needs, each with its packages.
+declared() { sed -nE "s/^(test|$1) +//p" .ci/programs; }
+
+# locate PROGRAM: prints the path of an installed program.
+locate() {
+  local name names=("$1")
+  if [ "$1" = chromium ]; then names=("${CHROMIUM:-chromium}" chromium-browser google-chrome); fi
+  for name in "${names[@]}"; do
+    if PATH=$PATH:/usr/sbin type -P "$name"; then return; fi
+  done
+  return 1
+}
+
 # The Debian packages that apt_install installs.
 packages=()
 
-# want COMMAND PACKAGE...: adds Debian packages to the list if COMMAND is neither an
-# installed command nor an existing file.
-want() {
-  local command=$1
-  shift
-  if PATH=$PATH:/usr/sbin command -v "$command" >/dev/null || [ -e "$command" ]; then return; fi
-  packages+=("$@")
-}
+# want PROGRAM PACKAGE...: adds Debian packages to the list if PROGRAM is neither an
+# installed program nor an existing file.
+want() { locate "$1" >/dev/null || [ -e "$1" ] || packages+=("${@:2}"); }
 
-# apt_install: installs the packages of the list. It prevents their services from
-# starting, now and at the next boot, because tests start their own processes, and nginx
-# would listen on port 80 of every address.
+# apt_install: installs the packages of the list.
 apt_install() {
-  [ ${#packages[@]} -gt 0 ] || return 0
-  command -v apt-get >/dev/null || fail "apt-get not found: install these packages yourself: ${packages[*]}"
-  [ "$(id -u)" -eq 0 ] || fail "missing packages: run 'apt-get install ${packages[*]}' as root, then try again"
-  step "apt-get install ${packages[*]}"
-  (
-    export DEBIAN_FRONTEND=noninteractive
-    policy=/usr/sbin/policy-rc.d
-    if [ ! -e "$policy" ]; then
-      trap 'rm -f "$policy"' EXIT
-      printf '#!/bin/sh\nexit 101\n' >"$policy"
-      chmod +x "$policy"
-    fi
-    apt-get update -qq && apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
-  ) </dev/null || fail "apt-get cannot install ${packages[*]}"
-  if command -v systemctl >/dev/null; then
-    for service in docker haproxy nginx prometheus; do
-      case " ${packages[*]} " in *" $service"[.\ ]*) systemctl disable --quiet "$service" || true ;; esac
-    done
-  fi
+  [ ${#packages[@]} -eq 0 ] || .ci/apt "${packages[@]}"
   packages=()
 }
 
 # npm_install FOLDER: installs the packages of the lock file, if it changed.
-npm_install() {
+npm_install() { locked npm npm_ci "$1"; }
+
+npm_ci() {
   local lock=$1/package-lock.json stamp=$1/node_modules/.installed
   need npm "install Node 20 or later"
   if [ -f "$stamp" ] && cmp -s "$lock" "$stamp"; then return; fi

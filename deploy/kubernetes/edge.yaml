@@ -7,7 +7,6 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: skein-edge}}
-
 ---
 # Source: skein/templates/edge.yaml
 apiVersion: v1
@@ -15,7 +14,6 @@ kind: ServiceAccount
 metadata:
   name: skein-edge
   labels: {app.kubernetes.io/name: skein-edge, app.kubernetes.io/part-of: skein}
-
 ---
 # Source: skein/templates/edge.yaml
 # For clients, behind an Ingress, a Gateway or a load balancer.
@@ -29,7 +27,6 @@ spec:
   selector: {app.kubernetes.io/name: skein-edge}
   ports:
     - {name: clients, port: 80, targetPort: clients}
-
 ---
 # Source: skein/templates/edge.yaml
 # The addresses of all ready edges, for HAProxy's server-template.
@@ -43,7 +40,6 @@ spec:
   selector: {app.kubernetes.io/name: skein-edge}
   ports:
     - {name: clients, port: 4000, targetPort: clients}
-
 ---
 # Source: skein/templates/edge.yaml
 # Edges serve client connections.
@@ -154,4 +150,3 @@ spec:
             secretName: skein-edge-tls
             defaultMode: 0440
             items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
-

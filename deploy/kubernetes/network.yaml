@@ -17,7 +17,6 @@ spec:
     - from:   # namespaces that scrape metrics
         - {namespaceSelector: {matchLabels: {skein-mesh.io/monitoring: "true"}}}
       ports: [{port: admin}]
-
 ---
 # Source: skein/templates/network.yaml
 # gRPC is open to the fleet and to backends; gossip to routers and presence instances.
@@ -43,7 +42,6 @@ spec:
     - from:   # namespaces that scrape metrics
         - {namespaceSelector: {matchLabels: {skein-mesh.io/monitoring: "true"}}}
       ports: [{port: admin}]
-
 ---
 # Source: skein/templates/network.yaml
 # gRPC is open to the fleet and to backends; gossip to routers and presence instances.
@@ -70,4 +68,3 @@ spec:
         - {namespaceSelector: {matchLabels: {skein-mesh.io/monitoring: "true"}}}
       ports: [{port: admin}]
     - ports: [{port: dashboard}]   # it has a login, and is closed by default
-

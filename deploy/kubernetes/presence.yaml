@@ -7,7 +7,6 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: skein-presence}}
-
 ---
 # Source: skein/templates/presence.yaml
 apiVersion: v1
@@ -15,7 +14,6 @@ kind: ServiceAccount
 metadata:
   name: skein-presence
   labels: {app.kubernetes.io/name: skein-presence, app.kubernetes.io/part-of: skein}
-
 ---
 # Source: skein/templates/presence.yaml
 # To set the annotation controller.kubernetes.io/pod-deletion-cost of edges.
@@ -28,7 +26,6 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, patch]
-
 ---
 # Source: skein/templates/presence.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -39,7 +36,6 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: skein-pod-deletion-cost}
 subjects:
   - {kind: ServiceAccount, name: skein-presence}
-
 ---
 # Source: skein/templates/presence.yaml
 # For edges and backends.
@@ -52,7 +48,6 @@ spec:
   selector: {app.kubernetes.io/name: skein-presence}
   ports:
     - {name: grpc, port: 6000, targetPort: grpc, appProtocol: https}
-
 ---
 # Source: skein/templates/presence.yaml
 # The addresses of all pods, because members connect to each other before they are ready.
@@ -68,7 +63,6 @@ spec:
   ports:
     - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
-
 ---
 # Source: skein/templates/presence.yaml
 # For the Ingress of the dashboard. It needs the settings dashboard and dashboard-url.
@@ -82,7 +76,6 @@ spec:
   sessionAffinity: ClientIP   # each pod stores its own sessions
   ports:
     - {name: http, port: 80, targetPort: dashboard}
-
 ---
 # Source: skein/templates/presence.yaml
 # Presence instances track online users and balance the connections.
@@ -187,4 +180,3 @@ spec:
             secretName: skein-presence-tls
             defaultMode: 0440
             items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
-

@@ -7,7 +7,6 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: skein-router}}
-
 ---
 # Source: skein/templates/router.yaml
 apiVersion: v1
@@ -15,7 +14,6 @@ kind: ServiceAccount
 metadata:
   name: skein-router
   labels: {app.kubernetes.io/name: skein-router, app.kubernetes.io/part-of: skein}
-
 ---
 # Source: skein/templates/router.yaml
 # For edges and backends.
@@ -28,7 +26,6 @@ spec:
   selector: {app.kubernetes.io/name: skein-router}
   ports:
     - {name: grpc, port: 5000, targetPort: grpc, appProtocol: https}
-
 ---
 # Source: skein/templates/router.yaml
 # The addresses of all pods, because members connect to each other before they are ready.
@@ -44,7 +41,6 @@ spec:
   ports:
     - {name: gossip-tcp, port: 7946, targetPort: gossip-tcp}
     - {name: gossip-udp, port: 7946, targetPort: gossip-udp, protocol: UDP}
-
 ---
 # Source: skein/templates/router.yaml
 # Routers deliver messages between edges.
@@ -146,4 +142,3 @@ spec:
             secretName: skein-router-tls
             defaultMode: 0440
             items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
-

@@ -181,10 +181,10 @@ func overlay(t *testing.T, components []string, more string) string {
 	return dir
 }
 
-// kubeTool runs a tool of .ci/tools/kube.mod in the root of the repository.
+// kubeTool runs Helm or Kustomize in the root of the repository.
 func kubeTool(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"tool", "-modfile=.ci/tools/kube.mod"}, args...)...)
+	cmd := exec.CommandContext(t.Context(), ".ci/tool", args...)
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = root, &stderr
 	out, err := cmd.Output()

@@ -88,7 +88,7 @@ func kustomize(t *testing.T) []byte {
 	if err := os.WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(strings.ReplaceAll(overlay, "DEPLOY", deploy)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "tool", "-modfile=.ci/tools/kube.mod", "kustomize", "build", dir)
+	cmd := exec.CommandContext(t.Context(), ".ci/tool", "kustomize", "build", dir)
 	cmd.Dir, cmd.Stderr = process.Root(), os.Stderr
 	manifests, err := cmd.Output()
 	if err != nil {

@@ -20,4 +20,3 @@ spec:
     scaleDown:
       stabilizationWindowSeconds: 900   # short pauses in the traffic must not move clients
       policies: [{type: Pods, value: 1, periodSeconds: 180}]
-

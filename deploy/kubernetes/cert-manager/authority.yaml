@@ -14,7 +14,6 @@ spec:
   # with the old certificate of the authority accept new certificates.
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
   issuerRef: {group: cert-manager.io, kind: Issuer, name: skein-authority}
-
 ---
 # Source: skein/templates/cert-manager/authority.yaml
 # Signs only the certificate of the authority.
@@ -25,7 +24,6 @@ metadata:
   labels: {app.kubernetes.io/part-of: skein}
 spec:
   selfSigned: {}
-
 ---
 # Source: skein/templates/cert-manager/authority.yaml
 # Signs the certificates of the services.
@@ -37,4 +35,3 @@ metadata:
 spec:
   ca:
     secretName: skein-authority
-

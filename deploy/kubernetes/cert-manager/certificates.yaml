@@ -2,7 +2,6 @@
 # Each certificate is for a server and a client. Services of the fleet verify the name
 # skein.internal (SKEIN_TLS_SERVER_NAME). Backends use the name of the Service. The command
 # skein uses skein-operator.
-
 ---
 # Source: skein/templates/cert-manager/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -19,7 +18,6 @@ spec:
   renewBefore: 240h
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {group: cert-manager.io, kind: Issuer, name: skein}
-
 ---
 # Source: skein/templates/cert-manager/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -36,7 +34,6 @@ spec:
   renewBefore: 240h
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {group: cert-manager.io, kind: Issuer, name: skein}
-
 ---
 # Source: skein/templates/cert-manager/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -53,7 +50,6 @@ spec:
   renewBefore: 240h
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {group: cert-manager.io, kind: Issuer, name: skein}
-
 ---
 # Source: skein/templates/cert-manager/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -70,4 +66,3 @@ spec:
   renewBefore: 240h
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {group: cert-manager.io, kind: Issuer, name: skein}
-

@@ -9,7 +9,6 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]
-
 ---
 # Source: skein/templates/discovery/role.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,4 +21,3 @@ subjects:
   - {kind: ServiceAccount, name: skein-router}
   - {kind: ServiceAccount, name: skein-presence}
   - {kind: ServiceAccount, name: skein-edge}
-

@@ -7,7 +7,6 @@ metadata:
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: skein-haproxy}}
-
 ---
 # Source: skein/templates/haproxy/haproxy.yaml
 apiVersion: v1
@@ -115,7 +114,6 @@ data:
     	timeout resolve 1s
     	hold valid 1s
     .endif
-
 ---
 # Source: skein/templates/haproxy/haproxy.yaml
 # For clients.
@@ -129,7 +127,6 @@ spec:
   selector: {app.kubernetes.io/name: skein-haproxy}
   ports:
     - {name: clients, port: 80, targetPort: clients}
-
 ---
 # Source: skein/templates/haproxy/haproxy.yaml
 # HAProxy in front of the edges.
@@ -206,4 +203,3 @@ spec:
       volumes:
         - name: config
           configMap: {name: skein-haproxy}
-
