@@ -1,0 +1,117 @@
+//go:build e2e
+
+package compat
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// released returns the folder with the released programs. Its parent has their sources.
+func released(t *testing.T) string {
+	t.Helper()
+	if folder := os.Getenv("SKEIN_RELEASED_BIN"); folder != "" {
+		return folder
+	}
+	return filepath.Join(run(t, process.Root()+"/.ci/released"), "bin")
+}
+
+// current returns the folder with the programs under test.
+func current(t *testing.T) string {
+	t.Helper()
+	return filepath.Dir(process.Built(t, "skein"))
+}
+
+// fleet is two routers, a presence instance and two edges.
+type fleet struct {
+	processes           []*process.Process // in the order of an upgrade
+	grpc, http, clients []string           // addresses of the routers and the edges
+	dashboard           string
+}
+
+// startFleet starts the programs of a folder with one configuration file.
+func startFleet(t *testing.T, programs, config string) *fleet {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "skein.yaml")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	address := func() string { return process.Addresses(t, 1)[0] }
+	f := &fleet{grpc: process.Addresses(t, 2), http: process.Addresses(t, 2), clients: process.Addresses(t, 2), dashboard: address()}
+	launch := func(service string, args ...string) {
+		id, admin := fmt.Sprintf("%s-%d", service, len(f.processes)), address()
+		p := process.New(t, id, programs+"/skein-"+service, admin, append(args, "--id", id, "--admin", admin, "--config", file)...)
+		p.Launch(t)
+		f.processes = append(f.processes, p)
+	}
+	gossip := process.Addresses(t, 2)
+	for i := range gossip {
+		launch("router", "--grpc", f.grpc[i], "--http", f.http[i], "--gossip", gossip[i], "--join", gossip[1-i])
+	}
+	launch("presence", "--grpc", address(), "--gossip", address(), "--join", strings.Join(gossip, ","), "--dashboard", f.dashboard)
+	for _, listen := range f.clients {
+		launch("edge", "--listen", listen, "--agent", address(), "--routers", strings.Join(f.grpc, ","), "--demo",
+			"--drain-delay", "100ms", "--drain-spread", "500ms")
+	}
+	for _, p := range f.processes {
+		p.AwaitReady(t)
+	}
+	return f
+}
+
+func (f *fleet) stop(t *testing.T) {
+	t.Helper()
+	for _, p := range slices.Backward(f.processes) {
+		p.Stop(t)
+	}
+}
+
+// run runs a program and returns its output.
+func run(t *testing.T, program string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// call sends an HTTP request to an address with a path.
+func call(t *testing.T, method, target, body string) (status int, response string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+target, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, string(text)
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
