@@ -70,6 +70,7 @@ func TestReleaseIsReproducible(t *testing.T) {
 		}
 	}
 	installed(t, first)
+	unpacked(t, first)
 }
 
 // described checks the provenance, and the SBOMs in the archive.
@@ -110,6 +111,8 @@ func installed(t *testing.T, dist string) {
 	system := newSystem(t)
 	system.dpkg("--install", debs[0])
 	complete(t, system.dir)
+	documented(t, system.path("usr/share/doc/skein"), system.path("usr/share/skein"))
+	servesPages(t, system.path("usr/bin/skein"))
 	settings, state := system.path("etc/skein/router.env"), system.path("var/lib/private/skein-router")
 	if err := os.WriteFile(settings, []byte("SKEIN_GRPC=127.0.0.1:5005\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,83 @@
+//go:build e2e
+
+package deploy
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+const module = "github.com/skein-mesh/skein"
+
+// TestGoInstall installs the latest commit as users do, with this clone in place of GitHub.
+func TestGoInstall(t *testing.T) {
+	t.Parallel()
+	programs := t.TempDir()
+	install := exec.CommandContext(t.Context(), "go", "install", "-modcacherw", module+"/cmd/...@"+printed(t, "git", "rev-parse", "HEAD"))
+	install.Dir = programs
+	install.Env = append(install.Environ(), "GOBIN="+programs, "GOMODCACHE="+t.TempDir(), "GONOPROXY="+module, "GOSUMDB=off",
+		"GOPROXY=file://"+printed(t, "go", "env", "GOMODCACHE")+"/cache/download,"+printed(t, "go", "env", "GOPROXY"),
+		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+process.Root()+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module)
+	if out, err := install.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	servesPages(t, filepath.Join(programs, "skein"))
+}
+
+// The context of the image lists folders, and the compiler needs all that the programs import.
+func TestImageContextHasAllSources(t *testing.T) {
+	t.Parallel()
+	listed := read(t, filepath.Join(root, "deploy/docker/Dockerfile.dockerignore"))
+	for name := range strings.FieldsSeq(printed(t, "go", "list", "-deps", "./cmd/...")) {
+		path, own := strings.CutPrefix(name, module+"/")
+		if folder, _, _ := strings.Cut(path, "/"); own && !strings.Contains(listed, "\n!"+folder+"\n") {
+			t.Errorf("Dockerfile.dockerignore excludes %s", path)
+		}
+	}
+}
+
+// unpacked uses the archive of a release.
+func unpacked(t *testing.T, dist string) {
+	t.Helper()
+	archives, _ := filepath.Glob(filepath.Join(dist, "*.tar.gz"))
+	folder := t.TempDir()
+	printed(t, "tar", "-xzf", archives[0], "-C", folder, "--strip-components=1")
+	documented(t, folder, folder)
+	servesPages(t, filepath.Join(folder, "skein"))
+}
+
+func documented(t *testing.T, manual, protos string) {
+	t.Helper()
+	for name, folder := range map[string]string{"README.md": manual, "docs/backends.md": manual, "proto/skein/handler/v1/handler.proto": protos} {
+		if read(t, filepath.Join(folder, name)) != read(t, filepath.Join(root, name)) {
+			t.Errorf("%s differs from its source", name)
+		}
+	}
+}
+
+// servesPages runs skein dev outside of the checkout, and uses its pages in a browser.
+func servesPages(t *testing.T, skein string) {
+	t.Helper()
+	address := process.Addresses(t, 1)[0]
+	dev := process.New(t, "dev", skein, address, "dev", "--listen", address).In(t.TempDir())
+	dev.Start(t)
+	printed(t, "node", "tests/phoenixjs/first-visit.mjs", "http://"+address)
+	dev.Stop(t)
+}
+
+// printed runs a program in the root of the repository, and returns its output.
+func printed(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir, cmd.Stderr = root, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %q: %v\n%s%s", name, args, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
