@@ -152,5 +152,6 @@ func (n *Namespace) validateEvents(check func(ok bool, format string, args ...an
 	}
 	check(len(n.ClientEvents) == 0 || n.Push != PushDeny, "client_events: push is deny; set it to relay, relay_others or handler")
 	check(n.Sender == "" || n.Push == PushRelay || n.Push == PushRelayOthers, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)
+	check(n.Sender != "true" && n.Sender != "false", "sender: must be the name of a field, such as from, got %s", n.Sender)
 	check(len(n.SkipHistory) == 0 || n.History.Enabled(), "skip_history: it needs a history; set history.size")
 }
