@@ -148,7 +148,8 @@ func npmExports(t *testing.T, programs string) []string {
 	return names
 }
 
-// routes requests each route of the release, and returns it with its status.
+// routes requests each route of the release, and returns it with its status. The release is built
+// without its two pages; tests/deploy opens them.
 func routes(t *testing.T, programs string) []string {
 	t.Helper()
 	f := startFleet(t, programs, "{}")
@@ -166,8 +167,8 @@ func routes(t *testing.T, programs string) []string {
 		}
 	}
 	try("router", f.http[0], http.MethodGet, "/openapi.json")
-	try("edge", f.clients[0], http.MethodGet, "/", "/demo.json", "/readyz", "/socket/websocket", "/socket/longpoll?vsn=2.0.0&token=old")
-	try("dashboard", f.dashboard, http.MethodGet, "/", "/dashboard", "/dashboard/", "/dashboard/session.json", "/dashboard/socket/websocket")
+	try("edge", f.clients[0], http.MethodGet, "/demo.json", "/readyz", "/socket/websocket", "/socket/longpoll?vsn=2.0.0&token=old")
+	try("dashboard", f.dashboard, http.MethodGet, "/", "/dashboard", "/dashboard/session.json", "/dashboard/socket/websocket")
 	try("dashboard", f.dashboard, http.MethodPost, "/dashboard/login", "/dashboard/logout")
 	for _, p := range f.processes {
 		try(p.ID, p.Admin, http.MethodGet, "/healthz", "/readyz", "/metrics", "/debug/pprof/", "/drain")
