@@ -41,7 +41,7 @@ func newLogin(o settings.Dashboard, deps Deps, s *sessions) *login {
 	}
 	if o.Issuer != "" {
 		methods = append(methods, "oidc")
-		l.provider = newProvider(o)
+		l.provider = newProvider(o, deps.Log)
 	}
 	l.methods = strings.Join(methods, ",")
 	if l.methods == "" && deps.Ticket == "" {

@@ -6,8 +6,8 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,7 +17,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
-	"github.com/skein-mesh/skein/pkg/apikey"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -32,48 +32,58 @@ const (
 // that presence starts without it.
 type provider struct {
 	options settings.Dashboard
+	log     *slog.Logger
 
-	mu       sync.Mutex // guards the fields below
-	client   *oauth2.Config
-	verifier *oidc.IDTokenVerifier
+	mu     sync.Mutex // guards the fields below
+	found  *oidc.Provider
+	client *oauth2.Config
 }
 
-func newProvider(o settings.Dashboard) *provider { return &provider{options: o} }
+func newProvider(o settings.Dashboard, log *slog.Logger) *provider {
+	return &provider{options: o, log: log}
+}
 
-func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.IDTokenVerifier, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.client != nil {
-		return p.client, p.verifier, nil
-	}
-	// The provider keeps the context for later requests of its keys.
-	found, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), &http.Client{Timeout: providerTime}), p.options.Issuer)
-	if err != nil {
-		return nil, nil, fmt.Errorf("the OpenID Connect provider does not respond: %w", err)
-	}
-	secret := []byte{}
+// load reads the client secret for each login, because providers let it expire.
+func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.Provider, error) {
+	secret := ""
 	if p.options.SecretFile != "" {
-		if secret, err = os.ReadFile(p.options.SecretFile); err != nil {
+		data, err := keyfile.Read(p.options.SecretFile)
+		if err != nil {
 			return nil, nil, fmt.Errorf("dashboard-oidc-secret-file: %w", err)
 		}
+		secret = keyfile.Value(data)
 	}
-	p.client = &oauth2.Config{
-		ClientID: p.options.ClientID, ClientSecret: strings.TrimSpace(string(secret)), Endpoint: found.Endpoint(),
-		RedirectURL: p.options.Origin() + callbackPath, Scopes: requestedScopes(found, p.options.Claim),
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.found == nil {
+		// The provider keeps the context for later requests of its keys.
+		found, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), &http.Client{Timeout: providerTime}), p.options.Issuer)
+		if err != nil {
+			return nil, nil, fmt.Errorf("dashboard-oidc-issuer: cannot load the configuration of the provider: %w", err)
+		}
+		p.found = found
 	}
-	p.verifier = found.Verifier(&oidc.Config{ClientID: p.options.ClientID})
-	return p.client, p.verifier, nil
+	if p.client == nil || p.client.ClientSecret != secret {
+		p.client = &oauth2.Config{
+			ClientID: p.options.ClientID, ClientSecret: secret, Endpoint: p.found.Endpoint(),
+			RedirectURL: p.options.Origin() + callbackPath, Scopes: requestedScopes(p.found, p.options.OIDC),
+		}
+	}
+	return p.client, p.found, nil
 }
 
 // requestedScopes returns the OAuth scopes of a login. Some providers, such as Dex, send a
 // claim only if the scope with its name is requested. Other providers reject unknown scopes.
-func requestedScopes(p *oidc.Provider, claim string) []string {
+func requestedScopes(p *oidc.Provider, o settings.OIDC) []string {
+	if own := strings.Fields(strings.Join(o.RequestScopes, " ")); len(own) > 0 {
+		return append([]string{oidc.ScopeOpenID}, slices.DeleteFunc(own, func(s string) bool { return s == oidc.ScopeOpenID })...)
+	}
 	scopes := []string{oidc.ScopeOpenID, "profile", "email"}
 	var metadata struct {
 		Supported []string `json:"scopes_supported"`
 	}
-	if p.Claims(&metadata) == nil && slices.Contains(metadata.Supported, claim) && !slices.Contains(scopes, claim) {
-		scopes = append(scopes, claim)
+	if p.Claims(&metadata) == nil && slices.Contains(metadata.Supported, o.Claim) && !slices.Contains(scopes, o.Claim) {
+		scopes = append(scopes, o.Claim)
 	}
 	return scopes
 }
@@ -127,7 +137,7 @@ func (l *login) failOIDC(w http.ResponseWriter, r *http.Request, err error) {
 
 // exchange returns the session of the user who logged in at the provider.
 func (p *provider) exchange(r *http.Request, pending []string) (session, error) {
-	client, verifier, err := p.load(r.Context())
+	client, found, err := p.load(r.Context())
 	if err != nil {
 		return session{}, err
 	}
@@ -136,7 +146,11 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 		return session{}, errors.New("the response belongs to another login; try again")
 	}
 	if problem := query.Get("error"); problem != "" {
-		return session{}, fmt.Errorf("the provider returned %.100q", problem)
+		err := fmt.Errorf("the provider returned %.100q: %.500q", problem, query.Get("error_description"))
+		if problem == "invalid_scope" {
+			err = fmt.Errorf("%w; the dashboard requested %q, see dashboard-oidc-request-scopes", err, client.Scopes)
+		}
+		return session{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), providerTime)
 	defer cancel()
@@ -145,46 +159,17 @@ func (p *provider) exchange(r *http.Request, pending []string) (session, error) 
 		return session{}, fmt.Errorf("the provider rejected the code: %w", err)
 	}
 	text, _ := tokens.Extra("id_token").(string)
-	token, err := verifier.Verify(ctx, text)
+	token, err := found.Verifier(&oidc.Config{ClientID: client.ClientID}).Verify(ctx, text)
 	if err != nil {
 		return session{}, fmt.Errorf("the token of the provider is invalid: %w", err)
 	}
 	if subtle.ConstantTimeCompare([]byte(token.Nonce), []byte(pending[1])) != 1 {
 		return session{}, errors.New("the token of the provider belongs to another login; try again")
 	}
-	return sessionOf(token, p.options.OIDC)
-}
-
-// sessionOf converts the claims of a user to permissions.
-func sessionOf(token *oidc.IDToken, o settings.OIDC) (session, error) {
-	claims := map[string]any{}
-	if err := token.Claims(&claims); err != nil {
-		return session{}, fmt.Errorf("the claims of the provider are invalid: %w", err)
-	}
-	// At many providers, users can enter any address. Some send the flag as a string.
-	if fmt.Sprint(claims["email_verified"]) != "true" {
-		delete(claims, "email")
-	}
-	s := session{user: token.Subject}
-	for _, name := range []string{"preferred_username", "email"} {
-		if value, _ := claims[name].(string); value != "" {
-			s.user = value
+	return p.sessionOf(ctx, token, func() (*oidc.UserInfo, error) {
+		if found.UserInfoEndpoint() == "" {
+			return nil, nil
 		}
-	}
-	values := []string{}
-	switch claim := claims[o.Claim].(type) {
-	case string:
-		values = append(values, claim)
-	case []any:
-		for _, v := range claim {
-			if text, ok := v.(string); ok {
-				values = append(values, text)
-			}
-		}
-	}
-	s.scopes = o.ScopesOf(values)
-	if !apikey.Allow(s.scopes, apikey.Inspect) {
-		return session{}, fmt.Errorf("%s has no permission here; see dashboard-oidc-scopes", s.user)
-	}
-	return s, nil
+		return found.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
+	})
 }

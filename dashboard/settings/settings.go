@@ -11,6 +11,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // Dashboard configures the dashboard of a presence instance.
@@ -24,9 +25,11 @@ type Dashboard struct {
 type OIDC struct {
 	Issuer     string   `conf:"dashboard-oidc-issuer" usage:"URL of an OpenID Connect provider, such as https://accounts.example.com, whose users can log in to the dashboard; empty turns it off"`
 	ClientID   string   `conf:"dashboard-oidc-client-id" usage:"client id of the dashboard at the provider. The redirect URL to register there is dashboard-url with /dashboard/login/oidc/callback"`
-	SecretFile string   `conf:"dashboard-oidc-secret-file" usage:"file that contains the client secret; empty for a public client"`
-	Claim      string   `conf:"dashboard-oidc-claim" usage:"claim of the user's token that decides about the permissions, such as groups, roles or email"`
+	SecretFile string   `conf:"dashboard-oidc-secret-file" usage:"file that contains the client secret, read again for each login; empty for a public client" secret:"file"`
+	Claim      string   `conf:"dashboard-oidc-claim" usage:"claim of the ID token or of UserInfo that decides about the permissions, such as groups, roles, email or realm_access.roles"`
 	Scopes     []string `conf:"dashboard-oidc-scopes" usage:"permissions for values of the claim, each VALUE=SCOPE, such as sre=admin,support=inspect,support=disconnect; * means all users of the provider. The scopes are those of API keys"`
+
+	RequestScopes []string `conf:"dashboard-oidc-request-scopes" usage:"OAuth scopes that a login requests in addition to openid; empty requests profile, email, and the name of the claim if the provider lists it as a scope"`
 }
 
 // Default returns the settings for one machine.
@@ -90,11 +93,38 @@ func (o Dashboard) validateOIDC() error {
 func (o OIDC) ScopesOf(values []string) []string {
 	var scopes []string
 	for _, rule := range o.Scopes {
-		if value, scope := cutRule(rule); value == "*" || slices.Contains(values, value) {
+		value, scope := cutRule(rule)
+		if value == "*" || slices.ContainsFunc(values, func(v string) bool { return o.same(v, value) }) {
 			scopes = append(scopes, scope)
 		}
 	}
 	return scopes
+}
+
+// same ignores the case of addresses. It compares the lengths, because the Kelvin sign would
+// otherwise be equal to k.
+func (o OIDC) same(a, b string) bool {
+	return a == b || o.Claim != "sub" && strings.Contains(a, "@") && len(a) == len(b) && strings.EqualFold(a, b)
+}
+
+// Warnings returns the settings that are risky or have no effect.
+func (o Dashboard) Warnings() []conf.Warning {
+	switch {
+	case o.Address == "" && (o.URL != "" || o.Issuer != ""):
+		return []conf.Warning{{
+			Option: "dashboard", Text: "is empty, so the other options of the dashboard have no effect", Fix: "Set an address, or remove these options.", Minor: true,
+		}}
+	case o.Issuer == "" && (o.ClientID != "" || o.SecretFile != "" || len(o.Scopes)+len(o.RequestScopes) > 0):
+		return []conf.Warning{{
+			Option: "dashboard-oidc-issuer", Text: "is empty, so the other options of OpenID Connect have no effect", Fix: "Set it to the URL of your provider.",
+		}}
+	case len(o.ScopesOf(nil)) > 0:
+		return []conf.Warning{{
+			Option: "dashboard-oidc-scopes", Text: "* admits every account of the provider; at a public one, such as Google, everyone can create an account",
+			Fix: "Name groups or roles instead. For Google, set dashboard-oidc-claim to hd, and name your domain.",
+		}}
+	}
+	return nil
 }
 
 // cutRule splits a rule at the last =, because values can contain it.

@@ -37,3 +37,29 @@ func TestPublicDashboardsNeedTLSAndALogin(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestOnlyAddressesIgnoreTheCase(t *testing.T) {
+	o := OIDC{Claim: "email", Scopes: []string{"kim@example.com=admin", "sre=admin"}}
+	for value, want := range map[string]int{"Kim@Example.com": 1, "\u212aim@example.com": 0, "sre": 1, "SRE": 0} {
+		if got := o.ScopesOf([]string{value}); len(got) != want {
+			t.Errorf("%q: %v", value, got)
+		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	const issuer = "https://accounts.example.com"
+	for want, o := range map[string]OIDC{
+		"":                      {Issuer: issuer, Scopes: []string{"sre=admin"}},
+		"dashboard-oidc-scopes": {Issuer: issuer, Scopes: []string{"*=inspect"}},
+		"dashboard-oidc-issuer": {ClientID: "skein"},
+	} {
+		var got []string
+		for _, w := range (Dashboard{Address: ":6002", OIDC: o}).Warnings() {
+			got = append(got, w.Option)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%+v: warnings about %q", o, got)
+		}
+	}
+}

@@ -116,7 +116,7 @@ export class Fleet {
     }
     await Promise.all(this.routers.map((router) => router.ready()));
     for (const [i, own] of (await addresses(this.#sizes.presence)).entries()) {
-      const [dashboard] = this.#dashboard ? await addresses(1) : [""];
+      const [dashboard] = this.#dashboard === true ? await addresses(1) : [this.#dashboard || ""];
       await this.#member(this.presence, `presence-${i + 1}`, "skein-presence", own, gossip, ["--dashboard", dashboard, ...this.#config]);
       this.presence.at(-1).dashboard = dashboard;
     }
