@@ -51,6 +51,7 @@ type Deps struct {
 	Rejected *refusals.Recent // counts and logs rejected clients; may be nil
 	Log      *slog.Logger
 	Meter    metric.Meter
+	Supabase *Supabase // nil unless the mount is for Supabase clients
 }
 
 // Authorizer decides about the clients of one mount. All methods may be called
@@ -136,8 +137,15 @@ func (g *Authorizer) decide(ctx context.Context, r *handshake.Request) (session.
 	if v := g.checkOrigin(ctx, r); v.outcome != admitted {
 		return client, v
 	}
-	granted, err := g.token(ctx, r)
-	if err != nil && !g.mayOmit(err) {
+	sent, err := g.credentials(r)
+	if err != nil {
+		return client, forbid(keyInvalid, fmt.Errorf("%w; see supabase-keys", err)).because(err)
+	}
+	granted, err := g.verify(ctx, sent.token)
+	if sent.bearer {
+		r, err = g.withBearer(r, sent.token, err)
+	}
+	if err != nil && !g.mayOmit(err, sent) {
 		return client, withoutToken(err)
 	}
 	if err != nil && !errors.Is(err, grant.ErrMissing) {
@@ -154,10 +162,10 @@ func (g *Authorizer) decide(ctx context.Context, r *handshake.Request) (session.
 // it. A handler cannot distinguish a client with an expired token from one without a
 // token, because it receives no claims from either. So it decides only about
 // clients without a token, and about tokens that Skein does not check.
-func (g *Authorizer) mayOmit(err error) bool {
+func (g *Authorizer) mayOmit(err error, sent credentials) bool {
 	switch g.config.Connect {
 	case ConnectToken:
-		return false
+		return sent.listedKey // Supabase clients send their token with each join
 	case ConnectHandler:
 		return errors.Is(err, grant.ErrMissing) || errors.Is(err, grant.ErrUnchecked)
 	case ConnectOpen:
@@ -183,12 +191,8 @@ func (g *Authorizer) checkOrigin(ctx context.Context, r *handshake.Request) deci
 	return decision{outcome: admitted}
 }
 
-// token verifies the token of a request.
-func (g *Authorizer) token(ctx context.Context, r *handshake.Request) (*grant.Grant, error) {
-	text := r.AuthToken
-	if text == "" {
-		text = r.Params.Get(g.config.TokenParam)
-	}
+// verify waits for the check of a token.
+func (g *Authorizer) verify(ctx context.Context, text string) (*grant.Grant, error) {
 	switch {
 	case text == "":
 		return nil, grant.ErrMissing

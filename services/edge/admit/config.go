@@ -19,11 +19,11 @@ const (
 
 // Config configures the authorizer of one mount.
 type Config struct {
-	CheckOrigin       []string `conf:"check-origin" usage:"allowed origins of web pages: own allows the host of the request (localhost and 127.0.0.1 are the same), conn also requires its scheme and port, off allows all, handler calls the backend, or a list such as https://example.com,//*.example.org,file://"`
+	CheckOrigin       []string `conf:"check-origin" usage:"allowed origins of web pages: own allows the host of the request (localhost and 127.0.0.1 are the same), conn also requires its scheme and port, off allows all, handler calls the backend, or a list such as https://example.com,//*.example.org,http://localhost:*,moz-extension://*,file://"`
 	Connect           Connect  `conf:"connect" usage:"condition for connections: open accepts all clients, token requires a valid token, handler calls the backend"`
 	ConnectCookies    []string `conf:"connect-cookies" usage:"cookies of the client that the connect handler receives, by name or as a prefix with *, such as sessionid; check-origin must not be off"`
 	ConnectHeaders    []string `conf:"connect-headers" usage:"headers of the client that the connect handler receives, such as authorization,accept-language"`
-	TokenParam        string   `conf:"token-param" usage:"name of the URL parameter with the client's token; the authToken of phoenix.js has priority"`
+	TokenParam        string   `conf:"token-param" usage:"name of the URL parameter with the client's token; the authToken of phoenix.js has priority, and without both, the header Authorization: Bearer applies"`
 	ExplainRejections bool     `conf:"explain-rejections" usage:"give clients without a valid token, or rejected by the handler, a socket on which every join fails with the reason; otherwise they get status 403 as from Phoenix, and phoenix.js in a browser cannot read the reason"`
 	FilterParams      []string `conf:"filter-params" usage:"words; parameters whose name contains one of them are logged without their value"`
 }
@@ -53,5 +53,11 @@ func (c *Config) Validate() error {
 
 // CallsHandler reports whether a backend decides about connections or origins.
 func (c *Config) CallsHandler() bool {
-	return c.Connect == ConnectHandler || slices.Contains(c.CheckOrigin, originHandler)
+	return c.Connect == ConnectHandler || c.origins().byHandler
+}
+
+// origins returns the valid part of check-origin.
+func (c *Config) origins() *origins {
+	parsed, _ := parseOrigins(c.CheckOrigin) // Validate reports the errors
+	return parsed
 }

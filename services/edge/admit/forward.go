@@ -31,7 +31,7 @@ func (c *Config) validateForwarding(p *conf.Problems) {
 
 // ExposesCookies reports whether any web page could connect with the cookies of its visitor.
 func (c *Config) ExposesCookies() bool {
-	return c.Connect == ConnectHandler && len(c.ConnectCookies) > 0 && slices.Contains(c.CheckOrigin, originOff)
+	return c.Connect == ConnectHandler && len(c.ConnectCookies) > 0 && c.origins().all
 }
 
 // forwarded returns a copy of r with the cookies and headers for the connect handler.

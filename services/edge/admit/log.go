@@ -64,7 +64,7 @@ func (g *Authorizer) params(all url.Values) string {
 // secret reports whether the value of a parameter must not be logged.
 func (g *Authorizer) secret(name string) bool {
 	lower := strings.ToLower(name)
-	return name == g.config.TokenParam || slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
+	return name == g.config.TokenParam || name == keyParam || slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
 		return strings.Contains(lower, strings.ToLower(word))
 	})
 }

@@ -21,6 +21,7 @@ const (
 	tokenUnavailable           // the key of the token cannot be loaded
 	handlerRefused             // the handler rejected the client
 	handlerUnavailable         // the handler did not respond
+	keyInvalid                 // the API key of a Supabase client is not listed
 	outcomes                   // number of outcomes
 )
 
@@ -28,14 +29,14 @@ const (
 func (o outcome) String() string {
 	return [outcomes]string{
 		"admitted", "origin_refused", "token_missing", "token_invalid", "token_expired", "token_unavailable",
-		"handler_refused", "handler_unavailable",
+		"handler_refused", "handler_unavailable", "api_key_invalid",
 	}[o]
 }
 
 // isDecision reports whether the token or the handler was the reason of a rejection.
 // Other origins are not included, because their web pages must never get a socket.
 func (o outcome) isDecision() bool {
-	return o == tokenMissing || o == tokenInvalid || o == tokenExpired || o == handlerRefused
+	return o == tokenMissing || o == tokenInvalid || o == tokenExpired || o == handlerRefused || o == keyInvalid
 }
 
 // counts are the metrics of one mount.

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -48,14 +49,14 @@ func parseOrigins(words []string) (*origins, error) {
 	o := &origins{}
 	var errs []error
 	for _, word := range words {
-		switch word {
-		case originOff:
+		switch strings.ToLower(word) { // Phoenix has false, true and :conn
+		case originOff, "false", "no":
 			o.all = true
 		case originHandler:
 			o.byHandler = true
-		case originOwn:
+		case originOwn, "true", "yes", "on":
 			o.own = true
-		case originConn:
+		case originConn, ":conn":
 			o.conn = true
 		default:
 			errs = append(errs, o.add(word))
@@ -71,7 +72,8 @@ func parseOrigins(words []string) (*origins, error) {
 }
 
 func (o *origins) add(word string) error {
-	at, ok := parseSite(word)
+	text, anyPort := strings.CutSuffix(strings.TrimSuffix(word, "/"), ":*")
+	at, ok := parseSite(text)
 	scheme, hostless := strings.CutSuffix(word, "://")
 	switch {
 	case !ok && hostless && validScheme(scheme):
@@ -79,12 +81,21 @@ func (o *origins) add(word string) error {
 		return nil
 	case !ok:
 		return fmt.Errorf("check-origin: %q is none of own, conn, off, handler and origins such as https://example.com, //*.example.com and file://", word)
-	case !strings.HasSuffix(strings.TrimSuffix(word, ":"+at.port), "//"+bracketed(at.host)):
+	case !strings.HasSuffix(strings.TrimSuffix(text, ":"+at.port), "//"+bracketed(at.host)):
 		return fmt.Errorf("check-origin: %q: an origin must end with its host and port", word)
 	}
 	host, wild := strings.CutPrefix(at.host, "*.")
-	if host == "" || strings.Contains(host, "*") {
-		return fmt.Errorf("check-origin: %q: use * only for subdomains, as in //*.example.com", word)
+	web := at.scheme == "" || impliedPort(at.scheme) != ""
+	switch {
+	case at.host == "*" && !web: // each installation of a browser extension has another host
+		host = ""
+	case host == "" || strings.Contains(host, "*"):
+		return fmt.Errorf("check-origin: %q: use * only as in //*.example.com, http://localhost:* and moz-extension://*; off allows all origins", word)
+	case web:
+		host = strings.ToLower(host) // as browsers send it
+	}
+	if anyPort {
+		at.port = ""
 	}
 	at.host = host
 	o.patterns = append(o.patterns, pattern{at, wild})
@@ -130,7 +141,7 @@ func loopback(host string) bool { return cluster.Loopback(net.JoinHostPort(host,
 // lower case.
 func (p pattern) match(s site) bool {
 	return (p.scheme == "" || p.scheme == s.scheme) && (p.port == "" || p.port == s.port) &&
-		(p.host == s.host || p.wild && strings.HasSuffix(s.host, "."+p.host))
+		(p.host == "" || p.host == s.host || p.wild && strings.HasSuffix(s.host, "."+p.host))
 }
 
 // parseSite parses "scheme://host:port" as Phoenix does: scheme and port are optional,
@@ -221,9 +232,9 @@ func (p pattern) String() string {
 	if p.wild {
 		text += "*."
 	}
-	text += bracketed(p.host)
-	if p.port != "" && p.port != impliedPort(p.scheme) {
-		text += ":" + p.port
+	text += cmp.Or(bracketed(p.host), "*")
+	if p.port != impliedPort(p.scheme) {
+		text += ":" + cmp.Or(p.port, "*")
 	}
 	return text
 }

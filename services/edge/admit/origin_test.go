@@ -21,6 +21,15 @@ func TestAllowedOrigins(t *testing.T) {
 		want                   bool
 	}{
 		{"off", "https://evil.test", app, true}, // W161
+		{"false", "https://other.test", app, true},
+		{"True", "https://other.test", app, false},
+		{"true", app, app, true},
+		{"https://Example.com/", "https://example.com", app, true},
+		{"moz-extension://*", "moz-extension://3f2a-77", app, true},
+		{"moz-extension://*", "https://other.test", app, false},
+		{"safari-web-extension://3F2A", "safari-web-extension://3F2A", app, true},
+		{"http://localhost:*", "http://localhost:5173", app, true},
+		{"http://localhost:*", "https://localhost:5173", app, false},
 		{"off", "null", app, true},
 		{"off", "", app, true},
 		{recorded, "https://example.com", app, true},       // W162
@@ -103,7 +112,7 @@ func TestAllowedOrigins(t *testing.T) {
 
 func TestInvalidOrigins(t *testing.T) {
 	for _, words := range []string{
-		"", "off,own", "own,handler", "example.com", "https://", "null", "*", "//*", "//*.", "//a.*.org", "//**.org", "https://a.org/",
+		"", "off,own", "own,handler", "example.com", "https://", "null", "*", "//*", "//*.", "//a.*.org", "//**.org", "https://*",
 		"https://a.org/path", "https://a.org:", "https://user@a.org", "https://a.org:8o", "//[::1", "//ü.org", "%zz", "1x://a", "x y",
 	} {
 		var list []string

@@ -3,7 +3,6 @@ package longpoll
 import (
 	"context"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"strings"
 	"time"
@@ -90,49 +89,19 @@ func (s *Server) delay(ctx context.Context, d time.Duration) {
 	}
 }
 
-// handshake copies the data of the request, because the server may reuse its memory. It
-// returns false if the query or the serializer version is not supported.
+// handshake returns false if the query or the serializer version is not supported.
 func (q request) handshake() (*handshake.Request, bool) {
-	r := q.r
-	query, err := handshake.ParseParams(strings.Clone(r.URL.RawQuery))
-	version, ok := handshake.ParamsVersion(query)
-	if err != nil || !ok {
+	r, err := handshake.FromHTTP(q.r)
+	if err != nil {
 		return nil, false
 	}
-	u := &url.URL{
-		Scheme: "http", Host: strings.Clone(r.Host), Path: strings.Clone(r.URL.Path),
-		RawPath: strings.Clone(r.URL.RawPath), RawQuery: strings.Clone(r.URL.RawQuery),
+	version, ok := handshake.ParamsVersion(r.Params)
+	if !ok {
+		return nil, false
 	}
-	if r.TLS != nil {
-		u.Scheme = "https"
-	}
-	all := cloneHeader(r.Header)
-	header := handshake.VisibleHeader(all)
-	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // zero if the peer has no IP address
-	return &handshake.Request{
-		Connection: q.server.opts.NextID(),
-		Transport:  handshake.LongPoll,
-		Version:    version,
-		URL:        u,
-		Params:     q.params(query),
-		Remote:     netip.AddrPortFrom(remote.Addr().Unmap(), remote.Port()),
-		Origin:     header.Get("Origin"),
-		HasOrigin:  len(header.Values("Origin")) > 0,
-		AuthToken:  strings.Clone(r.Header.Get(authHeader)),
-		Header:     header,
-		AllHeaders: all,
-	}, true
-}
-
-func cloneHeader(h http.Header) http.Header {
-	own := make(http.Header, len(h))
-	for name, values := range h {
-		name = strings.Clone(name)
-		for _, v := range values {
-			own[name] = append(own[name], strings.Clone(v))
-		}
-	}
-	return own
+	r.Connection, r.Transport, r.Version = q.server.opts.NextID(), handshake.LongPoll, version
+	r.Params, r.AuthToken = q.params(r.Params), r.AllHeaders.Get(authHeader)
+	return r, true
 }
 
 // params returns the parameters of the client, without the token of an ended session.
