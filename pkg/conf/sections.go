@@ -11,10 +11,10 @@ import (
 var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a constant table
 	{"Main options", `config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
 		check-origin connect token-keys api-keys max-moves-per-second log-level`},
-	{"WebSocket and long-poll", `demo mounts compress subprotocols websocket-only longpoll-window engine writer loops
+	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-window engine writer loops
 		proxy-protocol proxy-protocol-from`},
 	{"Client authentication", "token-* filter-params explain-rejections"},
-	{"Client limits", `idle-timeout handshake-timeout max-frame-size max-fragmented-message-size max-joins max-pending-pushes
+	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins max-pending-pushes
 		pushes-per-second outbox-bytes send-buffer max-connections sockets-per-ip max-lifetime join-rejection-delay rejection-*`},
 	{"Topics and backends", "namespaces connect-* handler-* history-* presence-interval"},
 	{"Fleet", "cluster site bridge gossip-* discovery-interval *-bytes"},

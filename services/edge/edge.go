@@ -144,6 +144,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Scarce:    report.Scarce(deps.Memory),
 		Slow:      e.slow.add,
 		Loops:     cfg.Loops,
+		Rejected:  e.rejected,
 		Log:       deps.Telemetry.Log,
 		Meter:     deps.Telemetry.Meter,
 	})

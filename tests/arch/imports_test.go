@@ -23,7 +23,7 @@ var layers = []struct {
 	{"services/edge/handshake/", []string{"pkg/phx/"}},
 	{"services/edge/session/", []string{"services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/socket/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/"}},
+	{"services/edge/socket/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/edge/admit/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/"}},
 	{"services/edge/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},

@@ -56,7 +56,7 @@ func TestIdleInVirtualTime(t *testing.T) {
 	inBubble(t, opts, func(t *testing.T, _ *server, dial func() *client) {
 		c := dial()
 		for range 3 {
-			time.Sleep(50 * time.Second) // virtual time
+			time.Sleep(91 * time.Second) // virtual time: a heartbeat of a hidden tab
 			c.write(frame(wsframe.Ping, true, ""))
 			c.expect("pong ")
 		}
@@ -64,7 +64,7 @@ func TestIdleInVirtualTime(t *testing.T) {
 		time.Sleep(50 * time.Second) // virtual time
 		conn.Send(wsframe.New(wsframe.Text, []byte("pushed")))
 		c.expect("pushed", "close 1002")
-		if d := time.Since(last); d != 60*time.Second {
+		if d := time.Since(last); d != 100*time.Second {
 			t.Errorf("closed after %s", d)
 		}
 		_ = c.Close()

@@ -24,12 +24,13 @@ const (
 	refusedProxy                      // the PROXY protocol header is missing, late, too long or malformed
 	refusedFull                       // the process is at its limit of connections or memory
 	refusedBusy                       // too many handshakes are in progress
+	refusedHeader                     // the request is above [Limits.MaxHeader]
 	refusals                          // number of reasons
 )
 
 // String returns the value of the metric attribute.
 func (r refused) String() string {
-	return [...]string{"malformed", "draining", "version", "subprotocol", "address", "admission", "peer", "proxy_header", "full", "busy"}[r]
+	return [...]string{"malformed", "draining", "version", "subprotocol", "address", "admission", "peer", "proxy_header", "full", "busy", "header_size"}[r]
 }
 
 // Stats are the counters of a server since its start.

@@ -27,12 +27,12 @@ type MountConfig struct {
 	Subprotocols   []string      `conf:"subprotocols" usage:"supported WebSocket subprotocols; clients that offer subprotocols must offer one of these. Empty accepts all clients"`
 	MaxFrameSize   conf.Size     `conf:"max-frame-size" usage:"maximum size of a WebSocket frame from clients, including its header; larger frames close the connection with 1009"`
 	MaxMessageSize conf.Size     `conf:"max-fragmented-message-size" usage:"maximum size of a message from clients, after decompression and with all fragments, and of a long-poll request; larger messages close the connection with 1009"`
-	IdleTimeout    time.Duration `conf:"idle-timeout" usage:"time without messages after which a connection is closed; clients send a heartbeat every 30s, so use more than that"`
+	IdleTimeout    time.Duration `conf:"idle-timeout" usage:"time without messages after which a connection is closed; clients send a heartbeat every 30s, but browsers can delay it by a minute in a hidden tab, so use more than 90s"`
 }
 
 // DefaultMount returns the default options of a mount.
 func DefaultMount() MountConfig {
-	return MountConfig{MaxFrameSize: 1 << 20, MaxMessageSize: 1 << 20, IdleTimeout: 60 * time.Second}
+	return MountConfig{MaxFrameSize: 1 << 20, MaxMessageSize: 1 << 20, IdleTimeout: 100 * time.Second}
 }
 
 // Limits for option values.

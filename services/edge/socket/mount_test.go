@@ -279,7 +279,7 @@ func TestDrippingIsIdle(t *testing.T) {
 				}
 			})
 			c.expect("close 1002")
-			if d := time.Since(begin); d != 60*time.Second {
+			if d := time.Since(begin); d != 100*time.Second {
 				t.Errorf("closed after %s", d)
 			}
 			_ = c.Close()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
+	recent "github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -25,8 +26,10 @@ type Limits struct {
 	OutboxBytes conf.Size     `conf:"outbox-bytes" usage:"size of the outbox of one client; it can grow to eight times this size while the client keeps reading. Above the limit, the connection is closed with 1013"`
 	SendBuffer  conf.Size     `conf:"send-buffer" usage:"size of the kernel's send buffer for one socket"`
 	Handshake   time.Duration `conf:"handshake-timeout" usage:"maximum time for a client to send its request after it has connected"` // applies separately to the PROXY protocol header, to the complete request, and to [Mount.Admit]
+	MaxHeader   conf.Size     `conf:"max-header-size" usage:"maximum size of the URL and the headers of a request, including cookies and tokens; larger requests get status 431. Each request in progress needs this much memory"`
+	KeepAlive   time.Duration `conf:"http-idle-timeout" usage:"time after which an HTTP connection without a request is closed; keep it above the time for which your load balancer reuses idle connections, or clients get status 502"`
 
-	HeadBytes  int           // request line and header (8 KiB)
+	HeadBytes  int           // replaces MaxHeader unless it is 0
 	Handshakes int           // maximum number in progress; further connections are rejected (4,096 for each CPU)
 	CloseWait  time.Duration // maximum wait for the client's close frame, or for the end of a request (5 s)
 }
@@ -36,6 +39,8 @@ func (l Limits) Check(check func(ok bool, format string, args ...any)) {
 	check(l.OutboxBytes >= 1<<10, "outbox-bytes: must be at least 1KiB, got %s", l.OutboxBytes)
 	check(l.SendBuffer >= 1<<10, "send-buffer: must be at least 1KiB, got %s", l.SendBuffer)
 	check(l.Handshake > 0, "handshake-timeout: must be positive, got %s", l.Handshake)
+	check(l.MaxHeader == 0 || l.MaxHeader >= 1<<10 && l.MaxHeader <= 1<<20, "max-header-size: must be 1KiB to 1MiB, got %s", l.MaxHeader)
+	check(l.KeepAlive >= 0, "http-idle-timeout: must not be negative, got %s", l.KeepAlive)
 }
 
 // Engine names an implementation of sockets.
@@ -76,6 +81,7 @@ type Options struct {
 	Slow      func(transport.Conn) // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block. nil ignores it
 	Loops     int                  // number of epoll loops, each with a flusher; 0 starts one for every two CPUs
 	Abort     <-chan struct{}      // if closed, a drain ends without waiting for clients; may be nil
+	Rejected  *recent.Recent       // logs the rejections that only an operator can prevent; may be nil
 	Log       *slog.Logger
 	Meter     metric.Meter
 }
@@ -84,7 +90,8 @@ type Options struct {
 func Defaults() Limits {
 	return Limits{
 		OutboxBytes: 256 << 10,
-		HeadBytes:   8 << 10,
+		MaxHeader:   32 << 10,
+		KeepAlive:   16 * time.Minute, // Cloudflare reuses a connection for 15 minutes
 		SendBuffer:  64 << 10,
 		Handshakes:  handshakesPerCPU * runtime.GOMAXPROCS(0),
 		Handshake:   10 * time.Second,
@@ -95,7 +102,8 @@ func Defaults() Limits {
 func (l Limits) withDefaults() Limits {
 	d := Defaults()
 	l.OutboxBytes = cmp.Or(l.OutboxBytes, d.OutboxBytes)
-	l.HeadBytes = cmp.Or(l.HeadBytes, d.HeadBytes)
+	l.HeadBytes = cmp.Or(l.HeadBytes, int(l.MaxHeader), int(d.MaxHeader))
+	l.KeepAlive = cmp.Or(l.KeepAlive, d.KeepAlive)
 	l.SendBuffer = cmp.Or(l.SendBuffer, d.SendBuffer)
 	l.Handshake = cmp.Or(l.Handshake, d.Handshake)
 	l.Handshakes = cmp.Or(l.Handshakes, d.Handshakes)

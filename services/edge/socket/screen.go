@@ -55,13 +55,31 @@ func (s *Server) screen(m *mount) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		up, protocol, no := s.checkUpgrade(c, m)
 		if no != nil {
-			s.count.refused[no.why].Add(1)
+			s.countRefusal(c, no.why)
 			s.delay(no.After)
 			return c.Status(no.Status).SendString(no.Body)
 		}
 		up.normalise(c, protocol)
 		return c.Next()
 	}
+}
+
+// countRefusal also logs a rejection that an option causes, because browsers do not show
+// the response to a handshake.
+func (s *Server) countRefusal(c *fiber.Ctx, why refused) {
+	s.count.refused[why].Add(1)
+	var detail string
+	switch why {
+	case refusedHeader:
+		detail = fmt.Sprintf("the URL, cookies and other headers have more than %d bytes; raise max-header-size", s.opts.Limits.HeadBytes)
+	case refusedSubprotocol:
+		detail = "the client offers none of the subprotocols of the mount"
+	case refusedAddress:
+		detail = "the address has reached sockets-per-ip"
+	default:
+		return
+	}
+	s.opts.Rejected.Add(s.runCtx, why.String(), "socket refused", "remote", c.Context().RemoteAddr().String(), "detail", detail)
 }
 
 // maxDelayed is the maximum number of rejections that wait for their delay. Each needs

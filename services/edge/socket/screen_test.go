@@ -141,7 +141,7 @@ func TestHandshake(t *testing.T) {
 		{"null origin", request(ok, "Origin: null"), 403, ""},
 		{"token that is not base64", request(ok, "Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.!"), 400, `the token after "base64url.bearer.phx." is not base64url-encoded UTF-8`},
 		{"two connection lines", request(ok, "Connection: keep-alive\r\nConnection: upgrade"), 101, ""},
-		{"head too large", request(ok, "Cookie: "+strings.Repeat("x", 9000)), 431, "Request Header Fields Too Large"},
+		{"head too large", request(ok, "Cookie: "+strings.Repeat("x", 33000)), 431, "Request Header Fields Too Large"},
 		{"long token", request(ok + "&token=" + strings.Repeat("x", 7000)), 101, ""},
 	}
 	onEngines(t, func(t *testing.T, e mode) {

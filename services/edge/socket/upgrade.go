@@ -20,9 +20,6 @@ const packageBuffer = 128
 // writeTimeout is the timeout for responses to plain HTTP requests.
 const writeTimeout = 60 * time.Second
 
-// keepAlive is the maximum idle time of an HTTP connection between two requests.
-const keepAlive = 60 * time.Second
-
 // routes builds the HTTP server: WebSockets at the mounts, and the fallback handler for
 // all other paths.
 func (s *Server) routes() *fasthttp.Server {
@@ -32,10 +29,10 @@ func (s *Server) routes() *fasthttp.Server {
 		CaseSensitive:         true,
 		ReadBufferSize:        s.opts.Limits.HeadBytes,
 		ReadTimeout:           s.opts.Limits.Handshake,
-		IdleTimeout:           keepAlive,
+		IdleTimeout:           s.opts.Limits.KeepAlive,
 		WriteTimeout:          writeTimeout,
 		DisableDefaultDate:    true, // it starts a goroutine that never ends
-		ErrorHandler:          respondWithError,
+		ErrorHandler:          s.respondWithError,
 
 		// Otherwise the server allocates the announced Content-Length before the client
 		// has sent the body.
@@ -164,10 +161,13 @@ func (s *Server) nativeFor(g *acceptedConn) *native {
 
 // respondWithError sends only the status, because error texts may contain data from the
 // client.
-func respondWithError(c *fiber.Ctx, err error) error {
+func (s *Server) respondWithError(c *fiber.Ctx, err error) error {
 	status := http.StatusInternalServerError
 	if e, ok := err.(*fiber.Error); ok { //nolint:errorlint // fiber returns it unwrapped
 		status = e.Code
+	}
+	if status == http.StatusRequestHeaderFieldsTooLarge {
+		s.countRefusal(c, refusedHeader)
 	}
 	return c.SendStatus(status)
 }

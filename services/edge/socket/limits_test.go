@@ -1,0 +1,51 @@
+package socket_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/valyala/fasthttp/fasthttputil"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/refusal"
+	"github.com/skein-mesh/skein/services/edge/socket"
+)
+
+func TestLargeHeadersConnectOrAreReported(t *testing.T) {
+	for option, limit := range map[conf.Size]int{0: 32 << 10, 100 << 10: 100 << 10} {
+		rejected := refusal.NewRecent(slog.New(slog.DiscardHandler))
+		s := start(t, socket.Options{Limits: socket.Limits{MaxHeader: option, CloseWait: time.Millisecond}, Rejected: rejected})
+		for size, want := range map[int]int{limit - 500: http.StatusSwitchingProtocols, limit: http.StatusRequestHeaderFieldsTooLarge} {
+			if response, _ := call(t, s, request("GET /socket/websocket", "Cookie: a="+strings.Repeat("x", size))); response.StatusCode != want {
+				t.Errorf("%d of %d bytes: status %d", size, limit, response.StatusCode)
+			}
+		}
+		if all := rejected.List(); s.Stats().Refused != 1 || len(all) != 1 || !strings.Contains(all[0].Example, "raise max-header-size") {
+			t.Errorf("%d counted, reported: %+v", s.Stats().Refused, all)
+		}
+	}
+}
+
+func TestIdleHTTPConnectionOutlivesThoseOfLoadBalancers(t *testing.T) {
+	for option, want := range map[time.Duration]time.Duration{0: 16 * time.Minute, time.Hour: time.Hour} {
+		bubble.Test(t, func(t *testing.T) {
+			listener := fasthttputil.NewInmemoryListener()
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go socket.New(socket.Options{Listener: listener, Mounts: at(echoes), Limits: socket.Limits{KeepAlive: option}}).Run(ctx)
+			conn, _ := listener.Dial()
+			defer conn.Close()
+			conn.Write([]byte("GET / HTTP/1.1\r\nHost: edge\r\n\r\n"))
+			began := time.Now()
+			if response, _ := io.ReadAll(conn); time.Since(began) != want {
+				t.Errorf("closed after %s: %q", time.Since(began), response)
+			}
+		})
+	}
+}
