@@ -123,3 +123,26 @@ func TestSubscriptionResumes(t *testing.T) {
 		<-got.ended
 	})
 }
+
+func TestOptionsOfAPublish(t *testing.T) {
+	inFleet(t, 2, func(t *testing.T, f *fleet) {
+		c := f.client(t, client.Options{}, "r1", "r2")
+		defer c.Close()
+		if r := publish(t, c, client.Message{Topic: "kept:1", Event: "e", ExcludeUser: "ada", ExcludeConnectionID: "e1/1/1"}); r.Warning != "" {
+			t.Errorf("got the warning %q", r.Warning)
+		}
+		if r := publish(t, c, client.Message{Topic: "kept:*", Event: "e"}); r.Warning == "" {
+			t.Error("a pattern as topic causes no warning")
+		}
+		for m, want := range map[client.Message]codes.Code{
+			{ExcludeConnectionID: "7"}:               codes.InvalidArgument,
+			{ExcludeUser: fmt.Sprintf("%1025d", 1)}:  codes.InvalidArgument,
+			{SkipHistory: true, IdempotencyKey: "k"}: codes.FailedPrecondition,
+		} {
+			m.Topic, m.Event = "kept:1", "e"
+			if _, err := c.PublishMessage(t.Context(), m); status.Code(err) != want {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+	})
+}

@@ -25,6 +25,10 @@ type Message struct {
 	// publish whenever its result is unknown. Only topics with a history accept a key.
 	IdempotencyKey string
 
+	ExcludeConnectionID string // a socket that does not receive the message
+	ExcludeUser         string // a user whose channels do not receive the message
+	SkipHistory         bool   // only the current subscribers receive the message
+
 	// Of received messages only.
 	Cursor    string    // position in the history of the topic; "" if it has none
 	Published time.Time // time at which Skein received the message
@@ -45,7 +49,10 @@ func (m Message) Decode(v any) error {
 
 // encode converts a message for the API of the routers.
 func (m Message) encode() (*routerv1.PublishRequest, error) {
-	encoded := &routerv1.PublishRequest{Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey}
+	encoded := &routerv1.PublishRequest{
+		Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey,
+		ExcludeConnectionId: m.ExcludeConnectionID, ExcludeUser: m.ExcludeUser, SkipHistory: m.SkipHistory,
+	}
 	switch payload := m.Payload.(type) {
 	case nil:
 	case Binary:

@@ -22,8 +22,9 @@ const (
 
 // Receipt is the result of a published message.
 type Receipt struct {
-	Owner  string // id of the router that ordered it
-	Cursor string // position of the message in the history of its topic; "" if it has none
+	Owner   string // id of the router that ordered it
+	Cursor  string // position of the message in the history of its topic; "" if it has none
+	Warning string // why probably no client receives the message, such as a topic without a namespace
 }
 
 // Publish sends a message to all subscribers of a topic. It returns when the owner of the
@@ -80,7 +81,7 @@ func (c *Client) publish(ctx context.Context, m *routerv1.PublishRequest) (Recei
 	var receipt Receipt
 	err := c.call(ctx, c.repeatable(m), func(ctx context.Context, r router) error {
 		resp, err := r.Publish(ctx, m)
-		receipt = Receipt{resp.GetOwner(), resp.GetCursor()}
+		receipt = Receipt{resp.GetOwner(), resp.GetCursor(), resp.GetWarning()}
 		return err
 	})
 	return receipt, err
@@ -184,7 +185,7 @@ func (c *Client) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 			continue
 		}
 		r := resp.GetResults()[i]
-		results[i].Receipt = Receipt{r.GetOwner(), r.GetCursor()}
+		results[i].Receipt = Receipt{r.GetOwner(), r.GetCursor(), r.GetWarning()}
 		if err := statusOf(r.GetError()).Err(); err != nil {
 			results[i].Err = failed(m, conclude(err, uncertain(err)))
 		}

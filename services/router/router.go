@@ -104,7 +104,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{x, m, topics.History, deps.Histories}
-	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)})
+	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Namespaces: topics})
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
 	r.presence = presence.New(deps.Membership.Members, deps.Dial)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -25,6 +25,8 @@ const DefaultQueueBytes = 8 << 20
 type Config struct {
 	ID         string // of this router
 	QueueBytes int    // maximum size of the queue of one subscriber
+
+	Namespaces *namespace.Set // for their rules about publishes; may be nil
 }
 
 // Server implements RouterService. All methods may be called concurrently.
@@ -88,11 +90,7 @@ func (r result) Done(_ uint64, o exchange.Outcome) { r <- o } // has room for on
 
 // Publish implements skein.router.v1.
 func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*routerv1.PublishResponse, error) {
-	broadcast, bad := validate(req)
-	if bad != nil {
-		return nil, bad.err()
-	}
-	key, invalid := s.keyOf(req)
+	p, invalid := s.prepare(req)
 	if invalid != nil {
 		return nil, invalid.Err()
 	}
@@ -101,13 +99,13 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	}
 	defer s.leave()
 	done := make(result, 1)
-	s.publish(ctx, done, &meshv1.Publish{Broadcast: broadcast, Key: key})
+	s.publish(ctx, done, p)
 	select {
 	case o := <-done:
 		if err := explain(o).Err(); err != nil {
 			return nil, err
 		}
-		return &routerv1.PublishResponse{Owner: o.Owner, Cursor: cursorOf(o.Position)}, nil
+		return &routerv1.PublishResponse{Owner: o.Owner, Cursor: cursorOf(o.Position), Warning: s.warning(req.GetTopic())}, nil
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
@@ -139,23 +137,20 @@ func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchReq
 	done := make(numbered, len(messages))
 	waiting := 0
 	for i, m := range messages {
-		broadcast, bad := validate(m)
-		if bad != nil {
-			results[i] = bad.result()
-			continue
-		}
-		key, invalid := s.keyOf(m)
+		p, invalid := s.prepare(m)
 		if invalid != nil {
 			results[i] = &routerv1.PublishResult{Error: publishError(invalid)}
 			continue
 		}
 		waiting++
-		s.publish(ctx, done, &meshv1.Publish{Seq: uint64(i), Broadcast: broadcast, Key: key})
+		p.Seq = uint64(i)
+		s.publish(ctx, done, p)
 	}
 	for ; waiting > 0; waiting-- {
 		select {
 		case d := <-done:
 			results[d.index] = resultOf(d.outcome)
+			results[d.index].Warning = s.warning(messages[d.index].GetTopic())
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}

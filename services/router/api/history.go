@@ -3,10 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -26,25 +22,6 @@ const (
 	defaultPageSize = 100
 	maxPageSize     = 1000
 )
-
-// keyOf returns the key with which the owner recognizes a repeated publish, or nil if the
-// topic has no history.
-func (s *Server) keyOf(m *routerv1.PublishRequest) ([]byte, *status.Status) {
-	key := []byte(m.GetIdempotencyKey())
-	switch {
-	case !s.histories.Has(m.GetTopic()):
-		if len(key) > 0 {
-			return nil, status.Newf(codes.FailedPrecondition, "idempotency_key: topic %q has no history; set history in its namespace", m.GetTopic())
-		}
-		return nil, nil
-	case len(key) > maxKey:
-		return nil, badField("idempotency_key", "must be at most %d bytes, got %d", maxKey, len(key)).status()
-	case len(key) == 0:
-		key = make([]byte, 16)
-		_, _ = rand.Read(key) // never returns an error
-	}
-	return key, nil
-}
 
 // cursorOf returns the text for backends; empty without a position.
 func cursorOf(p channel.Position) string {

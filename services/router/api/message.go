@@ -43,17 +43,14 @@ func (p problems) status() *status.Status {
 // err returns the error of a call.
 func (p problems) err() error { return p.status().Err() }
 
-// result returns the result of an invalid message in a batch.
-func (p problems) result() *routerv1.PublishResult {
-	return &routerv1.PublishResult{Error: publishError(p.status())}
-}
-
 // validate converts the message of a backend to a broadcast, or returns all of its
 // problems.
 func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 	bad := validateTopic(m.GetTopic(), "topic")
 	bad = append(bad, because("event", channel.ValidateEvent(m.GetEvent()))...)
-	b := &meshv1.Broadcast{Topic: m.GetTopic(), Event: m.GetEvent(), Encoding: meshv1.Encoding_ENCODING_JSON}
+	except, invalid := exclusion(m)
+	bad = append(bad, invalid...)
+	b := &meshv1.Broadcast{Topic: m.GetTopic(), Event: m.GetEvent(), Except: except, Encoding: meshv1.Encoding_ENCODING_JSON}
 	switch payload := m.GetPayload().GetKind().(type) {
 	case *payloadv1.Payload_Binary:
 		b.Payload, b.Encoding = payload.Binary, meshv1.Encoding_ENCODING_BINARY

@@ -95,7 +95,7 @@ func TestInvalidMessages(t *testing.T) {
 		if !slices.Equal(fields, c.fields) {
 			t.Errorf("%s: fields %v, want %v", name, fields, c.fields)
 		}
-		if r := bad.result(); codes.Code(r.GetError().GetCode()) != codes.InvalidArgument || len(r.GetError().GetDetails()) != 1 {
+		if r := publishError(bad.status()); codes.Code(r.GetCode()) != codes.InvalidArgument || len(r.GetDetails()) != 1 {
 			t.Errorf("%s: result %v", name, r)
 		}
 	}

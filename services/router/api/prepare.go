@@ -1,0 +1,87 @@
+package api
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// prepare converts the message of a backend to a publish, by the rules of its namespace. If
+// the history stores the message, the publish has a key by which the owner recognizes a
+// repetition.
+func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
+	b, bad := validate(m)
+	if bad != nil {
+		return nil, bad.status()
+	}
+	key, hasHistory := []byte(m.GetIdempotencyKey()), s.histories.Has(m.GetTopic())
+	b.SkipHistory = hasHistory && (m.GetSkipHistory() || s.skipsHistory(b))
+	switch {
+	case len(key) == 0 && hasHistory && !b.GetSkipHistory():
+		key = make([]byte, 16)
+		_, _ = rand.Read(key) // never returns an error
+	case len(key) == 0:
+	case !hasHistory:
+		return nil, status.Newf(codes.FailedPrecondition, "idempotency_key: topic %q has no history; set history in its namespace", m.GetTopic())
+	case b.GetSkipHistory():
+		return nil, status.Newf(codes.FailedPrecondition, "idempotency_key: event %q skips the history; omit the key", m.GetEvent())
+	case len(key) > maxKey:
+		return nil, badField("idempotency_key", "must be at most %d bytes, got %d", maxKey, len(key)).status()
+	}
+	return &meshv1.Publish{Broadcast: b, Key: key}, nil
+}
+
+// skipsHistory reports whether the namespace keeps b out of the history.
+func (s *Server) skipsHistory(b *meshv1.Broadcast) bool {
+	if s.config.Namespaces == nil {
+		return false
+	}
+	ns, event := s.config.Namespaces.Of(b.GetTopic()), b.GetEvent()
+	if ns == nil || len(ns.SkipHistory) == 0 {
+		return false
+	}
+	if ns.Dialect == namespace.DialectSupabase {
+		event = phx.SupabaseEvent(channel.Broadcast{Event: event, Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY})
+	}
+	return ns.SkipsHistory(event)
+}
+
+// warning returns why probably no client receives the messages of a topic, or nil. This is
+// no error, because backends can subscribe to every topic.
+func (s *Server) warning(topic string) *string {
+	switch {
+	case s.config.Namespaces != nil && s.config.Namespaces.Of(topic) == nil:
+		return new(fmt.Sprintf("topic %q has no namespace, so no client can join it", topic))
+	case strings.HasSuffix(topic, "*") || strings.Contains(topic, "{"):
+		return new(fmt.Sprintf("topic %q is one name and not a pattern; publish to each topic", topic))
+	}
+	return nil
+}
+
+// exclusion returns the clients that do not receive m; nil for none.
+func exclusion(m *routerv1.PublishRequest) (*meshv1.Connection, problems) {
+	id, user := m.GetExcludeConnectionId(), m.GetExcludeUser()
+	switch {
+	case len(user) > maxUser:
+		return nil, badField("exclude_user", "must be at most %d bytes, got %d", maxUser, len(user))
+	case id == "" && user == "":
+		return nil, nil
+	case id == "":
+		return &meshv1.Connection{User: user}, nil
+	}
+	except, bad := connectionOf(id)
+	if bad != nil {
+		return nil, badField("exclude_connection_id", "%s", bad[0].GetDescription())
+	}
+	except.User = user
+	return except, nil
+}
