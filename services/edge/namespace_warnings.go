@@ -1,0 +1,38 @@
+package edge
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/edge/admit"
+)
+
+// Warnings returns the settings that are risky or have no effect.
+func (c Config) Warnings() []conf.Warning { return c.namespaceWarnings() }
+
+// namespaceWarnings returns the rules of namespaces that do not fit how clients log in.
+func (c Config) namespaceWarnings() []conf.Warning {
+	logins := map[admit.Connect]bool{}
+	for _, m := range c.mounts() {
+		logins[m.Connect] = true
+	}
+	var all []conf.Warning
+	for _, n := range c.Namespaces {
+		w := conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics)}
+		needsClaims := n.Presence.UsesClaims() || strings.Count(n.Topics, "{") > strings.Count(n.Topics, "{sub}")
+		needsUser := n.Bound() || n.Sender != "" && n.Join != namespace.JoinHandler
+		switch {
+		case !c.Sockets.Enabled() && (needsClaims || needsUser && !logins[admit.ConnectHandler]):
+			w.Text, w.Fix = "its rules need the user or the claims of a token, but there are no keys to verify tokens", "Set token-keys or token-jwks."
+		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
+			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
+			w.Minor = len(logins) > 1 // the topics may be meant for the clients of another mount
+		default:
+			continue
+		}
+		all = append(all, w)
+	}
+	return all
+}
