@@ -84,7 +84,7 @@ for (const vsn of ["1.0.0", "2.0.0"]) {
     for (const x of [1, 2, 3]) assert.equal(await send(x), "ok");
     const join = async (replay) => {
       const received = [];
-      await subscribe(connect(1, { vsn }), name, { private: true, broadcast: { replay } }, (channel) =>
+      await subscribe(connect(1, { vsn }), name, { broadcast: { replay } }, (channel) =>
         channel.on("broadcast", { event: "cursor" }, ({ payload, meta }) => received.push([payload.x, meta?.replayed ?? false, meta?.id])));
       return received;
     };
