@@ -6,11 +6,13 @@ import { after, before, test } from "node:test";
 import { RealtimeClient } from "@supabase/realtime-js";
 import WebSocket from "ws";
 import { Fleet } from "./fleet.mjs";
+import { keyFile, sign } from "./signed.mjs";
 import { eventually, within } from "./wait.mjs";
 
 const fleet = new Fleet({
   routers: 1,
   config: `
+token_keys: ${keyFile}
 namespaces:
   - topics: "realtime:*"
     dialect: supabase
@@ -79,12 +81,17 @@ for (const vsn of ["1.0.0", "2.0.0"]) {
 for (const vsn of ["1.0.0", "2.0.0"]) {
   test(`vsn ${vsn}: the option replay sends earlier broadcasts`, async () => {
     const name = `replay ${vsn}`;
-    const ada = await subscribe(connect(0, { vsn }), name, { broadcast: { ack: true } });
+    const member = async (edge) => {
+      const client = connect(edge, { vsn });
+      await client.setAuth(sign({ topics: [`realtime:${name}`] }));
+      return client;
+    };
+    const ada = await subscribe(await member(0), name, { private: true, broadcast: { ack: true } });
     const send = (x) => ada.send({ type: "broadcast", event: "cursor", payload: { x } });
     for (const x of [1, 2, 3]) assert.equal(await send(x), "ok");
     const join = async (replay) => {
       const received = [];
-      await subscribe(connect(1, { vsn }), name, { broadcast: { replay } }, (channel) =>
+      await subscribe(await member(1), name, { private: true, broadcast: { replay } }, (channel) =>
         channel.on("broadcast", { event: "cursor" }, ({ payload, meta }) => received.push([payload.x, meta?.replayed ?? false, meta?.id])));
       return received;
     };

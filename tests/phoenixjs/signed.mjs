@@ -1,0 +1,23 @@
+// Tokens as a backend signs them.
+
+import { createHmac, randomBytes } from "node:crypto";
+import { mkdtempSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+
+const secret = randomBytes(32).toString("hex");
+
+/** keyFile is the value for token_keys. */
+export const keyFile = path.join(mkdtempSync(path.join(tmpdir(), "skein-key-")), "secret");
+writeFileSync(keyFile, secret, { mode: 0o600 });
+
+/**
+ * sign returns a token that is valid for an hour.
+ * @param {Record<string, unknown>} claims
+ * @returns {string}
+ */
+export function sign(claims) {
+  const text = [{ alg: "HS256", typ: "JWT" }, { exp: Math.floor(Date.now() / 1000) + 3600, ...claims }]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+  return `${text}.${createHmac("sha256", secret).update(text).digest("base64url")}`;
+}
