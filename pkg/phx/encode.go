@@ -112,7 +112,7 @@ func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
 // BroadcastAt is Broadcast for clients that resume: the ref of the frame is the position of
 // b. Binary frames have no ref, and changes of presences have no position.
 func (v Version) BroadcastAt(b channel.Broadcast) (wsframe.Frame, error) {
-	if b.Binary || b.Position.Epoch == 0 {
+	if b.Binary || b.Position == (channel.Position{}) {
 		return v.Broadcast(b)
 	}
 	return textEvent(v, address{Null, Text(b.Position.String()), Text(b.Topic)}, b.Event, b.Payload), nil

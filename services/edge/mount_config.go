@@ -21,6 +21,9 @@ type MountOptions struct {
 	LongPollWindow  time.Duration `conf:"longpoll-window" usage:"maximum time until the response to a long-poll request without messages"`
 	MaxJoins        int           `conf:"max-joins" usage:"maximum number of joined channels for each connection"`
 	PushesPerSecond int           `conf:"pushes-per-second" usage:"maximum number of messages per second from one connection, and twice that in a burst; the edge reads messages above the limit later"`
+
+	CloseOnError     bool `conf:"close-on-channel-error" usage:"close the connection with 1012 after phx_error; turn it on for clients that join again only after a reconnect"`
+	CloseReasonEvent bool `conf:"close-reason-event" usage:"send the reason for closing a channel in the event skein:closed; turn it on for clients that recognize phx_close only with an empty payload"`
 }
 
 // Mount is an additional mount with its own options.

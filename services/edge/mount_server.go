@@ -42,6 +42,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
+		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Rejected: func(topic, user, reason string) {
 			e.rejected.Add(context.Background(), reason, "join refused", "mount", m.Path, "topic", topic, "user", user) //nolint:forbidigo // the join's context is that of its socket
 		},

@@ -26,7 +26,7 @@ var groups = []struct{ id, title string }{
 	{"R10", "stale join_ref"},
 	{"R11", "channel exit"},
 	{"R12", "join crash"},
-	{"R13", "joins one at a time"},
+	{"R13", "order of joins and pushes"},
 	{"R14", "too many channels"},
 	{"R15", "undecodable messages"},
 	{"R16", "wrong JSON types"},

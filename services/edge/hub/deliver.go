@@ -141,6 +141,13 @@ func excludes(b *channel.Broadcast, s Subscriber, edge string) bool {
 // Position returns the position of the broadcast in the history of its topic.
 func (m *Message) Position() channel.Position { return m.broadcast.Position }
 
+// Unrecorded reports whether the broadcast lacks a position although a history would store it.
+// This happens if the owner of the topic has a configuration without that history.
+func (m *Message) Unrecorded() bool {
+	b := &m.broadcast
+	return b.Position.Epoch == 0 && !b.SkipHistory && !channel.ServerOwns(b.Event, false)
+}
+
 func (t *topic) deliver(m *Message, edge string) int {
 	if m.broadcast.Except.ID == 0 && m.broadcast.ExceptUser == "" {
 		for _, s := range t.members {

@@ -33,11 +33,24 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 	if t.feed == nil {
 		t.feed = &feed{hub: h, shard: sh, topic: t}
 		t.feed.Follower = follow.New(channel.Position{}, t.feed)
+		if b.Event == "" {
+			t.beginAt(b.Position)
+		}
 	}
 	t.feed.delivered = 0
 	t.feed.Add(entryOf(b))
 	t.feed.readMissing()
 	return t.feed.delivered
+}
+
+// beginAt passes the first position of the topic to the subscribers that resume. Their joins
+// may have read an earlier one.
+func (t *topic) beginAt(at channel.Position) {
+	for _, s := range t.members {
+		if client, ok := s.(interface{ Reached(channel.Position) }); ok && s.subscription().Resumes {
+			client.Reached(at)
+		}
+	}
 }
 
 func entryOf(b channel.Broadcast) follow.Entry[channel.Broadcast] {

@@ -3,6 +3,7 @@ package hub
 import (
 	"sync"
 
+	"github.com/skein-mesh/skein/internal/follow"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
@@ -26,17 +27,26 @@ type Page struct {
 	frames map[Format][]wsframe.Frame // of all broadcasts; the zero frame if the serializer cannot encode it
 }
 
+// Recovers reports whether the history has every broadcast after a position. Some of them can
+// be on later pages.
+func (p *Page) Recovers(since channel.Position) bool {
+	var first channel.Position
+	if len(p.Broadcasts) > 0 {
+		first = p.Broadcasts[0].Position
+	}
+	return follow.Recovered(since, first, p.Last)
+}
+
 // After returns the number of broadcasts at the end of the page that follow a position. It
 // returns false if the page lacks some of them.
 func (p *Page) After(at channel.Position) (n int, complete bool) {
 	if at == (channel.Position{}) || at == p.Last {
 		return 0, true
 	}
-	missed := p.Last.Offset - at.Offset
-	if at.Epoch != p.Last.Epoch || at.Offset > p.Last.Offset || missed > uint64(len(p.Broadcasts)) {
+	if !p.Recovers(at) || p.Broadcasts[len(p.Broadcasts)-1].Position != p.Last {
 		return 0, false
 	}
-	return int(missed), p.Broadcasts[len(p.Broadcasts)-1].Position == p.Last //nolint:gosec // at most the length
+	return int(p.Last.Offset - at.Offset), true //nolint:gosec // at most the length
 }
 
 // Frames returns the last n broadcasts as frames. All clients share them.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/bubble"
@@ -155,12 +156,31 @@ func TestReadIsRepeatedWhileThereIsNoOwner(t *testing.T) {
 		r.Read("t", at(1), result(&got))
 		for began := time.Now(); len(got) < 2 && time.Since(began) < 2*replay.Timeout; time.Sleep(100 * time.Millisecond) { // virtual time
 			o.respond()
+			synctest.Wait()
 		}
 		o.fails = errors.New("no history")
 		r.Read("t", at(1), result(&got))
 		o.respond()
+		synctest.Wait()
 		if len(got) != 3 || got[1] != "unavailable" || got[2] != "no history" {
 			t.Errorf("%v", got)
+		}
+	})
+}
+
+type overloaded struct{}
+
+func (overloaded) ReadHistory(_ *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
+	done(nil, channel.ErrOverloaded)
+}
+
+// The hub reads while it holds the lock that done needs.
+func TestRefusedReadReturnsBeforeDone(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		result := make(chan error)
+		replay.New(overloaded{}, decode).Read("t", at(1), func(_ *hub.Page, err error) { result <- err })
+		if err := <-result; !errors.Is(err, channel.ErrOverloaded) {
+			t.Error(err)
 		}
 	})
 }

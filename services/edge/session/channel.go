@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -62,7 +63,7 @@ type extra struct {
 func newChannel(s *Session, ns *namespace.Namespace, topic string, m phx.Message) *Channel {
 	c := &Channel{
 		Subscription: hub.Subscription{Connection: s.conn.ID()},
-		encoder:      encoder{topic: topic, ref: m.JoinRef, format: s.format, anonymous: m.JoinRef == phx.Null},
+		encoder:      encoder{topic: topic, ref: m.JoinRef, format: hub.Format{Version: s.format.Version, Deflate: s.format.Deflate}, anonymous: m.JoinRef == phx.Null},
 		session:      s,
 		ns:           ns,
 	}
@@ -78,8 +79,11 @@ func newChannel(s *Session, ns *namespace.Namespace, topic string, m phx.Message
 	case supabase:
 		c.join.history = newSupabaseResumption(m.Payload, ns.Replay)
 	default:
-		c.join.history = newResumption(m.Payload, ns.Replay)
-		c.Resumes, c.format.Cursor = c.join.history.resumes, c.join.history.resumes
+		r := newResumption(m.Payload, ns.Replay)
+		if r.form == cursorVerified {
+			r.connection = s.connectionID()
+		}
+		c.join.history, c.Resumes, c.format.Cursor = r, r.resumes(), r.resumes() && r.form != cursorInEvent
 	}
 	if supabase && s.format.Version == phx.V2 {
 		c.format.Version = phx.Supabase
@@ -100,32 +104,21 @@ func newChannel(s *Session, ns *namespace.Namespace, topic string, m phx.Message
 // handlerDecides reports whether a handler decides about pushes.
 func (c *Channel) handlerDecides() bool { return c.ns.Push == namespace.PushHandler }
 
-// Deliver implements [hub.Subscriber]. It buffers broadcasts until the join is
-// accepted. If the join is rejected, the client does not receive them.
+// Deliver implements [hub.Subscriber].
 func (c *Channel) Deliver(m *hub.Message) {
 	f, ok := m.Frame(c.format)
+	if ok && c.extra == nil && c.state.Load() == joined { // most deliveries
+		c.session.conn.Send(f)
+		return
+	}
 	if !ok {
 		c.session.shared.counts.add(unfit)
 	}
-	switch c.state.Load() {
-	case joining:
-		c.join.buffer.add(f, m.Position())
-	case joined:
-		c.forward(f, m.Position())
+	d := delivery{frame: f, at: m.Position()}
+	if c.Resumes && m.Unrecorded() {
+		d.at = unknown
 	}
-}
-
-// forward sends a broadcast, or only its position if f is the zero frame.
-func (c *Channel) forward(f wsframe.Frame, at channel.Position) {
-	if at.Epoch != 0 && !c.follows(at) {
-		return
-	}
-	if f.Len() > 0 {
-		c.session.conn.Send(f)
-	}
-	if at.Epoch != 0 && (f.Len() == 0 || f.Op() == wsframe.Binary) {
-		c.announce()
-	}
+	c.receive(d)
 }
 
 // Push implements [Watcher].
@@ -140,10 +133,10 @@ func (c *Channel) Push(event string, payload []byte) {
 func (c *Channel) Failed() {
 	if c.state.Load() == joined {
 		c.session.shared.counts.add(failed)
-		c.session.conn.Send(c.version().Error(c.joinRef(), phx.Text(c.name()), reason(channel.ErrUnavailable)))
+		c.session.conn.Send(c.errorFrame(reason(channel.ErrUnavailable)))
 		c.state.Store(gone)
 		c.notifyEnded(LeftLost)
-		c.reconnect()
+		c.reconnect(LeftLost)
 	}
 }
 
@@ -174,10 +167,44 @@ func (c *Channel) end(why LeaveReason, last ...wsframe.Frame) bool {
 	return ended
 }
 
+// fail is end for frames after which the client should join again.
+func (c *Channel) fail(why LeaveReason, last ...wsframe.Frame) bool {
+	ended := c.end(why, last...)
+	if ended {
+		c.reconnect(why)
+	}
+	return ended
+}
+
+func (c *Channel) errorFrame(why string) wsframe.Frame {
+	return c.version().Error(c.joinRef(), phx.Text(c.name()), why)
+}
+
+// reconnect closes the socket after the error of a channel, for clients that join again only
+// after a reconnect. Several clients of Supabase are of this kind.
+func (c *Channel) reconnect(why LeaveReason) {
+	if c.session.shared.CloseOnError || c.format.Supabase && why == LeftLost {
+		c.session.conn.Close(wsframe.CodeRestart, channel.ErrUnavailable.Error())
+	}
+}
+
+// eventClosed has the reason of the phx_close that follows it.
+const eventClosed = "skein:closed"
+
+// closeFrames returns the frames that end the channel for good. The reason may be empty.
+func (c *Channel) closeFrames(topic phx.Term, why string) []wsframe.Frame {
+	if why == "" || !c.session.shared.CloseReasonEvent {
+		return []wsframe.Frame{c.version().Close(c.joinRef(), topic, why)}
+	}
+	payload := phx.WithMember(nil, "reason", []byte(phx.Text(why)))
+	event, _ := c.version().Push(phx.Push{JoinRef: c.ref, Topic: topic, Event: eventClosed, Payload: payload}) // never fails for text
+	return []wsframe.Frame{event, c.version().Close(c.joinRef(), topic, "")}
+}
+
 // crash ends the channel as Phoenix does when its process dies.
 func (c *Channel) crash(topic phx.Term) bool {
 	c.session.shared.counts.add(crashed)
-	return c.end(LeftCrashed, c.version().Error(c.joinRef(), topic, "channel_crash"))
+	return c.fail(LeftCrashed, c.version().Error(c.joinRef(), topic, "channel_crash"))
 }
 
 // kick ends the channel for a backend. If the join is in progress, the channel ends
@@ -188,7 +215,7 @@ func (c *Channel) kick(reason string) bool {
 	case joining:
 		return true // accept ends the channel
 	case joined:
-		return c.closePending.Swap(nil) == nil || c.end(LeftKicked, c.version().Close(c.joinRef(), phx.Text(c.name()), reason))
+		return c.closePending.Swap(nil) == nil || c.end(LeftKicked, c.closeFrames(phx.Text(c.name()), reason)...)
 	}
 	return false
 }
@@ -272,34 +299,33 @@ const (
 // joinBuffer buffers the broadcasts of a topic during a join. The zero value is ready.
 type joinBuffer struct {
 	mu     sync.Mutex // guards the fields below; broadcasts come from several goroutines
-	frames []bufferedFrame
+	frames []delivery
 	bytes  int
+	large  int // bytes of large frames, which have their own room as in the outbox
 	full   bool
-}
-
-type bufferedFrame struct {
-	wsframe.Frame
-
-	at channel.Position // zero if the broadcast is not in a history, such as a change of presences
 }
 
 // add buffers a frame. If the buffer is full, the join fails and the client joins
 // again. Otherwise it would miss messages without knowing it.
-func (b *joinBuffer) add(f wsframe.Frame, at channel.Position) {
+func (b *joinBuffer) add(d delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.bytes += f.Len()
+	if n := d.frame.Len(); n > limits.LargeFrame && b.large+n <= limits.Request {
+		b.large += n
+	} else {
+		b.bytes += n
+	}
 	b.full = b.full || b.bytes > maxBufferedBytes || len(b.frames) == maxBufferedFrames
 	if b.full {
 		b.frames = nil
 		return
 	}
-	b.frames = append(b.frames, bufferedFrame{f, at})
+	b.frames = append(b.frames, d)
 }
 
 // take removes and returns all frames in order. It returns [channel.ErrOverloaded] if the
 // buffer was full.
-func (b *joinBuffer) take() ([]bufferedFrame, error) {
+func (b *joinBuffer) take() ([]delivery, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	frames := b.frames

@@ -138,6 +138,7 @@ var handlerCases = []struct{ name, script string }{
 		→ [null,"10","room:lobby","echo",{"a":1}]
 		← ["9","10","room:lobby","phx_reply",{"response":{"a":1},"status":"ok"}]
 		→ ["9","11","room:lobby","echo",{"a":2}]
+		← ["9","11","room:lobby","phx_reply",{"response":{"a":2},"status":"ok"}]
 		→ [null,"12","room:lobby","push_me",{"a":3}]
 		← ["9",null,"room:lobby","pushed",{"a":3}]
 		→ [null,"13","room:lobby","phx_leave",{}]
@@ -232,12 +233,12 @@ var handlerCases = []struct{ name, script string }{
 		→ ["1","3","room:lobby","phx_leave",{}]
 		→ ["4","4","room:lobby","phx_join",{}]
 		→ [null,"99","phoenix","heartbeat",{}]
+		← [null,"99","phoenix","phx_reply",{"response":{},"status":"ok"}]
 		go
 		← ["1","2","room:lobby","phx_reply",{"response":{"n":1},"status":"ok"}]
 		← ["1","3","room:lobby","phx_reply",{"response":{},"status":"ok"}]
 		← ["1","1","room:lobby","phx_close",{}]
-		← ["4","4","room:lobby","phx_reply",{"response":{},"status":"ok"}]
-		← [null,"99","phoenix","phx_reply",{"response":{},"status":"ok"}]`},
+		← ["4","4","room:lobby","phx_reply",{"response":{},"status":"ok"}]`},
 	{"pushes after a crash are lost", joinLobby + `hold
 		→ ["1","2","room:lobby","crash",{}]
 		→ ["1","3","room:lobby","echo",{}]

@@ -82,13 +82,18 @@ func (s *Session) connection() channel.Connection {
 	return channel.Connection{Edge: s.shared.Edge, Incarnation: s.shared.Incarnation, ID: s.conn.ID()}
 }
 
+// connectionID is the connection as the client receives it.
+func (s *Session) connectionID() string {
+	id := s.connection()
+	id.Edge = s.shared.OpaqueEdge
+	return id.Text()
+}
+
 // eventConnection requests the id with which a backend excludes the client from a publish.
 const eventConnection = "skein:connection"
 
 func (c *Channel) replyConnectionID(m phx.Message) {
-	id := c.session.connection()
-	id.Edge = c.session.shared.OpaqueEdge
-	response := Payload{Data: phx.WithMember(nil, "connection_id", []byte(phx.Text(id.Text())))}
+	response := Payload{Data: phx.WithMember(nil, "connection_id", []byte(phx.Text(c.session.connectionID())))}
 	if f, err := c.encodeReply(c.ref, m.Ref, m.Topic, Reply{Payload: response}); err == nil { // never fails for text
 		c.send(f)
 	}

@@ -14,8 +14,8 @@ import (
 
 // joinStep is a step of a join. A join takes the steps in this order and skips those
 // that it does not need. [joinState.next] selects the next step and has no side
-// effects. [Channel.continueJoin] executes the step. The edge reads the client's next
-// message after it has replied to the join.
+// effects. [Channel.continueJoin] executes the step. The edge handles the client's next
+// message for the topic after it has replied to the join.
 //
 // The edge subscribes before it calls the handler, so that the client misses nothing
 // that was published after a snapshot in the handler's reply.
@@ -170,7 +170,7 @@ func (j *joinState) encodeResponse(a *JoinResponse) (wsframe.Frame, error) {
 			return wsframe.Frame{}, err
 		}
 	case reply.Data != nil || reply.Binary:
-	case !j.history.resumes:
+	case !j.history.resumes():
 		return j.version().OK(j.joinRef(), j.messageRef, j.messageTopic), nil
 	}
 	if !a.Refused {

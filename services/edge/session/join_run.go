@@ -23,9 +23,8 @@ type pendingJoin struct {
 func (s *Session) join(c, old *Channel) {
 	c.join.old, c.join.replaces, c.join.span = old, old != nil, s.begin(c.topic, spanJoin)
 	s.list(c, old)
-	s.readPause.begin()
+	s.hold(c.name())
 	c.continueJoin(joinResult{})
-	s.readPause.wait(s.conn)
 }
 
 // continueJoin executes the step that follows the result r. It is called by the
@@ -112,9 +111,12 @@ func (c *Channel) handleJoinResponse(a JoinResponse, err error) {
 // miss a broadcast.
 func (c *Channel) accept(do joinEffects) error {
 	s, j := c.session, c.join
+	if j.history.needed() {
+		c.extra.position = c.startAt(&j.history)
+	}
 	err := channel.ErrUnavailable // returned if the mesh has lost the topic
 	s.shared.Hub.BetweenDeliveries(c.topic, c, func() {
-		var buffered []bufferedFrame
+		var buffered []delivery
 		if buffered, err = j.buffer.take(); err != nil {
 			return
 		}
@@ -136,11 +138,10 @@ func (c *Channel) accept(do joinEffects) error {
 			c.extra.admitted.Store(true)
 		}
 		if j.history.needed() {
-			c.extra.position = &position{last: j.history.last, resumes: j.history.resumes}
-			c.post(j.history.frames)
+			c.catchUp()
 		}
-		for _, f := range buffered {
-			c.forward(f.Frame, f.at)
+		for _, d := range buffered {
+			c.forward(d)
 		}
 	})
 	if err != nil {
@@ -157,7 +158,7 @@ func (c *Channel) accept(do joinEffects) error {
 	if c.expiring() != nil {
 		s.watch()
 	}
-	s.readPause.end(s.conn)
+	s.release(c.name())
 	return nil
 }
 
@@ -190,12 +191,16 @@ func (c *Channel) reject(do joinEffects) {
 		}
 		c.notifyEnded(why) // the handler may have accepted the join
 		if do.refused == "" {
-			c.reconnect()
+			c.reconnect(LeftLost)
 		}
-		s.readPause.end(s.conn)
+		s.release(c.name())
 	}
 	if delay > 0 {
-		time.AfterFunc(delay, respond)
+		s.readPause.begin(s.conn)
+		time.AfterFunc(delay, func() {
+			respond()
+			s.readPause.end(s.conn)
+		})
 	} else {
 		respond()
 	}

@@ -77,11 +77,12 @@ func TestTooManyBroadcastsDuringAJoin(t *testing.T) {
 		messages, size int
 		fits           bool
 	}{
-		"as many as fit":     {1024, 1, true},
-		"one more":           {1025, 1, false},
-		"as large as fit":    {3, 80 << 10, true},
-		"one more of them":   {4, 80 << 10, false},
-		"one that never may": {1, 300 << 10, false},
+		"as many as fit":   {1024, 1, true},
+		"one more":         {1025, 1, false},
+		"as large as fit":  {4, 60 << 10, true},
+		"one more of them": {5, 60 << 10, false},
+		"a large request":  {5, 3 << 20, true},
+		"more than that":   {6, 3 << 20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, b, a, call := joining(t)

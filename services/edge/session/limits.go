@@ -11,7 +11,7 @@ import (
 type Limits struct {
 	Channels     int           // maximum number of joined channels
 	Unanswered   int           // maximum number of pushes without a reply; above it, the client is not read
-	Waiting      int           // maximum size of the pushes that wait for handlers, in bytes; above it, the client is not read
+	Waiting      int           // maximum size of the pushes that wait for handlers, and of the messages that wait for joins, in bytes; above it, the client is not read
 	Rate         int           // maximum number of frames per second, including messages, with bursts of twice that number; faster clients are read more slowly. 0 means no limit
 	RefusalDelay time.Duration // delay of the error after a token or a handler rejected a join; other messages of the client wait, too
 	Grace        time.Duration // time between the expiry of a token and the end of its channels
@@ -43,16 +43,18 @@ func (s *Session) throttle() {
 	if int(s.unanswered.Load()) < limits.Unanswered && int(s.waiting.Load()) < limits.Waiting {
 		return
 	}
-	s.readPause.begin()
-	s.throttled.Store(true)
+	if !s.throttled.Load() {
+		s.readPause.begin(s.conn)
+		s.throttled.Store(true)
+	}
 	s.unthrottle() // replies may have arrived before throttled was set
-	s.readPause.wait(s.conn)
 }
 
 func (s *Session) unthrottle() {
 	limits := &s.shared.limits
 	if int(s.unanswered.Load()) <= limits.Unanswered/2 && int(s.waiting.Load()) <= limits.Waiting/2 &&
 		s.throttled.Load() && s.throttled.CompareAndSwap(true, false) {
+		s.continueReleased()
 		s.readPause.end(s.conn)
 	}
 }
@@ -87,41 +89,30 @@ func (s *Session) pace() {
 		return
 	}
 	s.shared.counts.add(paced)
-	s.readPause.begin()
+	s.readPause.begin(s.conn)
 	time.AfterFunc(max(ahead, minPause), func() { s.readPause.end(s.conn) })
-	s.readPause.wait(s.conn)
 }
 
-// readPause delays the client's next message until another goroutine has handled the
-// current one. Only the reader calls begin and wait. The other goroutine calls end.
-// There is at most one begin without an end, because the reader is paused until then.
-type readPause struct{ state atomic.Uint32 }
+// readPause counts the reasons for which the client is not read. Any goroutine may use it.
+type readPause struct{ reasons atomic.Int32 }
 
-const (
-	idle   uint32 = iota
-	begun         // the reader has not called wait yet
-	paused        // the reader has paused the connection; the end resumes it
-)
+func (g *readPause) begin(conn Conn) { g.change(conn, 1) }
 
-func (g *readPause) begin() { g.state.Store(begun) }
+func (g *readPause) end(conn Conn) { g.change(conn, -1) }
 
-// wait pauses the connection, unless end was already called. It pauses first, so that
-// end can never resume the connection before the pause.
-func (g *readPause) wait(conn Conn) {
-	if g.state.Load() == idle {
-		return
-	}
-	conn.Pause()
-	if !g.state.CompareAndSwap(begun, paused) {
-		conn.Resume()
+// change repeats its call of conn if another goroutine has changed the state in the meantime,
+// so that the last call is always the right one.
+func (g *readPause) change(conn Conn, by int32) {
+	for paused := g.reasons.Add(by) > 0; ; paused = !paused {
+		if paused {
+			conn.Pause()
+		} else {
+			conn.Resume()
+		}
+		if paused == g.busy() {
+			return
+		}
 	}
 }
 
-func (g *readPause) end(conn Conn) {
-	if g.state.Swap(idle) == paused {
-		conn.Resume()
-	}
-}
-
-// busy reports whether end is still to be called.
-func (g *readPause) busy() bool { return g.state.Load() != idle }
+func (g *readPause) busy() bool { return g.reasons.Load() > 0 }

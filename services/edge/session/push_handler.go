@@ -133,7 +133,7 @@ func (c *Channel) respond(p *pendingPush, do responseEffects) {
 		if reply.Len() > 0 && !p.silent {
 			c.reply(reply)
 		}
-		if stop && c.end(LeftStopped, c.version().Close(c.joinRef(), p.topic, why)) {
+		if stop && c.end(LeftStopped, c.closeFrames(p.topic, why)...) {
 			s.shared.counts.add(stopped)
 		}
 		c.finishPush(p, err)

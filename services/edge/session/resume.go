@@ -2,10 +2,9 @@ package session
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
-	"slices"
 	"strconv"
-	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -13,54 +12,62 @@ import (
 	"github.com/skein-mesh/skein/services/edge/hub"
 )
 
-// This file is about topics with a history. A client resumes if the parameters of its join
-// contain {"_skein": {"since": cursor}}. It then receives the position of each broadcast,
-// and after a reconnect the broadcasts that it missed.
-
-const (
-	// cursorInterval is the maximum time after which a client learns the position of a
-	// broadcast that has no ref, or that it did not receive.
-	cursorInterval = 100 * time.Millisecond
-	eventCursor    = "skein:cursor"
-	// maxReplay is the maximum size of the frames that a join receives from the history. A
-	// client that missed more has to reload.
-	maxReplay = 1 << 20
-)
+// A client resumes if the parameters of its join contain _skein with a cursor. This file
+// decides where its channel begins. replay.go sends the missed broadcasts, and position.go
+// keeps the client's cursor current.
 
 // resumption is what a join needs from the history.
 type resumption struct {
-	resumes bool
-	since   channel.Position // after which broadcasts are missing; zero: from now on
-	latest  int              // without since: number of the latest broadcasts to send
-	from    uint64           // without since: only broadcasts that were published at this time or later, in microseconds
-	marked  bool             // without since: the frames say that they are replayed, for Supabase clients
+	form   cursorForm
+	since  channel.Position // after which broadcasts are missing; zero: from now on
+	latest int              // number of the latest broadcasts to send, unless the client continues at since
+	from   uint64           // without since: only broadcasts that were published at this time or later, in microseconds
+	marked bool             // without since: the frames say that they are replayed, for Supabase clients
+
+	// Only with [cursorVerified].
+	connection string   // id of the client's connection
+	earlier    []string // ids of its earlier connections; broadcasts that excluded these are not replayed
 
 	// Set when the history was read.
-	frames    []wsframe.Frame
-	last      channel.Position
+	page      *hub.Page
+	frames    []wsframe.Frame  // of the last broadcasts of page
+	start     channel.Position // before the first broadcast that the client receives
 	recovered bool
 }
 
 // unknown is a position that no history has.
 var unknown = channel.Position{Offset: 1} //nolint:gochecknoglobals // Go has no constants of structs
 
+// maxEarlier is the maximum size of the list of earlier connections, in bytes of JSON.
+const maxEarlier = 1024
+
 // newResumption reads the parameters of a join. latest is the number of broadcasts that
 // every join receives.
 func newResumption(params []byte, latest int) resumption {
 	r := resumption{latest: latest}
-	request := phx.Members(params, "_skein")[0]
-	if len(request) == 0 || request[0] != '{' {
-		return r
-	}
-	r.resumes = true
-	if since := phx.Members(request, "since")[0]; len(since) > 0 && !bytes.Equal(since, []byte(phx.Null)) {
-		var ok bool
-		if r.since, ok = channel.ParsePosition(textOf(since)); !ok {
-			r.since = unknown
+	switch request := phx.Members(params, "_skein")[0]; {
+	case bytes.HasPrefix(request, []byte(`"`)):
+		r.form, r.since = cursorInEvent, parseCursor(request, `""`)
+	case isObject(request):
+		values := phx.Members(request, "since", "connections")
+		r.form, r.since = cursorInRef, parseCursor(values[0], phx.Null)
+		if list := values[1]; len(list) > 0 && len(list) <= maxEarlier && json.Unmarshal(list, &r.earlier) == nil {
+			r.form = cursorVerified
 		}
 	}
 	return r
 }
+
+// parseCursor returns the position in a JSON value. none is the value for "from now on".
+func parseCursor(value []byte, none phx.Term) channel.Position {
+	at, ok := channel.ParsePosition(textOf(value))
+	if !ok && len(value) > 0 && phx.Term(value) != none {
+		return unknown
+	}
+	return at
+}
+
+func (r *resumption) resumes() bool { return r.form != noCursor }
 
 // Limits of the option broadcast.replay of Supabase's realtime-js.
 const (
@@ -85,49 +92,48 @@ func newSupabaseResumption(params []byte, latest int) resumption {
 }
 
 // needed reports whether the join has to read the history.
-func (r *resumption) needed() bool { return r.resumes || r.latest > 0 }
+func (r *resumption) needed() bool { return r.resumes() || r.latest > 0 }
 
 // read starts to read the history.
 func (r *resumption) read(h hub.Histories, topic string, done func(*hub.Page, error)) {
 	if r.since == (channel.Position{}) && r.latest > 0 {
 		h.ReadLatest(topic, r.latest, done)
-	} else {
-		h.Read(topic, r.since, done)
+		return
 	}
+	h.Read(topic, r.since, func(p *hub.Page, err error) {
+		if err == nil && r.latest > 0 && !p.Recovers(r.since) {
+			h.ReadLatest(topic, r.latest, done)
+		} else {
+			done(p, err)
+		}
+	})
 }
 
 // take selects the frames of the page for this client.
 func (r *resumption) take(p *hub.Page, f hub.Format) {
-	n, recovered := p.After(r.since)
-	r.recovered = recovered
-	if r.since == (channel.Position{}) {
-		n = min(r.latest, len(p.Broadcasts))
-	}
-	r.last = p.Last
-	if r.marked {
-		r.frames = r.replayed(p.Broadcasts[len(p.Broadcasts)-n:], f.Version)
-	} else {
-		r.frames = p.Frames(n, f)
-	}
-	size := 0
-	for i, f := range slices.Backward(r.frames) {
-		if size += f.Len(); size > maxReplay {
-			r.recovered = r.since == (channel.Position{})
-			r.frames = r.frames[i+1:]
-			break
+	r.page, r.recovered, r.start = p, p.Recovers(r.since), r.since
+	n := len(p.Broadcasts) // the replay skips those up to start
+	if !r.recovered || r.since == (channel.Position{}) {
+		n, r.start = min(r.latest, n), p.Last
+		if n > 0 {
+			r.start.Offset = p.Broadcasts[len(p.Broadcasts)-n].Position.Offset - 1
 		}
 	}
-	if !r.recovered {
-		r.frames = nil
+	switch {
+	case r.start == p.Last:
+	case r.marked:
+		r.frames = r.replayed(p.Broadcasts[len(p.Broadcasts)-n:], f.Version)
+	default:
+		r.frames = p.Frames(n, f)
 	}
 }
 
-// replayed returns the frames for a Supabase client.
+// replayed returns the frames for a Supabase client. Those that it does not receive are zero.
 func (r *resumption) replayed(broadcasts []channel.Broadcast, v phx.Version) []wsframe.Frame {
-	var frames []wsframe.Frame
-	for _, b := range broadcasts {
+	frames := make([]wsframe.Frame, len(broadcasts))
+	for i, b := range broadcasts {
 		if f, err := v.Replayed(b); err == nil && b.Published >= r.from {
-			frames = append(frames, f)
+			frames[i] = f
 		}
 	}
 	return frames
@@ -135,98 +141,26 @@ func (r *resumption) replayed(broadcasts []channel.Broadcast, v phx.Version) []w
 
 // reply adds the position before the first frame to the response to the join.
 func (r *resumption) reply(response Payload) (Payload, error) {
-	if !r.resumes {
+	if !r.resumes() {
 		return response, nil
 	}
 	if response.Data == nil {
 		response.Data = []byte("{}")
 	}
 	end := bytes.LastIndexByte(response.Data, '}')
-	if response.Binary || end < 0 || bytes.TrimLeft(response.Data, " \t\r\n")[0] != '{' {
+	if response.Binary || end < 0 || !isObject(response.Data) {
 		return response, errNoObject
 	}
-	before := r.last
-	before.Offset -= uint64(len(r.frames))
 	data := bytes.Clone(response.Data[:end])
 	for range phx.Each(response.Data) {
 		data = append(data, ',')
 		break
 	}
-	data = append(data, `"_skein":{"cursor":"`+before.String()+`","recovered":`...)
-	if r.recovered {
-		data = append(data, "true}}"...)
-	} else {
-		data = append(data, "false}}"...)
+	data = append(data, `"_skein":{"cursor":"`+r.start.String()+`","recovered":`+strconv.FormatBool(r.recovered)...)
+	if r.form == cursorVerified {
+		data = append(data, `,"connection":`+phx.Text(r.connection)...)
 	}
-	return Payload{Data: data}, nil
+	return Payload{Data: append(data, "}}"...)}, nil
 }
 
 var errNoObject = errors.New("the reply to a join with _skein must be a JSON object")
-
-// position is the progress of a channel that has read the history. It is guarded by the
-// hub's lock for deliveries.
-type position struct {
-	last       channel.Position // everything up to it was sent, or is not for this client
-	resumes    bool             // the client knows its position
-	announcing bool             // a skein:cursor event follows soon
-	lost       bool             // a broadcast is missing, and the channel ends
-}
-
-// follows reports whether the client needs the broadcast at this position. If an earlier
-// one is missing, it ends the channel. The client joins again and receives both.
-func (c *Channel) follows(at channel.Position) bool {
-	if c.extra == nil || c.extra.position == nil {
-		return true
-	}
-	p := c.extra.position
-	same := at.Epoch == p.last.Epoch
-	switch {
-	case p.lost || same && at.Offset <= p.last.Offset:
-		return false
-	case p.resumes && (!same || at.Offset != p.last.Offset+1):
-		p.lost = true
-		time.AfterFunc(0, func() { // without the lock
-			c.session.shared.counts.add(failed)
-			c.end(LeftLost, c.version().Error(c.joinRef(), phx.Text(c.name()), reason(channel.ErrUnavailable)))
-		})
-		return false
-	}
-	p.last = at
-	return true
-}
-
-// announce sends the position of the client soon, because the last broadcast did not
-// contain it.
-func (c *Channel) announce() {
-	if c.extra == nil || c.extra.position == nil {
-		return
-	}
-	p := c.extra.position
-	if !p.resumes || p.announcing {
-		return
-	}
-	p.announcing = true
-	time.AfterFunc(cursorInterval, func() {
-		c.session.shared.Hub.BetweenDeliveries(c.topic, c, func() {
-			p.announcing = false
-			f, err := c.version().BroadcastAt(channel.Broadcast{
-				Topic: c.topic, Event: eventCursor, Payload: []byte(`{"cursor":"` + p.last.String() + `"}`), Position: p.last,
-			})
-			if err == nil { // never fails for text
-				c.session.conn.Send(f)
-			}
-		})
-	})
-}
-
-// Excluded implements [hub.Subscriber].
-func (c *Channel) Excluded(at channel.Position) {
-	switch c.state.Load() {
-	case joining:
-		c.join.buffer.add(wsframe.Frame{}, at)
-	case joined:
-		if c.follows(at) {
-			c.announce()
-		}
-	}
-}

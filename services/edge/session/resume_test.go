@@ -21,6 +21,7 @@ type log struct {
 	epoch   uint64
 	all     []channel.Broadcast
 	expired int // number of messages that are removed
+	page    int // maximum number of messages of a read; 0 for no limit
 	waiting []func()
 }
 
@@ -33,7 +34,13 @@ func (l *log) Read(_ string, after channel.Position, done func(*hub.Page, error)
 	if after.Epoch == l.epoch {
 		from = max(int(after.Offset), l.expired)
 	}
-	l.waiting = append(l.waiting, func() { done(&hub.Page{Last: l.last(), Broadcasts: l.all[min(from, len(l.all)):]}, nil) })
+	l.waiting = append(l.waiting, func() {
+		list := l.all[min(from, len(l.all)):]
+		if l.page > 0 {
+			list = list[:min(len(list), l.page)]
+		}
+		done(&hub.Page{Last: l.last(), Broadcasts: list}, nil)
+	})
 }
 
 func (l *log) ReadLatest(_ string, n int, done func(*hub.Page, error)) {
@@ -73,6 +80,7 @@ func (m *mesh) resume(l *log, c *client, params string) {
 	c.pump()
 	m.confirm()
 	l.answer()
+	l.answer()
 }
 
 func joinedAt(cursor string, recovered bool) string {
@@ -103,6 +111,11 @@ func TestResume(t *testing.T) {
 		"no object":               {`{"_skein":true}`, 0, 0, []string{`["1","1","room:lobby","phx_reply",{"response":{},"status":"ok"}]`, broadcast("new")}},
 		"latest value":            {`{}`, 1, 0, []string{`["1","1","room:lobby","phx_reply",{"response":{},"status":"ok"}]`, broadcast("old3"), broadcast("new")}},
 		"latest value and cursor": {`{"_skein":{}}`, 2, 0, []string{joinedAt("s:1:1", true), at("s:1:2", "old2"), at("s:1:3", "old3"), at("s:1:4", "new")}},
+		"latest after a gap":      {`{"_skein":{"since":"s:1:1"}}`, 1, 2, []string{joinedAt("s:1:2", false), at("s:1:3", "old3"), at("s:1:4", "new")}},
+		"latest of a new epoch":   {`{"_skein":{"since":"s:2:9"}}`, 1, 0, []string{joinedAt("s:1:2", false), at("s:1:3", "old3"), at("s:1:4", "new")}},
+		"an empty string":         {`{"_skein":""}`, 0, 0, []string{joinedAt("s:1:3", true), broadcast("new"), cursorEvent("s:1:4")}},
+		"a string":                {`{"_skein":"s:1:2"}`, 0, 0, []string{joinedAt("s:1:2", true), broadcast("old3"), cursorEvent("s:1:3"), broadcast("new"), cursorEvent("s:1:4")}},
+		"a string without cursor": {`{"_skein":"x"}`, 0, 0, []string{joinedAt("s:1:3", false), broadcast("new"), cursorEvent("s:1:4")}},
 		"latest after a resume":   {`{"_skein":{"since":"s:1:3"}}`, 2, 0, []string{joinedAt("s:1:3", true), at("s:1:4", "new")}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,7 +4,8 @@
 // # Goroutines
 //
 // Only the goroutine that reads the connection calls [Session.Message] and
-// [Session.Closed] and changes the list of channels. All other goroutines (of the hub,
+// [Session.Closed]. One goroutine at a time has the turn, handles messages and changes the
+// list of channels: the reader, or one that ends a hold. All other goroutines (of the hub,
 // the mesh, handlers and timers) work on a [Channel]. The goroutine that changes the
 // atomic state of a channel from joining to another state replies to the join. The
 // goroutine that removes the channel from the hub ends the channel. So each of these
@@ -14,11 +15,10 @@
 //
 // # Waiting
 //
-// If a message needs to wait, the connection is paused. This happens for a join until
-// token, handler and mesh have responded, for a leave after pushes without a reply, and
-// for too many pushes. The client's later messages then wait in the kernel and keep
-// their order. Only pushes to a handler wait here, in the [mailbox] of their channel,
-// up to [Limits.Waiting].
+// A join waits for token, mesh, handler and history, and a leave for the replies to earlier
+// pushes. Later messages for the same topic wait in [holds]; other topics and heartbeats
+// continue. Pushes to a handler wait in the [mailbox] of their channel. If too much waits, the
+// connection is paused, and the client's later messages stay in the kernel.
 //
 // # Order
 //
@@ -43,7 +43,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/hub"
 )
 
 // Conn is the client's connection. All methods may be called from any goroutine. They
@@ -74,24 +73,33 @@ type Session struct {
 	// Static after construction.
 	conn   Conn
 	shared *Shared
-	format hub.Format
+	format socketFormat
 
 	// Owned by the connection's reader.
-	ended bool
-	due   int64 // time at which the client could have sent its messages at the limited rate, in the shared time
+	ended     bool
+	readPause readPause // used by all goroutines; here it needs no further memory
+	due       int64     // time at which the client could have sent its messages at the limited rate, in the shared time
 
-	// mu guards the fields below. Only the reader changes channels, so it reads them
-	// without the lock.
+	turn sync.Mutex // held while a message is handled; deliveries never take it
+
+	// mu guards the fields below. Only the goroutine with the turn changes channels, so it
+	// reads them without the lock.
 	mu       sync.Mutex
 	channels []*Channel // a slice, because a map needs more memory and there are few channels
 	identity *identity  // nil if nothing is known
 
 	// Used by all goroutines.
-	readPause  readPause
-	unanswered atomic.Int32 // pushes of all channels
-	waiting    atomic.Int32 // bytes of those for handlers
-	throttled  atomic.Bool  // the connection is paused because of them
-	moving     atomic.Bool  // the client is moving to another edge
+	holds      atomic.Pointer[holds] // changed under mu; nil for none
+	unanswered atomic.Int32          // pushes of all channels
+	waiting    atomic.Int32          // bytes of those for handlers
+	throttled  atomic.Bool           // the connection is paused because of them
+	moving     atomic.Bool           // the client is moving to another edge
+}
+
+// socketFormat is the part of the format of frames that all channels of a socket share.
+type socketFormat struct {
+	Version phx.Version
+	Deflate bool
 }
 
 // Client describes the client of a socket.
@@ -110,7 +118,7 @@ func New(conn Conn, shared *Shared, client Client) *Session {
 	return &Session{
 		conn:     conn,
 		shared:   shared,
-		format:   hub.Format{Version: client.Version, Deflate: client.Deflate},
+		format:   socketFormat{Version: client.Version, Deflate: client.Deflate},
 		identity: newIdentity(client),
 	}
 }
@@ -131,8 +139,18 @@ func (s *Session) Message(op wsframe.Opcode, data []byte) {
 		s.conn.Close(wsframe.CodeInternal, "")
 		return
 	}
-	s.handle(m)
+	s.admit(m)
+	s.continueReleased()
 	s.pace()
+}
+
+// admit handles a message now, or after the join or leave of its topic.
+func (s *Session) admit(m phx.Message) {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	if !s.postpone(m) {
+		s.handle(m)
+	}
 }
 
 // Frame counts a frame that is not a message, such as a ping, for [Limits.Rate].
@@ -171,7 +189,7 @@ func (s *Session) toChannel(c *Channel, event string, m phx.Message) {
 	switch {
 	case event == channel.EventJoin:
 		s.open(c.ns, c.name(), m, c)
-	case c.leaving || m.JoinRef != phx.Null && m.JoinRef != c.joinRef():
+	case c.leaving || m.JoinRef != phx.Null && m.JoinRef != c.ref:
 		s.shared.counts.add(staleRef)
 	case event == channel.EventLeave:
 		s.leave(c, m)
@@ -235,7 +253,7 @@ func (s *Session) crash(c *Channel, m phx.Message) {
 }
 
 // finish ends c after the replies to its earlier pushes. If c has already ended, it
-// calls otherwise. The client's next message waits for that, unless pushes go to a
+// calls otherwise. The next message for the topic waits for that, unless pushes go to a
 // handler. In this case, the edge ignores further messages for this channel. As in
 // Phoenix, there is then no reply to the message that ends the channel if it has
 // already ended.
@@ -250,20 +268,25 @@ func (s *Session) finish(c *Channel, end func() bool, otherwise func()) {
 		return
 	}
 	s.remove(c)
-	s.readPause.begin()
+	s.hold(c.name())
 	c.afterPendingPushes(func() {
 		if !end() {
 			otherwise()
 		}
-		s.readPause.end(s.conn)
+		s.release(c.name())
 	})
-	s.readPause.wait(s.conn)
 }
 
 // Closed ends the session. It must be called once, after the last Message.
 func (s *Session) Closed() {
 	s.ended = true
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	for s.hasReleased() {
+		s.handleReleased()
+	}
 	s.mu.Lock()
+	s.holds.Store(nil)
 	channels := s.channels
 	s.channels = nil
 	s.stopTimer()
@@ -284,7 +307,9 @@ func (s *Session) Closed() {
 // join or leave is in progress. All mailboxes are then empty, because they contain only
 // pushes without a reply and functions that wait for these. NoPending may be called by any
 // goroutine. The result can change immediately.
-func (s *Session) NoPending() bool { return s.unanswered.Load() == 0 && !s.readPause.busy() }
+func (s *Session) NoPending() bool {
+	return s.holds.Load() == nil && s.unanswered.Load() == 0 && !s.readPause.busy()
+}
 
 // Move closes the connection with 1012, so that the client reconnects to another edge.
 // Presence shows the client as online while it reconnects. Move reports whether it

@@ -85,8 +85,12 @@ type Deps struct {
 	// nil for none. It must not keep the topic.
 	Rejected func(topic, user, reason string)
 
-	Incarnation uint64 // of the edge
-	OpaqueEdge  string // name of the edge in the connection ids that clients receive
+	Incarnation uint64                   // of the edge
+	OpaqueEdge  string                   // name of the edge in the connection ids that clients receive
+	Opaque      func(edge string) string // returns this name for any edge; nil if it is the id
+
+	CloseOnError     bool // the socket is closed after each phx_error
+	CloseReasonEvent bool // phx_close is always empty, and an event before it has the reason
 }
 
 // validate returns an error for each missing dependency that a namespace needs.

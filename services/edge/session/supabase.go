@@ -10,7 +10,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
-	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
 // This file contains the joins of Supabase clients. supabase_push.go and supabase_token.go
@@ -104,13 +103,5 @@ const supabaseOwnerWait = 1500 * time.Millisecond
 func (c *Channel) limitOwnerWait() {
 	if c.format.Supabase {
 		c.join.deadline = time.AfterFunc(supabaseOwnerWait, func() { c.continueJoin(joinResult{err: channel.ErrUnavailable}) })
-	}
-}
-
-// reconnect closes the socket of a Supabase client whose channel the mesh cannot serve. Some
-// of these clients do not join again after an error, but all do after a reconnect.
-func (c *Channel) reconnect() {
-	if c.format.Supabase {
-		c.session.conn.Close(wsframe.CodeRestart, channel.ErrUnavailable.Error())
 	}
 }

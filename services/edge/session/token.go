@@ -139,7 +139,7 @@ func (c *Channel) replaceGrant(g *grant.Grant) error {
 // expire ends a channel because its token or its handler does not allow it any more. The
 // client joins again, with another token if it has one.
 func (c *Channel) expire(why error) {
-	if c.end(LeftExpired, c.version().Error(c.joinRef(), phx.Text(c.name()), why.Error())) {
+	if c.fail(LeftExpired, c.errorFrame(why.Error())) {
 		c.session.shared.counts.add(expired)
 	}
 }

@@ -38,6 +38,9 @@ var wireCases = []struct{ name, script string }{
 		← [null,null,"room:lobby","echo",{"a":1}]
 		← ["9","10","room:lobby","phx_reply",{"response":{},"status":"ok"}]
 		→ ["9","11","room:lobby","echo",{"a":2}]
+		← [null,null,"room:lobby","echo",{"a":2}]
+		← ["9","11","room:lobby","phx_reply",{"response":{},"status":"ok"}]
+		→ ["8","12","room:lobby","echo",{"a":3}]
 		→ [null,"13","room:lobby","phx_leave",{}]
 		← ["9","13","room:lobby","phx_reply",{"response":{},"status":"ok"}]
 		← [null,null,"room:lobby","phx_close",{}]`},
@@ -68,19 +71,19 @@ var wireCases = []struct{ name, script string }{
 		→ ["1","2","room:lobby","echo",{}]
 		→ ["5","5","room:lobby","phx_join",{}]
 		→ [null,"6","phoenix","heartbeat",{}]
+		← [null,"6","phoenix","phx_reply",{"response":{},"status":"ok"}]
 		go
 		← [null,null,"room:lobby","echo",{}]
 		← ["1","2","room:lobby","phx_reply",{"response":{},"status":"ok"}]
 		← ["5","5","room:lobby","phx_reply",{"response":{},"status":"ok"}]
-		← ["1","1","room:lobby","phx_close",{}]
-		← [null,"6","phoenix","phx_reply",{"response":{},"status":"ok"}]`},
-	{"W023 a join delays all later messages", `hold
+		← ["1","1","room:lobby","phx_close",{}]`},
+	{"W023 a join does not delay heartbeats", `hold
 		→ ["1","1","room:slow","phx_join",{}]
 		→ [null,"2","phoenix","heartbeat",{}]
+		← [null,"2","phoenix","phx_reply",{"response":{},"status":"ok"}]
 		→ ["3","3","room:lobby","phx_join",{}]
 		go
 		← ["1","1","room:slow","phx_reply",{"response":{},"status":"ok"}]
-		← [null,"2","phoenix","phx_reply",{"response":{},"status":"ok"}]
 		← ["3","3","room:lobby","phx_reply",{"response":{},"status":"ok"}]`},
 	{"W025 leave", joinLobby + `→ ["1","2","room:lobby","phx_leave",{}]
 		← ["1","2","room:lobby","phx_reply",{"response":{},"status":"ok"}]

@@ -178,7 +178,7 @@ func (p *publish) size() int {
 // Decode returns the broadcast of a router.
 func Decode(b *meshv1.Broadcast) channel.Broadcast {
 	d := channel.Broadcast{
-		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Trace: b.GetTrace(),
+		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Trace: b.GetTrace(), SkipHistory: b.GetSkipHistory(),
 		Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()},
 	}
 	if e := b.GetExcept(); e != nil {
