@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -64,6 +65,9 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 		}
 	default:
 		b.Payload = []byte(emptyObject)
+	}
+	if n := len(b.GetPayload()); n > limits.Payload {
+		bad = append(bad, badField("payload", "must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, n)...)
 	}
 	if len(bad) > 0 {
 		return nil, bad
