@@ -83,6 +83,7 @@ type edgeStream struct {
 	last   *meshv1.Position // last delivery that the edge received on earlier streams; set before Attach
 	kept   *kept            // set during Attach, under the lock of the exchange
 	ended  atomic.Bool      // messages in out are no longer sent
+	order  sync.Mutex       // out and kept must receive the deliveries of all topics in the same order
 	calls  calls
 
 	mu   sync.Mutex // held while attaching and detaching
@@ -175,6 +176,8 @@ func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 
 // Deliver implements [exchange.EdgeStream].
 func (p *edgeStream) Deliver(b *meshv1.Broadcast) bool {
+	p.order.Lock()
+	defer p.order.Unlock()
 	if p.ended.Load() {
 		return p.kept.add(b)
 	}

@@ -1,18 +1,24 @@
-// Package exchange decides which edges, routers and backends receive a broadcast. It has
-// the view, the interest of every attached edge and the subscriptions of backends. It
-// orders the messages of the topics that this router owns, and forwards all other
-// messages to their owners.
+// Package exchange connects the parts of a router that decide about a broadcast. A publish
+// passes each of them once, see publish.go:
 //
-// The package does no I/O, starts no goroutine and reads only the clock in [Options]. It
-// sends through [EdgeStream], [Link], [Origin] and [Sink]. It calls their methods with
-// its lock held, so these methods must only push to bounded queues.
+//	route        package route orders it here, forwards it to the owner, or buffers it
+//	append       package topiclog gives it a position, if its topic has a history
+//	fan out      package fanout queues it for edges, routers and backends
+//	acknowledge  its [Origin] receives the outcome
+//
+// Package ownership decides which topics this router orders. All these packages are in
+// services/router/internal.
+//
+// The exchange does no I/O, starts no goroutine and reads only the clock in [Options]. It
+// sends through [EdgeStream], [Link], [Origin] and [Sink]. It calls their methods with a
+// lock held, so these methods must only push to bounded queues.
 //
 // # Order
 //
-// One lock covers ordering and every push. All edges therefore receive the messages of a
-// topic in the same order, and a publisher receives its own message before the
-// acknowledgement. Work that grows with the number of interest entries is split into
-// short steps.
+// The topics are divided into groups. The lock of a group covers ordering and every push for
+// its topics. All edges therefore receive the messages of a topic in the same order, and a
+// publisher receives its own message before the acknowledgement. Changes that affect all
+// topics, such as a new view or stream, exclude all groups for a moment.
 //
 // # View changes
 //

@@ -134,7 +134,7 @@ func TestSweepLeavesNoRow(t *testing.T) {
 	if b.Tick() {
 		t.Error("still something to sweep")
 	}
-	if n := exchange.RowsKept(b.Exchange); n != 1 {
+	if n := b.OwnTopics(); n != 1 {
 		t.Errorf("%d topics kept", n)
 	}
 }

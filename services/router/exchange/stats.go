@@ -2,11 +2,12 @@ package exchange
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 )
 
 // Drop is the reason for a lost broadcast or a rejected publish.
@@ -44,6 +45,7 @@ type Stats struct {
 
 	Epochs        uint64 // number of histories that began
 	LostHistories uint64 // histories that were deleted, because no other router accepted them in time
+	Evicted       uint64 // messages that were removed early, because the histories reached their memory limit
 
 	Routers       int // ready routers in the view
 	Edges         int // attached edges
@@ -59,30 +61,30 @@ type Stats struct {
 func (x *Exchange) Stats() Stats {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	s := x.stats
-	s.Routers = len(x.views.ring.Members())
-	s.BufferedBytes, s.Outstanding = x.buffered, len(x.queues)
-	s.Histories = len(x.histories.logs)
-	for _, l := range x.histories.logs {
-		s.HistoryBytes += l.Bytes()
+	routed, logs := &x.routes.Counts, x.logs.Stats()
+	s := Stats{
+		Forwards: routed.Forwards.Load(), Buffered: routed.Buffered.Load(), Parked: routed.Parked.Load(),
+		Views: x.owners.Views, Routers: len(x.owners.Ring.Members()), BufferedBytes: x.budget.Used(), Outstanding: x.routes.Topics(),
+		Epochs: logs.Epochs, LostHistories: logs.Lost, Evicted: logs.Evicted, Histories: logs.Logs, HistoryBytes: logs.Bytes,
 	}
-	for _, e := range x.edges {
-		if e.away {
-			continue
+	var c fanout.Count
+	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
+		c.Add(g.delivered)
+		for from, n := range g.publishes {
+			s.Publishes[from] += n
 		}
+	}
+	total := func(n int) uint64 { return uint64(n) } //nolint:gosec // a count
+	s.Interests, s.Floods, s.Subscriptions = total(c.Interests), total(c.Floods), total(c.Subscriptions)
+	s.Drops = [Drops]uint64{
+		DropEdgeQueueFull: total(c.FullEdges), DropPeerQueueFull: total(c.FullRouters) + routed.LinkFull.Load(),
+		DropSubscriberQueueFull: total(c.FullBackends), DropBufferFull: x.budget.Refused(), DropNoOwner: routed.NoOwner.Load(),
+	}
+	for id := range x.audience.Edges.Attached() {
 		s.Edges++
-		if e.interests != nil {
-			s.EdgeInterests += e.interests.topics
-		}
+		s.EdgeInterests += x.audience.Edges.Get(id).Topics()
 	}
 	return s
-}
-
-func (x *Exchange) count(topic string, f Fanout) {
-	x.traffic.add(topic, f.Interests+f.Floods)
-	x.stats.Interests += uint64(f.Interests)         //nolint:gosec // a count
-	x.stats.Floods += uint64(f.Floods)               //nolint:gosec // a count
-	x.stats.Subscriptions += uint64(f.Subscriptions) //nolint:gosec // a count
 }
 
 // EdgeInfo is one attached edge.
@@ -95,19 +97,13 @@ type EdgeInfo struct {
 
 // Edges returns the attached edges, sorted by id.
 func (x *Exchange) Edges() []EdgeInfo {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	list := make([]EdgeInfo, 0, len(x.edges))
-	for _, id := range sortedKeys(x.edges) {
-		e := x.edges[id]
-		if e.away {
-			continue
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	list := []EdgeInfo{}
+	for _, e := range x.audience.Edges.All() {
+		if !e.Away {
+			list = append(list, EdgeInfo{Hello: e.Hello, Connected: e.Lost.IsZero(), Synced: e.Synced, Interests: e.Topics()})
 		}
-		info := EdgeInfo{Hello: e.hello, Connected: e.lost.IsZero(), Synced: e.synced}
-		if e.interests != nil {
-			info.Interests = e.interests.topics
-		}
-		list = append(list, info)
 	}
 	return list
 }
@@ -139,34 +135,37 @@ type TopicInfo struct {
 func (x *Exchange) Topic(topic string) TopicInfo {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	info := TopicInfo{Owner: x.views.ring.Owner(topic), View: x.views.ring.Hash()}
+	info := TopicInfo{Owner: x.owners.Ring.Owner(topic), View: x.owners.Ring.Hash()}
 	add := func(id string, r Reason) { info.Receivers = append(info.Receivers, Receiver{id, r}) }
-	for _, a := range x.interests.of(topic) {
-		if a.attached() && a.edge.synced {
-			add(a.edge.hello.GetId(), ReasonInterest)
+	interested := slices.Collect(x.audience.Edges.Interests.Of(topic))
+	for _, e := range x.audience.Edges.All() {
+		switch {
+		case e.Away:
+		case !e.Synced:
+			add(e.Hello.GetId(), ReasonFlood)
+		case slices.Contains(interested, e):
+			add(e.Hello.GetId(), ReasonInterest)
 		}
 	}
-	for _, e := range x.flood {
-		if !e.away {
-			add(e.hello.GetId(), ReasonFlood)
-		}
+	for _, id := range x.audience.Routers.Matching(nil, topic) {
+		add(id, ReasonSubscription)
 	}
-	x.subs.remote.match(topic, func(p *peer) { add(p.id, ReasonSubscription) })
-	x.subs.local.match(topic, func(*Subscription) { add(x.opts.ID, ReasonSubscription) })
-	slices.SortFunc(info.Receivers, func(a, b Receiver) int {
-		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Reason, b.Reason))
-	})
-	info.Receivers = slices.Compact(info.Receivers)
+	if x.audience.Backends.Matches(topic) {
+		add(x.opts.ID, ReasonSubscription)
+	}
+	slices.SortStableFunc(info.Receivers, func(a, b Receiver) int { return cmp.Compare(a.ID, b.ID) })
 	return info
 }
 
 // Topics returns topics with this prefix that have interest from attached edges on this
 // router. It returns the first limit topics after the given one in byte order, and whether
-// there are more. Topics locks only a few buckets at a time, so it may miss concurrent changes.
+// there are more. Topics locks only one group at a time, so it may miss concurrent changes.
 func (x *Exchange) Topics(prefix, after string, limit int) (first []string, more bool) {
-	for from := 0; from < buckets; from += bucketsPerGap {
-		first = x.topicsOf(first, from, prefix, after)
-		if len(first) > 2*limit || from+bucketsPerGap >= buckets {
+	for group := range ring.Groups {
+		var topics []string
+		x.inGroup(group, func() { topics = x.audience.Edges.Interests.Topics(group, false) })
+		first = append(first, slices.DeleteFunc(topics, func(t string) bool { return t <= after || !strings.HasPrefix(t, prefix) })...)
+		if len(first) > 2*limit || group == ring.Groups-1 {
 			slices.Sort(first)
 			more = more || len(first) > limit
 			first = first[:min(len(first), limit)]
@@ -175,18 +174,30 @@ func (x *Exchange) Topics(prefix, after string, limit int) (first []string, more
 	return first, more
 }
 
-// topicsOf appends the topics of the next buckets.
-func (x *Exchange) topicsOf(topics []string, from int, prefix, after string) []string {
+// OwnTopics returns the number of topics with interest that belong to this router. After a
+// change of the view, it includes earlier topics for a moment.
+func (x *Exchange) OwnTopics() (topics int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, byTopic := range x.interests.byTopic[from : from+bucketsPerGap] {
-		for topic, list := range byTopic {
-			if topic > after && strings.HasPrefix(topic, prefix) && slices.ContainsFunc(list, (*announcement).attached) {
-				topics = append(topics, topic)
-			}
-		}
+	for group := range ring.Groups {
+		topics += x.audience.Edges.Interests.Len(group)
 	}
 	return topics
 }
 
-func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
+// TopicTraffic is the estimated traffic of a topic, per second.
+type TopicTraffic struct {
+	Topic      string
+	Messages   float64
+	Deliveries float64 // to edges
+}
+
+// Busiest returns the topics with the most deliveries of this router in the last ten
+// seconds, at most n.
+func (x *Exchange) Busiest(n int) []TopicTraffic {
+	var busiest []TopicTraffic
+	for _, t := range x.traffic.Busiest(n) {
+		busiest = append(busiest, TopicTraffic(t))
+	}
+	return busiest
+}

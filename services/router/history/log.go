@@ -3,9 +3,11 @@
 package history
 
 import (
+	"maps"
 	"math/rand/v2"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/follow"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -27,12 +29,13 @@ type Log struct {
 	last   channel.Position // of the latest broadcast
 	// entries are in the order of their offsets. Those before head are empty. Those before
 	// first have expired, and only their keys are left.
-	entries []entry
-	head    int
-	first   int
-	bytes   int               // of the broadcasts
-	keys    map[string]uint64 // offsets by key
-	used    time.Time         // time of the last broadcast, or of the creation
+	entries  []entry
+	head     int
+	first    int
+	bytes    int               // of the broadcasts
+	keys     map[string]uint64 // offsets by key
+	keyBytes int               // memory of keys
+	used     time.Time         // time of the last broadcast, or of the creation
 }
 
 type entry struct {
@@ -54,6 +57,15 @@ func (l *Log) Last() channel.Position { return l.last }
 
 // Bytes returns the approximate size of the broadcasts.
 func (l *Log) Bytes() int { return l.bytes }
+
+// keyOverhead is the approximate memory of a key without its text.
+const keyOverhead = 96
+
+// Memory returns the approximate size of the broadcasts and keys.
+func (l *Log) Memory() int { return l.bytes + l.keyBytes }
+
+// Has reports whether the log knows the key of a publish.
+func (l *Log) Has(key string) bool { return l.keys[key] != 0 }
 
 // Append adds a broadcast and returns a copy of it with its position. If the log has a
 // broadcast with this key, Append returns nil and the position of that one.
@@ -85,13 +97,14 @@ func (l *Log) add(e entry) {
 			l.keys = map[string]uint64{}
 		}
 		l.keys[e.key] = l.last.Offset
+		l.keyBytes += keyOverhead + len(e.key)
 	}
-	l.bytes += size(e.broadcast)
+	l.bytes += Size(e.broadcast)
 	l.entries = append(l.entries, e)
 }
 
-// size is the approximate memory that a broadcast needs.
-func size(b *meshv1.Broadcast) int {
+// Size returns the approximate memory of a broadcast, which counts towards history.bytes.
+func Size(b *meshv1.Broadcast) int {
 	if b == nil {
 		return 0
 	}
@@ -107,21 +120,48 @@ func (l *Log) Trim(now time.Time) bool {
 		if len(l.entries)-l.first <= l.limits.Size && l.bytes <= int(l.limits.Bytes) && now.Sub(e.at) < l.limits.TTL {
 			break
 		}
-		l.bytes -= size(e.broadcast)
-		e.broadcast, e.at = nil, now
-		l.first++
+		l.expire(now)
 	}
 	for l.head < l.first && (l.entries[l.head].key == "" || now.Sub(l.entries[l.head].at) >= KeyTime) {
-		delete(l.keys, l.entries[l.head].key)
+		if key := l.entries[l.head].key; key != "" {
+			delete(l.keys, key)
+			l.keyBytes -= keyOverhead + len(key)
+		}
 		l.entries[l.head] = entry{}
 		l.head++
 	}
 	if l.head > len(l.entries)/2 { // each entry is moved at most once on average
-		l.entries = append(l.entries[:0:0], l.entries[l.head:]...)
-		l.first -= l.head
-		l.head = 0
+		l.compact()
 	}
 	return len(l.entries) > 0 || now.Sub(l.used) < PositionTTL
+}
+
+// Evict removes the oldest broadcasts until it has freed some bytes, and returns their number.
+func (l *Log) Evict(bytes int, now time.Time) (removed uint64) {
+	for keep := max(l.bytes-bytes, 0); l.bytes > keep; removed++ {
+		l.expire(now)
+	}
+	l.Trim(now)
+	return removed
+}
+
+// expire removes the oldest broadcast, and leaves its key.
+func (l *Log) expire(now time.Time) {
+	e := &l.entries[l.first]
+	l.bytes -= Size(e.broadcast)
+	e.broadcast, e.at = nil, now
+	l.first++
+}
+
+// compact releases the memory of removed entries. A map never shrinks, so it is replaced, too.
+func (l *Log) compact() {
+	l.entries = append([]entry(nil), l.entries[l.head:]...)
+	l.first, l.head = l.first-l.head, 0
+	keys := l.keys
+	if l.keys = nil; len(keys) > 0 {
+		l.keys = make(map[string]uint64, len(keys))
+		maps.Copy(l.keys, keys)
+	}
 }
 
 // offset returns the offset of the entry i.
@@ -134,13 +174,15 @@ const MaxRead = 1 << 20
 // it returns all that it has, and false. The list can end early: continue after its last
 // broadcast.
 func (l *Log) After(p channel.Position) (list []*meshv1.Broadcast, complete bool) {
-	if p.Epoch != l.last.Epoch || p.Offset > l.last.Offset {
-		return nil, false
+	var first channel.Position
+	if p.Epoch == l.last.Epoch && p.Offset < l.last.Offset {
+		missed := min(l.last.Offset-p.Offset, uint64(len(l.entries)-l.first)) //nolint:gosec // never negative
+		list = l.read(len(l.entries) - int(missed))                           //nolint:gosec // at most the length
 	}
-	if missed := l.last.Offset - p.Offset; missed <= uint64(len(l.entries)-l.first) { //nolint:gosec // never negative
-		return l.read(len(l.entries) - int(missed)), true //nolint:gosec // at most the length
+	if len(list) > 0 {
+		first = channel.Position{Epoch: list[0].GetEpoch(), Offset: list[0].GetOffset()}
 	}
-	return l.read(l.first), false
+	return list, p.Epoch != 0 && follow.Recovered(p, first, l.last)
 }
 
 // Latest returns the last n broadcasts, or all if there are fewer. The list is shorter if
@@ -148,7 +190,7 @@ func (l *Log) After(p channel.Position) (list []*meshv1.Broadcast, complete bool
 func (l *Log) Latest(n int) []*meshv1.Broadcast {
 	from, bytes := len(l.entries), 0
 	for from > l.first && len(l.entries)-from < n {
-		if bytes += size(l.entries[from-1].broadcast); bytes > MaxRead && from < len(l.entries) {
+		if bytes += Size(l.entries[from-1].broadcast); bytes > MaxRead && from < len(l.entries) {
 			break
 		}
 		from--
@@ -172,7 +214,7 @@ func (l *Log) read(from int) []*meshv1.Broadcast {
 	var list []*meshv1.Broadcast
 	for bytes := 0; from < len(l.entries) && bytes < MaxRead; from++ {
 		b := l.entries[from].broadcast
-		bytes += size(b)
+		bytes += Size(b)
 		list = append(list, b)
 	}
 	return list

@@ -26,7 +26,7 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 			p, bytes = part(), 0
 			parts = append(parts, p)
 		}
-		bytes += size(e.broadcast)
+		bytes += Size(e.broadcast)
 		p.Entries = append(p.Entries, &meshv1.HistoryEntry{
 			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(e.key), AgeMs: uint64(max(now.Sub(e.at), 0).Milliseconds()), //nolint:gosec // not negative
 		})

@@ -94,7 +94,7 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 // hasState reports whether m has more than publishes, deliveries and a release.
 func hasState(m *meshv1.PeerRequest) bool {
 	return m.GetSubscriptions() != nil || m.GetEdges() != nil || len(m.GetInterests()) > 0 || m.GetMissed() ||
-		len(m.GetHistories()) > 0 || len(m.GetHistoryResponses()) > 0 || m.GetHistoryQuery() != nil || m.GetNoHistories() != 0
+		len(m.GetHistories()) > 0 || len(m.GetHistoryResponses()) > 0 || m.GetHistoryQuery() != nil || m.GetNoHistories() != 0 || len(m.GetHistoryNotes()) > 0
 }
 
 func (a *accepted) accept(hello *meshv1.Hello) error {
@@ -129,7 +129,7 @@ func (a *accepted) close() {
 
 // Done implements [exchange.Origin].
 func (a *accepted) Done(seq uint64, o exchange.Outcome) {
-	a.out.Add(response{seq: seq, refused: o.Error, uncertain: o.Uncertain, position: o.Position})
+	a.out.Add(response{seq: seq, refused: o.Error, reason: o.Reason, uncertain: o.Uncertain, position: o.Position})
 }
 
 // response is a response to a peer: the outcome of a forwarded publish, or the seq of
@@ -137,6 +137,7 @@ func (a *accepted) Done(seq uint64, o exchange.Outcome) {
 type response struct {
 	seq           uint64
 	refused       meshv1.PublishError
+	reason        string
 	uncertain     bool
 	position      channel.Position // of the publish in the history of its topic
 	subscriptions uint64
@@ -153,7 +154,7 @@ func packResponse(items []response) *meshv1.PeerResponse {
 			m.SubscriptionsAck = it.subscriptions
 			continue
 		}
-		m.Acks = append(m.Acks, &meshv1.PublishAck{Seq: it.seq, Error: it.refused, Uncertain: it.uncertain, Epoch: it.position.Epoch, Offset: it.position.Offset})
+		m.Acks = append(m.Acks, &meshv1.PublishAck{Seq: it.seq, Error: it.refused, Reason: it.reason, Uncertain: it.uncertain, Epoch: it.position.Epoch, Offset: it.position.Offset})
 	}
 	return m
 }

@@ -146,6 +146,9 @@ func (it outItem) size() int {
 
 func controlSize(m *meshv1.PeerRequest) int {
 	size := overhead * (1 + len(m.GetEdges().GetEdges()))
+	for _, r := range m.GetHistoryResponses() {
+		size += overhead + len(r.GetTopic())
+	}
 	for _, r := range m.GetInterests() {
 		for _, topic := range r.GetTopics() {
 			size += len(topic) + 2
@@ -207,6 +210,7 @@ func packRequest(items []outItem) *meshv1.PeerRequest {
 			if it.control.GetHistoryQuery() != nil {
 				m.HistoryQuery = it.control.GetHistoryQuery()
 			}
+			m.HistoryNotes = append(m.HistoryNotes, it.control.GetHistoryNotes()...)
 			m.NoHistories = max(m.GetNoHistories(), it.control.GetNoHistories())
 		}
 	}

@@ -1,0 +1,136 @@
+package exchange
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/route"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
+)
+
+// Timeouts and limits.
+const (
+	TickInterval       = 20 * time.Millisecond
+	IdleInterval       = 500 * time.Millisecond
+	ReleaseTimeout     = ownership.ReleaseTimeout // maximum time for which a new owner waits for previous owners
+	FenceTime          = ownership.FenceTime      // maximum time for which a fence waits
+	RejoinTime         = ownership.RejoinTime     // maximum time for which a disconnected router waits for missing edges before it owns topics again
+	HangTime           = ownership.HangTime       // maximum time for which this process may be stopped and keep its topics
+	ParkTime           = route.ParkTime           // time for which a forwarded publish waits until this router owns its topic
+	RouteTime          = route.RouteTime          // a publish without a reachable owner is rejected after this time
+	BufferTimeout      = route.BufferTimeout      // maximum time for which any publish is buffered
+	KeepTime           = fanout.KeepTime          // an edge still counts as attached for this time after its stream broke
+	AwayTime           = fanout.AwayTime          // an edge can continue its broken stream within this time
+	HandOverTime       = fanout.HandOverTime      // interest from a leaving router is valid for this time, until the edge registers it itself
+	HistoryWait        = topiclog.WaitTime        // a new owner begins new histories when none has arrived for this time
+	HistoryKeep        = topiclog.KeepTime        // a previous owner deletes its histories when none was accepted for this time
+	LeaveDelay         = 200 * time.Millisecond   // a leaving router stops when it has received no publish for this time
+	DefaultBufferBytes = 64 << 20                 // bytes of buffered publishes
+)
+
+// EdgeStream is the stream to one edge. Its methods are called with a lock of the
+// exchange held and must only queue.
+type EdgeStream interface {
+	// Continue is called first. It takes over the undelivered messages of earlier, the
+	// broken stream of the same edge. earlier is nil if there is none.
+	Continue(earlier EdgeStream)
+	// Deliver queues a broadcast. It returns false if the queue is full.
+	Deliver(b *meshv1.Broadcast) bool
+	// Fence requests a call of [Exchange.Fenced] with the same number.
+	Fence(number uint64)
+	// View sends the view of this router to the edge.
+	View(v *meshv1.View)
+	Origin
+}
+
+// Link is the stream to one other router. Its methods are called with a lock of the
+// exchange held and must only queue.
+type Link interface {
+	// Forward queues a publish. It returns false if the queue is full.
+	Forward(p *meshv1.Publish) bool
+	// Deliver queues a broadcast for the backends of the other router. It returns false
+	// if the queue is full.
+	Deliver(b *meshv1.Broadcast) bool
+	// Control queues any other message. It never fails.
+	Control(m *meshv1.PeerRequest)
+}
+
+// Origin receives the outcome of each of its publishes exactly once. Done is called with
+// a lock of the exchange held, possibly before Publish returns, and must only queue.
+type Origin interface {
+	Done(seq uint64, o Outcome)
+}
+
+// Outcome is the result of a publish.
+type Outcome struct {
+	Owner string              // the router that ordered the message, "" if it was rejected
+	Error meshv1.PublishError // unspecified if the message was ordered
+
+	// Uncertain is set with an error if the owner may have ordered the message.
+	Uncertain bool
+	// Position of the message in the history of its topic; zero if the topic has none.
+	Position channel.Position
+	// Reason explains the error, such as that of the history store. It may be empty.
+	Reason string
+}
+
+// Source is the kind of sender from which this router received a publish.
+type Source int
+
+// Sources of publishes.
+const (
+	FromEdge Source = iota
+	FromBackend
+	FromPeer
+	FromSite
+	sources
+)
+
+// Options of an exchange.
+type Options struct {
+	ID          string           // of this router
+	Now         func() time.Time // usually [time.Now]
+	BufferBytes int              // maximum bytes of buffered publishes; 0 means 64 MiB
+	// Suspended returns for how long the machine was suspended since it started. Nil
+	// means never.
+	Suspended func() time.Duration
+	// Trace follows broadcasts that carry a trace. Nil disables tracing.
+	Trace Trace
+	// History returns the limits for the history of a topic, or nil if it has none. History
+	// is nil if no topic has one.
+	History func(topic string) *namespace.History
+	// Bridge connects this site with others. Nil if there are none.
+	Bridge Bridge
+	// Store keeps the histories. Nil keeps them in the memory of the routers.
+	Store history.Store
+	// HistoryBytes limits the memory of all histories; 0 means no limit.
+	HistoryBytes int64
+	// HistoryRules is what the hello of this router reports to its peers.
+	HistoryRules *meshv1.HistoryRules
+	// Parallel gives each group of topics its own lock. All interfaces and functions that the
+	// exchange calls must then allow concurrent calls for different topics.
+	Parallel bool
+}
+
+// Trace follows broadcasts through an exchange. Each method returns the broadcast to send
+// instead, and a function that receives the result. The function may be nil. All of them
+// are called with a lock of the exchange held and must only record.
+type Trace interface {
+	// Order starts to trace the delivery of a broadcast.
+	Order(b *meshv1.Broadcast) (*meshv1.Broadcast, func(Fanout))
+	// Forward starts to trace the forwarding of a broadcast to the owner of its topic.
+	Forward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, func(Outcome))
+}
+
+// Fanout counts the receivers of one broadcast.
+type Fanout struct {
+	Interests     int // edges with interest in the topic
+	Floods        int // edges that are not synced
+	Subscriptions int // backends, and routers with subscribed backends
+	Dropped       int // receivers whose queue was full
+}

@@ -1,0 +1,176 @@
+package fanout
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+// Sink receives the messages of a subscription. Its methods only queue.
+type Sink interface {
+	Deliver(b *meshv1.Broadcast) bool
+	Established()
+	Interrupted()
+}
+
+// Follower is a sink that reads missing messages from the history.
+type Follower interface {
+	// Announce reports the latest position of a topic. The zero position reports that the
+	// history may have messages that were not delivered; a position follows.
+	Announce(topic string, at channel.Position)
+}
+
+// Subscription is a topic or prefix to which a backend subscribes.
+type Subscription struct {
+	filter Filter
+	sink   Sink
+}
+
+// Backends has the subscriptions at this router, and copies their filters to all peers.
+type Backends struct {
+	index[*Subscription]
+
+	members *ownership.Members
+	peers   peers.Set
+	seq     uint64                   // of the last change
+	acked   map[string]uint64        // the last change that each link has acknowledged
+	waiting map[*Subscription]uint64 // not established, with the change that peers must acknowledge
+}
+
+// NewBackends returns an empty set.
+func NewBackends(m *ownership.Members, p peers.Set) *Backends {
+	return &Backends{members: m, peers: p, seq: 1, acked: map[string]uint64{}, waiting: map[*Subscription]uint64{}}
+}
+
+// Len returns the number of subscriptions.
+func (bs *Backends) Len() int { return bs.size }
+
+// Matches reports whether a subscription matches a topic.
+func (bs *Backends) Matches(topic string) (matches bool) {
+	bs.match(topic, func(*Subscription) { matches = true })
+	return matches
+}
+
+// Deliver sends b to the matching subscriptions.
+func (bs *Backends) Deliver(b *meshv1.Broadcast) (receivers, dropped int) {
+	bs.match(b.GetTopic(), func(s *Subscription) {
+		if receivers++; !s.sink.Deliver(b) {
+			dropped++
+		}
+	})
+	return receivers, dropped
+}
+
+// Announce sends a position to the matching subscriptions, see [Follower].
+func (bs *Backends) Announce(topic string, at channel.Position) {
+	bs.match(topic, func(s *Subscription) { bs.announce(s, topic, at) })
+}
+
+func (bs *Backends) announce(s *Subscription, topic string, at channel.Position) {
+	if f, ok := s.sink.(Follower); ok {
+		f.Announce(topic, at)
+	} else if at.Epoch == 0 {
+		bs.interrupt(s.filter, s)
+	}
+}
+
+// Subscribe adds a subscription.
+func (bs *Backends) Subscribe(f Filter, sink Sink) *Subscription {
+	s := &Subscription{f, sink}
+	if bs.add(f, s) {
+		topics, prefixes := f.names()
+		bs.change(&meshv1.Subscriptions{Topics: topics, Prefixes: prefixes})
+	}
+	bs.waiting[s] = bs.seq
+	return s
+}
+
+// Unsubscribe removes a subscription.
+func (bs *Backends) Unsubscribe(s *Subscription) {
+	delete(bs.waiting, s)
+	if bs.remove(s.filter, s) {
+		topics, prefixes := s.filter.names()
+		bs.change(&meshv1.Subscriptions{RemovedTopics: topics, RemovedPrefixes: prefixes})
+	}
+}
+
+// change sends a numbered change to every peer.
+func (bs *Backends) change(m *meshv1.Subscriptions) {
+	bs.seq++
+	m.Seq, m.Change = bs.seq, true
+	bs.peers.SendAll(&meshv1.PeerRequest{Subscriptions: m})
+}
+
+// LinkUp sends all filters over a new link. Only the last message has a seq, so that the peer
+// acknowledges all of them together.
+func (bs *Backends) LinkUp(id string) {
+	var topics []string
+	for _, table := range &bs.topics {
+		topics = slices.AppendSeq(topics, maps.Keys(table))
+	}
+	messages := []*meshv1.Subscriptions{{}}
+	for chunk := range slices.Chunk(topics, maxNames) {
+		messages = append(messages, &meshv1.Subscriptions{Change: true, Topics: chunk})
+	}
+	for chunk := range slices.Chunk(slices.Collect(maps.Keys(bs.prefixes)), maxNames) {
+		messages = append(messages, &meshv1.Subscriptions{Change: true, Prefixes: chunk})
+	}
+	messages[len(messages)-1].Seq = bs.seq
+	for _, m := range messages {
+		bs.peers.Send(id, &meshv1.PeerRequest{Subscriptions: m})
+	}
+}
+
+// LinkDown forgets the acknowledgements of a link.
+func (bs *Backends) LinkDown(id string) { delete(bs.acked, id) }
+
+// Acknowledged records that a peer has all changes up to seq.
+func (bs *Backends) Acknowledged(id string, seq uint64) {
+	if bs.acked[id] == 0 && bs.members.Router(id).GetState() == meshv1.State_STATE_READY {
+		bs.Interrupt() // the peer has ordered messages without the filters
+	}
+	bs.acked[id] = max(bs.acked[id], seq)
+}
+
+// Establish reports subscriptions as established when all reachable routers have them and
+// can deliver to this router. A router can deliver when it has reported its edges here. While
+// this router is joining, it may not know all routers yet.
+func (bs *Backends) Establish() {
+	if s := bs.members.Self(); len(bs.waiting) == 0 || s != meshv1.State_STATE_READY && s != meshv1.State_STATE_LEAVING {
+		return
+	}
+	known, suspects := bs.seq, bs.members.Suspects()
+	for id := range bs.members.Others() {
+		if slices.Contains(suspects, id) {
+			continue
+		}
+		if bs.peers[id].Edges == nil {
+			return
+		}
+		known = min(known, bs.acked[id])
+	}
+	for s, seq := range bs.waiting {
+		if seq <= known {
+			delete(bs.waiting, s)
+			s.sink.Established()
+		}
+	}
+}
+
+// Interrupt reports to all established subscriptions that messages may be missing.
+func (bs *Backends) Interrupt() {
+	visit(bs.prefixes, true, bs.interrupt)
+	for _, table := range &bs.topics {
+		visit(table, false, bs.interrupt)
+	}
+}
+
+func (bs *Backends) interrupt(_ Filter, s *Subscription) {
+	if _, waits := bs.waiting[s]; !waits {
+		s.sink.Interrupted()
+	}
+}

@@ -1,0 +1,266 @@
+// Package fanout sends an ordered message to its receivers: [Edges] with their [Interests],
+// the [Backends] that subscribe at this router, and the other [Routers] whose backends do.
+//
+// Methods that handle one topic need the lock of its group. The others need exclusive access,
+// unless they only read.
+package fanout
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+// Times after the stream of an edge broke.
+const (
+	KeepTime = 6 * time.Second  // the edge still counts as attached
+	AwayTime = 50 * time.Second // its next stream can continue the broken one
+)
+
+// Stream is the stream to one edge. Its methods only queue.
+type Stream interface {
+	Deliver(b *meshv1.Broadcast) bool
+	Fence(number uint64)
+	View(v *meshv1.View)
+}
+
+// Edge is one stream of an edge.
+type Edge struct {
+	// Other packages only read these fields.
+	Hello  *meshv1.Hello
+	Stream Stream
+	Synced bool      // this router has all topics that the edge needs from it
+	Lost   time.Time // when the stream broke; zero while connected
+	Away   bool      // for KeepTime: deliveries are still buffered, but nothing waits for the edge
+
+	interests *announcement      // nil before the first one and after the edge is detached
+	handed    map[string]*handed // by leaving router
+	fenced    uint64             // the last fence that it does not owe
+
+	mu     sync.Mutex                  // guards missed, because all groups share the edge
+	missed map[string]channel.Position // latest positions that found no room in the queue, by topic
+}
+
+// Topics returns the number of its interest entries.
+func (e *Edge) Topics() int {
+	if e.interests == nil {
+		return 0
+	}
+	return int(e.interests.topics.Load())
+}
+
+// deliver queues b. If the queue is full, the edge receives the position of b later, so that
+// it also notices a missing last message.
+func (e *Edge) deliver(b *meshv1.Broadcast) (dropped int) {
+	if e.Stream.Deliver(b) {
+		return 0
+	}
+	if b.GetEpoch() != 0 {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if e.missed == nil {
+			e.missed = map[string]channel.Position{}
+		}
+		e.missed[b.GetTopic()] = channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}
+	}
+	return 1
+}
+
+// Announce sends the latest position of a topic. The edge reads the messages that it misses.
+func (e *Edge) Announce(topic string, at channel.Position) { e.deliver(head(topic, at)) }
+
+// head returns a broadcast without an event, which only reports a position.
+func head(topic string, at channel.Position) *meshv1.Broadcast {
+	return &meshv1.Broadcast{Topic: topic, Epoch: at.Epoch, Offset: at.Offset}
+}
+
+// Edges has the edges of this router.
+type Edges struct {
+	Interests Interests
+
+	owners   *ownership.Owners
+	peers    peers.Set
+	byID     map[string]*Edge
+	flood    []*Edge               // those that are not synced
+	report   *meshv1.AttachedEdges // those that are not away; immutable
+	attached peers.Edges           // the same
+	fence    uint64                // number of the last one
+}
+
+// NewEdges returns an empty set.
+func NewEdges(o *ownership.Owners, p peers.Set) *Edges {
+	return &Edges{owners: o, peers: p, byID: map[string]*Edge{}, report: &meshv1.AttachedEdges{}}
+}
+
+// deliver sends b to the synced edges with interest in its topic, and floods the edges that
+// are not synced.
+func (es *Edges) deliver(group int, b *meshv1.Broadcast) (interests, floods, dropped int) {
+	for _, a := range es.Interests.groups[group][b.GetTopic()] {
+		if a.current() && a.edge.Synced {
+			interests++
+			dropped += a.edge.deliver(b)
+		}
+	}
+	for _, e := range es.flood {
+		dropped += e.deliver(b)
+	}
+	return interests, len(es.flood), dropped
+}
+
+// floodAll sends b to all edges.
+func (es *Edges) floodAll(b *meshv1.Broadcast) (floods, dropped int) {
+	for _, e := range es.byID {
+		dropped += e.deliver(b)
+	}
+	return len(es.byID), dropped
+}
+
+// Get returns the edge with this id, or nil.
+func (es *Edges) Get(id string) *Edge { return es.byID[id] }
+
+// All returns the edges, sorted by id.
+func (es *Edges) All() []*Edge {
+	return slices.SortedFunc(maps.Values(es.byID), func(a, b *Edge) int { return cmp.Compare(a.Hello.GetId(), b.Hello.GetId()) })
+}
+
+// Attached returns the edges that are not away.
+func (es *Edges) Attached() peers.Edges { return es.attached }
+
+// Attach adds a stream, which replaces an earlier one of the edge. The stream of the same
+// process owes the fences of the earlier one.
+func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {
+	e := &Edge{Hello: hello, Stream: stream, fenced: es.fence, handed: map[string]*handed{}}
+	if old := es.byID[hello.GetId()]; old != nil {
+		if old.Hello.GetIncarnation() == hello.GetIncarnation() && old.owes(es.fence) {
+			e.fenced = old.fenced
+			stream.Fence(es.fence)
+		}
+		es.Interests.replace(old, nil)
+	}
+	es.byID[hello.GetId()] = e
+	es.changed()
+	return e
+}
+
+// StreamLost records that the stream of e broke.
+func (e *Edge) StreamLost(now time.Time) { e.Lost = now }
+
+// Detach removes e, unless it was removed or replaced before.
+func (es *Edges) Detach(e *Edge) {
+	if es.byID[e.Hello.GetId()] == e {
+		es.Interests.replace(e, nil)
+		delete(es.byID, e.Hello.GetId())
+		es.changed()
+	}
+}
+
+// changed reports the attached edges to the peers.
+func (es *Edges) changed() {
+	es.report = &meshv1.AttachedEdges{}
+	for _, e := range es.All() {
+		if !e.Away {
+			es.report.Edges = append(es.report.Edges, e.Hello)
+		}
+	}
+	es.attached = peers.EdgesOf(es.report)
+	es.peers.SendAll(&meshv1.PeerRequest{Edges: es.report})
+}
+
+// LinkUp reports the attached edges over a new link.
+func (es *Edges) LinkUp(id string) { es.peers.Send(id, &meshv1.PeerRequest{Edges: es.report}) }
+
+// Reset deletes the interest entries of e, which begins to register its topics under a view.
+func (es *Edges) Reset(e *Edge, view uint64) {
+	if es.byID[e.Hello.GetId()] == e {
+		es.Interests.replace(e, &announcement{edge: e, view: view})
+	}
+}
+
+// Sync determines which edges are synced. The caller calls it after every change.
+func (es *Edges) Sync() {
+	clear(es.flood)
+	es.flood = es.flood[:0]
+	for _, e := range es.byID {
+		if e.Synced = e.synced(es.owners); !e.Synced {
+			es.flood = append(es.flood, e)
+		}
+	}
+}
+
+// synced is true in two cases: e has registered all its topics under the current view, or
+// under the previous view and the only removed router has handed over the rest. If the view
+// changed after the stream of e broke, e may have registered other topics elsewhere.
+func (e *Edge) synced(o *ownership.Owners) bool {
+	if !e.Lost.IsZero() && !e.Lost.After(o.Adopted) {
+		return false
+	}
+	h := e.handed[o.Gone]
+	return e.registered(o.Ring) || e.registered(o.Before) && h != nil && h.complete && h.interests == e.interests && h.view == o.Ring.Hash()
+}
+
+// Moved reports whether all edges use the current view, except for those that have probably
+// stopped.
+func (es *Edges) Moved(now time.Time) bool {
+	for _, e := range es.byID {
+		if e.Lost.IsZero() && !e.registered(es.owners.Ring) || !e.Lost.IsZero() && now.Sub(e.Lost) < ownership.FenceTime {
+			return false
+		}
+	}
+	return true
+}
+
+// Fence implements [ownership.Receivers].
+func (es *Edges) Fence() (returned func() bool) {
+	es.fence++
+	number := es.fence
+	for _, e := range es.byID {
+		if !e.Away {
+			e.Stream.Fence(number)
+		}
+	}
+	return func() bool {
+		for _, e := range es.byID {
+			if e.owes(number) {
+				return false
+			}
+		}
+		return true
+	}
+}
+
+// Fenced records that e has returned a fence.
+func (e *Edge) Fenced(number uint64) { e.fenced = max(e.fenced, number) }
+
+func (e *Edge) owes(fence uint64) bool { return !e.Away && e.fenced < fence }
+
+// Tick handles the timeouts of edges, and sends the positions that found no room. It reports
+// whether a short timeout is pending.
+func (es *Edges) Tick(now time.Time) (busy bool) {
+	for _, e := range es.byID {
+		switch gone := now.Sub(e.Lost); {
+		case e.Lost.IsZero():
+		case gone >= AwayTime:
+			es.Detach(e)
+		case gone < KeepTime:
+			busy = true
+		case !e.Away:
+			e.Away = true
+			es.changed()
+		}
+		for topic, at := range e.missed {
+			if !e.Stream.Deliver(head(topic, at)) {
+				break
+			}
+			delete(e.missed, topic)
+		}
+		busy = e.expireHanded(now) || busy
+	}
+	return es.Interests.sweep() || busy
+}

@@ -1,0 +1,143 @@
+package fanout
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+// Routers has the filters of the backends at other routers.
+type Routers struct {
+	index[*router]
+
+	peers peers.Set
+	local *Backends
+	byID  map[string]*router
+}
+
+type router struct {
+	id      string
+	filters map[Filter]bool
+	missed  atomic.Bool // it knows of dropped deliveries, and none was queued since
+}
+
+// NewRouters returns an empty set. Its fences use the acknowledgements of local.
+func NewRouters(p peers.Set, local *Backends) *Routers {
+	return &Routers{peers: p, local: local, byID: map[string]*router{}}
+}
+
+// Change applies a change to the filters of a peer.
+func (rs *Routers) Change(id string, m *meshv1.Subscriptions) {
+	if !m.GetChange() || rs.byID[id] == nil {
+		rs.InboundDown(id)
+		rs.byID[id] = &router{id: id, filters: map[Filter]bool{}}
+	}
+	r := rs.byID[id]
+	for _, f := range filters(m.GetTopics(), m.GetPrefixes()) {
+		if !r.filters[f] {
+			r.filters[f] = true
+			rs.add(f, r)
+		}
+	}
+	for _, f := range filters(m.GetRemovedTopics(), m.GetRemovedPrefixes()) {
+		delete(r.filters, f)
+		rs.remove(f, r)
+	}
+}
+
+func filters(topics, prefixes []string) (list []Filter) {
+	for i, name := range slices.Concat(topics, prefixes) {
+		list = append(list, Filter{Name: name, Prefix: i >= len(topics)})
+	}
+	return list
+}
+
+// InboundDown removes the filters of a peer.
+func (rs *Routers) InboundDown(id string) {
+	if r := rs.byID[id]; r != nil {
+		for f := range r.filters {
+			rs.remove(f, r)
+		}
+		delete(rs.byID, id)
+	}
+}
+
+// LinkUp prepares the report of the first delivery that a new link drops.
+func (rs *Routers) LinkUp(id string) {
+	if r := rs.byID[id]; r != nil {
+		r.missed.Store(false)
+	}
+}
+
+// Matching appends the id of each router that subscribes to a topic.
+func (rs *Routers) Matching(ids []string, topic string) []string {
+	rs.match(topic, func(r *router) {
+		if !slices.Contains(ids, r.id) {
+			ids = append(ids, r.id)
+		}
+	})
+	return ids
+}
+
+// Deliver sends b once to each router that subscribes to its topic.
+func (rs *Routers) Deliver(b *meshv1.Broadcast) (receivers, dropped int) {
+	if rs.size == 0 {
+		return 0, 0
+	}
+	for _, id := range rs.Matching(make([]string, 0, 8), b.GetTopic()) {
+		if link := rs.peers[id].Link; link != nil {
+			receivers++
+			dropped += rs.byID[id].deliver(link, b)
+		}
+	}
+	return receivers, dropped
+}
+
+// Announce sends a position to these routers, see [Follower].
+func (rs *Routers) Announce(topic string, at channel.Position) {
+	for _, id := range rs.Matching(nil, topic) {
+		rs.announce(rs.byID[id], topic, at)
+	}
+}
+
+func (rs *Routers) announce(r *router, topic string, at channel.Position) {
+	if p := rs.peers[r.id]; p.Link != nil && p.Hello.GetHistories() != nil { // an earlier release would take it for a message
+		r.deliver(p.Link, head(topic, at))
+	} else if at.Epoch == 0 {
+		rs.peers.Send(r.id, &meshv1.PeerRequest{Missed: true})
+	}
+}
+
+func (r *router) deliver(link peers.Link, b *meshv1.Broadcast) (dropped int) {
+	if link.Deliver(b) {
+		r.missed.Store(false)
+		return 0
+	}
+	if !r.missed.Swap(true) { // once per series of drops
+		link.Control(&meshv1.PeerRequest{Missed: true})
+	}
+	return 1
+}
+
+// Fence implements [ownership.Receivers]. A peer acknowledges a change of subscriptions after
+// all earlier messages, so an empty change works as a fence.
+func (rs *Routers) Fence() (returned func() bool) {
+	owing := map[string]peers.Link{}
+	for id, r := range rs.byID {
+		if link := rs.peers[id].Link; link != nil && len(r.filters) > 0 {
+			owing[id] = link
+		}
+	}
+	if len(owing) > 0 {
+		rs.local.change(&meshv1.Subscriptions{})
+	}
+	seq := rs.local.seq
+	return func() bool {
+		maps.DeleteFunc(owing, func(id string, link peers.Link) bool { return rs.peers[id].Link != link || rs.local.acked[id] >= seq })
+		return len(owing) == 0
+	}
+}

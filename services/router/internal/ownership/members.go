@@ -1,0 +1,179 @@
+// Package ownership decides which router orders a topic, and from when. [Members] computes
+// the view, [Owners] adopts it and waits for the previous owners, and [Fences] waits for
+// the receivers of this router before it releases its own topics.
+//
+// Methods that only read may be called concurrently.
+package ownership
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+// RejoinTime is the maximum time for which a router that was disconnected waits for missing
+// edges.
+const RejoinTime = 3 * time.Second
+
+// Members computes the view from gossip and from the streams of this router.
+//
+// A router that was disconnected has lost edges, whose clients would miss every message
+// that it orders. It is therefore a suspect: all routers, including itself, exclude it from
+// their views until it has all connections that a joining router needs.
+type Members struct {
+	id    string
+	peers peers.Set
+
+	all      []*meshv1.Member          // from gossip
+	routers  map[string]*meshv1.Member // those of all that are routers
+	self     meshv1.State
+	replaced bool // gossip listed another process with the id of this router last
+
+	suspects map[string]bool // may include this router
+	rejoins  time.Time       // when this router became one
+
+	view     *meshv1.View // immutable
+	outdated bool         // all or suspects changed since view was computed
+}
+
+// NewMembers returns an empty list for the router id.
+func NewMembers(id string, p peers.Set) *Members {
+	return &Members{id: id, peers: p, suspects: map[string]bool{}, view: &meshv1.View{}}
+}
+
+// Set replaces the members that gossip lists. It reports whether gossip lists this router
+// again after another process had its id.
+func (m *Members) Set(all []*meshv1.Member) (returned bool) {
+	listed := m.routers[m.id] != nil
+	m.all, m.routers, m.outdated = all, map[string]*meshv1.Member{}, true
+	for _, member := range all {
+		if member.GetRole() == meshv1.Role_ROLE_ROUTER {
+			m.routers[member.GetId()] = member
+		}
+	}
+	maps.DeleteFunc(m.suspects, func(id string, _ bool) bool { return m.routers[id] == nil })
+	m.self = m.routers[m.id].GetState()
+	if m.routers[m.id] == nil {
+		m.replaced = m.replaced || listed
+		return false
+	}
+	returned, m.replaced = m.replaced, false
+	return returned
+}
+
+// Self returns the state of this router in gossip.
+func (m *Members) Self() meshv1.State { return m.self }
+
+// Router returns a router as gossip lists it, or nil.
+func (m *Members) Router(id string) *meshv1.Member { return m.routers[id] }
+
+// Others returns the ids and states of the other routers in gossip.
+func (m *Members) Others() iter.Seq2[string, meshv1.State] {
+	return func(yield func(string, meshv1.State) bool) {
+		for id, r := range m.routers {
+			if id != m.id && !yield(id, r.GetState()) {
+				return
+			}
+		}
+	}
+}
+
+// Suspect excludes an unreachable router from the view.
+func (m *Members) Suspect(id string) {
+	if id != m.id && m.routers[id] != nil {
+		m.setSuspect(id, true)
+	}
+}
+
+// SuspectAll excludes all routers, after this router has lost its streams.
+func (m *Members) SuspectAll(now time.Time) {
+	for id := range m.routers {
+		m.setSuspect(id, true)
+	}
+	m.rejoins = now
+}
+
+func (m *Members) setSuspect(id string, suspect bool) {
+	m.outdated = m.outdated || m.suspects[id] != suspect
+	if m.suspects[id] = true; !suspect {
+		delete(m.suspects, id)
+	}
+}
+
+// Suspects returns the sorted ids of the other routers that are excluded.
+func (m *Members) Suspects() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.suspects)), func(id string) bool { return id == m.id })
+}
+
+// Prepared reports whether this router, with these edges, has both streams and all edges of
+// each other router that is not leaving.
+func (m *Members) Prepared(edges peers.Edges) bool {
+	for id, state := range m.Others() {
+		if p := m.peers[id]; state != meshv1.State_STATE_LEAVING && (p.Link == nil || p.Edges == nil || !edges.Cover(p.Edges)) {
+			return false
+		}
+	}
+	return true
+}
+
+// Rejoin includes the suspects that have their connections again. edges are those of this
+// router. Rejoin reports whether a suspect waits for a timeout.
+func (m *Members) Rejoin(edges peers.Edges, now time.Time) (waits bool) {
+	self := m.suspects[m.id]
+	for id := range m.suspects {
+		switch p := m.peers[id]; {
+		case p.Link == nil:
+		case p.Edges != nil && p.Edges.Cover(edges):
+			m.setSuspect(id, false)
+			if !self && !edges.Cover(p.Edges) { // this router was disconnected, not the peer
+				self, m.rejoins = true, now
+			}
+		case now.Sub(p.Linked) >= RejoinTime:
+			m.setSuspect(id, false)
+		default:
+			waits = true
+		}
+	}
+	self = self && !m.Prepared(edges) && now.Sub(m.rejoins) < RejoinTime
+	m.setSuspect(m.id, self)
+	return waits || self
+}
+
+// View returns the result of the last Update.
+func (m *Members) View() *meshv1.View { return m.view }
+
+// Update computes the view. If it has changed, Update returns its ready routers. A suspect
+// is listed as joining: edges then connect to it, but compute the same owners as this router.
+func (m *Members) Update() (next ring.Ring, changed bool) {
+	if !m.outdated {
+		return next, false
+	}
+	m.outdated = false
+	members := slices.SortedFunc(slices.Values(m.all), func(a, b *meshv1.Member) int {
+		return cmp.Or(cmp.Compare(a.GetRole(), b.GetRole()), cmp.Compare(a.GetId(), b.GetId()))
+	})
+	var ready []ring.Member
+	for i, r := range members {
+		switch {
+		case r.GetRole() != meshv1.Role_ROLE_ROUTER || r.GetState() != meshv1.State_STATE_READY:
+		case m.suspects[r.GetId()]:
+			members[i] = proto.CloneOf(r)
+			members[i].State = meshv1.State_STATE_JOINING
+		default:
+			ready = append(ready, ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()})
+		}
+	}
+	next = ring.New(ready...)
+	view := &meshv1.View{Hash: next.Hash(), Members: members}
+	changed = !proto.Equal(view, m.view)
+	m.view = view
+	return next, changed
+}

@@ -1,0 +1,154 @@
+package ownership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+const (
+	// ReleaseTimeout is the maximum time for which a new owner waits for previous owners.
+	ReleaseTimeout = time.Second
+	// Lately is the time for which a router still counts as a recent owner.
+	Lately = 5 * time.Second
+	// maxEarlier is the maximum number of earlier views to remember.
+	maxEarlier = 16
+)
+
+// Owners selects the owner of a topic. A new owner must not order messages until every
+// previous owner has released the topic or is disconnected.
+type Owners struct {
+	// Other packages only read these fields.
+	Self    string    // id of this router
+	Ring    ring.Ring // of the current view
+	Before  ring.Ring // of the previous view
+	Gone    string    // the router that was removed, if there is no other difference between the two
+	Adopted time.Time // when Ring became current
+	Views   uint64    // number of adopted views
+
+	peers    peers.Set
+	earlier  []ring.Ring        // views whose owners may not have released their topics
+	recent   []pastView         // views that may have ended less than Lately ago
+	releases map[string]release // the latest one of each peer
+	released bool               // this router has sent its release of Ring
+}
+
+type pastView struct {
+	ring  ring.Ring
+	ended time.Time
+}
+
+type release struct {
+	view     uint64
+	outdated bool // this router has adopted another view since, so the peer must release again
+}
+
+// NewOwners returns the owners of an empty view.
+func NewOwners(self string, p peers.Set) *Owners {
+	return &Owners{Self: self, peers: p, releases: map[string]release{}}
+}
+
+// Adopt makes next the current view.
+func (o *Owners) Adopt(next ring.Ring, now time.Time) {
+	o.earlier = append(o.earlier[max(len(o.earlier)-maxEarlier+1, 0):], o.Ring)
+	o.recent = append(slices.DeleteFunc(o.recent, func(v pastView) bool { return now.Sub(v.ended) >= Lately }), pastView{o.Ring, now})
+	o.Before, o.Gone = o.Ring, removed(o.Ring, next)
+	o.Ring, o.Adopted, o.released = next, now, false
+	o.Views++
+	for id, r := range o.releases {
+		o.releases[id] = release{r.view, r.outdated || r.view != next.Hash()}
+	}
+}
+
+func removed(before, after ring.Ring) string {
+	gone := slices.DeleteFunc(slices.Clone(before.Members()), func(m ring.Member) bool { return slices.Contains(after.Members(), m) })
+	if len(gone) != 1 || len(after.Members())+1 != len(before.Members()) {
+		return ""
+	}
+	return gone[0].ID
+}
+
+// Owns reports whether this router owns a topic in the current view.
+func (o *Owners) Owns(topic string) bool { return o.Ring.Owner(topic) == o.Self }
+
+// OwnedLately reports whether it owns the topic, or did so less than [Lately] ago.
+func (o *Owners) OwnedLately(topic string, now time.Time) bool {
+	return o.Owns(topic) || slices.ContainsFunc(o.recent, func(v pastView) bool { return now.Sub(v.ended) < Lately && v.ring.Owner(topic) == o.Self })
+}
+
+// MayOrder reports whether this router owns a topic, and no previous owner still orders it.
+func (o *Owners) MayOrder(topic string) bool {
+	for _, r := range o.earlier {
+		if o.blocks(r.Owner(topic)) {
+			return false
+		}
+	}
+	return o.Owns(topic)
+}
+
+// blocks reports whether a router may still order messages under an earlier view.
+func (o *Owners) blocks(id string) bool {
+	return o.peers[id].Link != nil && o.releases[id] != release{view: o.Ring.Hash()}
+}
+
+func (o *Owners) ownedEarlier(id string) bool {
+	return slices.ContainsFunc(o.earlier, func(r ring.Ring) bool { return r.Has(id) })
+}
+
+// Converge forgets the earlier views when all their owners have released their topics, or
+// after [ReleaseTimeout].
+func (o *Owners) Converge(now time.Time) {
+	for id := range o.peers {
+		if o.ownedEarlier(id) && o.blocks(id) && now.Sub(o.Adopted) < ReleaseTimeout {
+			return
+		}
+	}
+	o.earlier = nil
+}
+
+// Converged reports whether this router may order all topics that it owns.
+func (o *Owners) Converged() bool { return len(o.earlier) == 0 }
+
+// Release sends a fence. When it has returned, it releases the topics that this router owned
+// before the current view.
+func (o *Owners) Release(fences *Fences, now time.Time) {
+	views := o.Views
+	fences.Begin(now, func() {
+		if o.Views != views {
+			return
+		}
+		o.released = true
+		for id := range o.peers {
+			o.LinkUp(id)
+		}
+	})
+}
+
+// LinkUp repeats the release for a new link.
+func (o *Owners) LinkUp(id string) {
+	if hash := o.Ring.Hash(); o.released && hash != 0 {
+		o.peers.Send(id, &meshv1.PeerRequest{Released: hash})
+	}
+}
+
+// Released records the release of a peer.
+func (o *Owners) Released(id string, view uint64) { o.releases[id] = release{view: view} }
+
+// InboundDown forgets the release of a peer whose stream has ended.
+func (o *Owners) InboundDown(id string) { delete(o.releases, id) }
+
+// Orders reports whether a peer may order messages. A router that is joining or has left as
+// planned does not.
+func (o *Owners) Orders(id string) bool {
+	return o.Ring.Has(id) || o.releases[id].view != o.Ring.Hash() && o.ownedEarlier(id)
+}
+
+// Agreed reports whether all connected owners have adopted the current view.
+func (o *Owners) Agreed() bool {
+	return !slices.ContainsFunc(o.Ring.Members(), func(m ring.Member) bool {
+		return o.peers[m.ID].Hello != nil && o.releases[m.ID].view != o.Ring.Hash()
+	})
+}

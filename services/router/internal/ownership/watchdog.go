@@ -1,0 +1,36 @@
+package ownership
+
+import (
+	"time"
+)
+
+// HangTime is the maximum time for which this process may be stopped and keep its topics.
+// Peers and edges close their streams after 3 s without a heartbeat, and the last heartbeat may
+// be one second older than the stop.
+const HangTime = 2 * time.Second
+
+// Watchdog notices that this process was stopped for so long that other routers may have
+// taken over its topics.
+type Watchdog struct {
+	// Suspended returns for how long the machine was suspended, because its clock stops
+	// meanwhile. Nil means never.
+	Suspended func() time.Duration
+
+	checked time.Time
+	asleep  time.Duration // result of Suspended at that time
+}
+
+// Overdue reports whether the last check is [HangTime] old. It is cheap enough for each
+// message.
+func (w *Watchdog) Overdue(now time.Time) bool { return now.Sub(w.checked) >= HangTime }
+
+// Check reports whether the process hung since the last check.
+func (w *Watchdog) Check(now time.Time) (hung bool) {
+	before := w.asleep
+	if w.Suspended != nil {
+		w.asleep = w.Suspended()
+	}
+	hung = w.Overdue(now.Add(w.asleep - before))
+	w.checked = now
+	return hung
+}

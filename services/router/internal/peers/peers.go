@@ -1,0 +1,92 @@
+// Package peers lists the streams between this router and the other routers. Each router
+// sends on the link that it opened, so two streams connect a pair.
+package peers
+
+import (
+	"time"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// Link is the stream that this router opened to a peer. Its methods only queue. Forward and
+// Deliver return false if the queue is full.
+type Link interface {
+	Forward(p *meshv1.Publish) bool
+	Deliver(b *meshv1.Broadcast) bool
+	Control(m *meshv1.PeerRequest)
+}
+
+// Peer is another router.
+type Peer struct {
+	Link   Link      // nil while disconnected
+	Linked time.Time // when Link was established
+
+	Hello *meshv1.Hello // of the stream that the peer opened; nil while disconnected
+	Edges Edges         // that it has reported on this stream; nil before that
+}
+
+// Edges has the incarnations of the edges of one router by their ids.
+type Edges map[string]uint64
+
+// EdgesOf converts the report of a router.
+func EdgesOf(m *meshv1.AttachedEdges) Edges {
+	edges := Edges{}
+	for _, hello := range m.GetEdges() {
+		edges[hello.GetId()] = hello.GetIncarnation()
+	}
+	return edges
+}
+
+// Cover reports whether e has each edge of other, or a later process with its id.
+func (e Edges) Cover(other Edges) bool {
+	for id, incarnation := range other {
+		if has, ok := e[id]; !ok || has < incarnation {
+			return false
+		}
+	}
+	return true
+}
+
+// Set has the peers with at least one stream by their ids.
+type Set map[string]Peer
+
+// SetLink replaces the link to a peer. nil removes it.
+func (s Set) SetLink(id string, link Link, now time.Time) {
+	p := s[id]
+	p.Link, p.Linked = link, now
+	s.put(id, p)
+}
+
+// SetInbound replaces the stream of a peer. nil removes it.
+func (s Set) SetInbound(id string, hello *meshv1.Hello) {
+	p := s[id]
+	p.Hello, p.Edges = hello, nil
+	s.put(id, p)
+}
+
+// SetEdges records the edges that a peer reports.
+func (s Set) SetEdges(id string, edges Edges) {
+	p := s[id]
+	p.Edges = edges
+	s.put(id, p)
+}
+
+func (s Set) put(id string, p Peer) {
+	if s[id] = p; p.Link == nil && p.Hello == nil {
+		delete(s, id)
+	}
+}
+
+// Send sends a message to a peer if it is linked.
+func (s Set) Send(id string, m *meshv1.PeerRequest) {
+	if link := s[id].Link; link != nil {
+		link.Control(m)
+	}
+}
+
+// SendAll sends a message to all linked peers.
+func (s Set) SendAll(m *meshv1.PeerRequest) {
+	for id := range s {
+		s.Send(id, m)
+	}
+}

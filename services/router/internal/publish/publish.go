@@ -1,0 +1,76 @@
+// Package publish has the values that pass through the stages of a router: route, append,
+// fan out, acknowledge.
+package publish
+
+import (
+	"sync/atomic"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// Request is a publish that this router has received and not yet acknowledged.
+type Request struct {
+	*meshv1.Publish
+
+	Group   int  // of its topic
+	Origin  any  // receives the outcome; the stages only carry it
+	Backend bool // it comes from a backend, not from an edge or a router
+	Sent    bool // an earlier owner may have ordered it
+}
+
+// Topic returns the topic of the broadcast.
+func (r Request) Topic() string { return r.GetBroadcast().GetTopic() }
+
+func (r Request) cost() int64 {
+	b := r.GetBroadcast()
+	return int64(len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload()) + 128)
+}
+
+// Outcome is the result of a request.
+type Outcome struct {
+	Owner     string
+	Error     meshv1.PublishError
+	Uncertain bool // in spite of the error, the owner may have ordered the message
+	Position  channel.Position
+	Reason    string // for the error; may be empty
+}
+
+// Errors of outcomes.
+const (
+	Accepted    = meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED
+	Unavailable = meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE
+	Overloaded  = meshv1.PublishError_PUBLISH_ERROR_OVERLOADED
+	TooLarge    = meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE
+)
+
+// Budget limits the size of the requests that wait in all stages. It may be used
+// concurrently.
+type Budget struct {
+	Limit int64
+
+	used    atomic.Int64
+	refused atomic.Uint64
+}
+
+// Take reserves room for r. It returns false if there is none.
+func (b *Budget) Take(r Request) bool {
+	if b.used.Add(r.cost()) <= b.Limit {
+		return true
+	}
+	b.Return(r)
+	b.refused.Add(1)
+	return false
+}
+
+// Force reserves room for r even above the limit.
+func (b *Budget) Force(r Request) { b.used.Add(r.cost()) }
+
+// Return frees the room of r.
+func (b *Budget) Return(r Request) { b.used.Add(-r.cost()) }
+
+// Used returns the reserved bytes.
+func (b *Budget) Used() int { return int(b.used.Load()) }
+
+// Refused returns the number of requests that found no room.
+func (b *Budget) Refused() uint64 { return b.refused.Load() }

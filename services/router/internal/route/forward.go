@@ -1,0 +1,137 @@
+package route
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// link has the publishes that one peer has not acknowledged.
+type link struct {
+	peers.Link
+
+	mu      sync.Mutex // guards the fields below, because all groups share the link
+	seq     uint64
+	pending map[uint64]*Forward
+}
+
+// Forward is a publish that was sent to its owner.
+type Forward struct {
+	waiting
+
+	queue  *queue
+	traced func(publish.Outcome) // nil without a trace
+}
+
+// LinkUp begins to forward publishes over the link to a peer.
+func (t *Table) LinkUp(id string) {
+	t.links[id] = &link{Link: t.c.Peers[id].Link, pending: map[uint64]*Forward{}}
+}
+
+func (t *Table) forward(q *queue, w waiting, owner string) {
+	b, traced := t.c.Trace(w.GetBroadcast(), owner)
+	f := &Forward{w, q, traced}
+	q.target = owner
+	q.outstanding++
+	if t.links[owner].send(f, b) {
+		t.Counts.Forwards.Add(1)
+		return
+	}
+	t.Counts.LinkFull.Add(1)
+	t.end(f, publish.Outcome{Error: publish.Overloaded}, false)
+}
+
+func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.seq++
+	if !l.Forward(&meshv1.Publish{Seq: l.seq, Broadcast: b, Key: f.GetKey(), Site: f.GetSite()}) {
+		return false
+	}
+	l.pending[l.seq] = f
+	return true
+}
+
+// Take removes the forward with this seq from a link, or returns nil. It needs the lock of
+// no group. The caller passes the result to Acknowledged.
+func (t *Table) Take(id string, from peers.Link, seq uint64) *Forward {
+	l := t.links[id]
+	if l == nil || l.Link != from {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.pending[seq]
+	delete(l.pending, seq)
+	return f
+}
+
+// Acknowledged handles the response of the owner. A publish with a key is sent again if the
+// owner has changed, or does not know whether its store has the message.
+func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
+	o := publish.Outcome{
+		Owner: f.queue.target, Error: ack.GetError(), Uncertain: ack.GetUncertain(), Reason: ack.GetReason(),
+		Position: channel.Position{Epoch: ack.GetEpoch(), Offset: ack.GetOffset()},
+	}
+	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)
+	t.end(f, o, temporary && f.repeatable() && (f.since.IsZero() || t.c.Now().Sub(f.since) < BufferTimeout))
+	t.drain(f.queue)
+}
+
+// repeatable reports whether the owner ignores f if it has ordered it already.
+func (f *Forward) repeatable() bool { return len(f.GetKey()) > 0 }
+
+// end reports the outcome of f, or buffers f again before all other publishes of its topic.
+func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
+	if f.traced != nil {
+		f.traced(o)
+	}
+	f.queue.outstanding--
+	if !again {
+		t.c.Done(f.Request, o)
+		return
+	}
+	f.Sent, f.reason = f.Sent || o.Uncertain, o.Reason
+	if f.since.IsZero() {
+		f.since = t.c.Now()
+	}
+	t.c.Budget.Force(f.Request)
+	t.waiting.Add(1)
+	f.queue.buffered = slices.Insert(f.queue.buffered, 0, f.waiting)
+	t.c.Wake()
+}
+
+// LinkDown buffers the unacknowledged forwards of a link that have a key, and fails the others.
+func (t *Table) LinkDown(id string) {
+	lost, failed := t.links[id].pending, publish.Outcome{Error: publish.Unavailable, Uncertain: true}
+	delete(t.links, id)
+	seqs := slices.Sorted(maps.Keys(lost))
+	for _, seq := range slices.Backward(seqs) {
+		if f := lost[seq]; f.repeatable() {
+			t.end(f, failed, true)
+		}
+	}
+	for _, seq := range seqs {
+		if f := lost[seq]; !f.repeatable() {
+			t.end(f, failed, false)
+			t.store(f.queue)
+		}
+	}
+}
+
+// Idle reports whether nothing is buffered, and only backends wait for outcomes.
+func (t *Table) Idle() bool {
+	for _, l := range t.links {
+		for _, f := range l.pending {
+			if !f.Backend {
+				return false
+			}
+		}
+	}
+	return !t.Waits()
+}

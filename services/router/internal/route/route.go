@@ -1,0 +1,222 @@
+// Package route decides where a publish is ordered: here, or at the owner of its topic. If
+// neither is possible yet, it buffers the publish. The publishes of one sender to one topic
+// keep their order.
+//
+// Methods that handle one publish need the lock of its group. The others need exclusive
+// access.
+package route
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// Maximum times for which a publish is buffered.
+const (
+	ParkTime      = 250 * time.Millisecond // a forwarded one, until this router owns its topic
+	RouteTime     = 2 * time.Second        // without a reachable owner
+	BufferTimeout = 5 * time.Second        // in any case
+)
+
+// Config connects a table to the rest of the router.
+type Config struct {
+	Owners *ownership.Owners
+	Peers  peers.Set
+	Budget *publish.Budget
+	Now    func() time.Time
+	Wake   func() // requests calls of Drain and Expire
+
+	HasHistory func(topic string) bool
+	// LogReady reports whether the log of a topic with a history takes messages.
+	LogReady func(topic string) bool
+	// Trace returns the broadcast to forward, and nil or a function for its outcome.
+	Trace func(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, func(publish.Outcome))
+
+	// A publish leaves the table through one of these, or through Expire.
+	Order func(publish.Request)
+	Done  func(publish.Request, publish.Outcome)
+}
+
+// Counts are totals since the start.
+type Counts struct {
+	Forwards, Buffered, Parked atomic.Uint64
+	LinkFull, NoOwner          atomic.Uint64 // refusals
+}
+
+// Table has the publishes that are buffered or forwarded.
+type Table struct {
+	Counts Counts
+
+	c       Config
+	queues  [ring.Groups]map[string]*queue
+	links   map[string]*link
+	waiting atomic.Int64 // buffered and parked publishes
+}
+
+// queue has the publishes of one topic. Its two lists are independent, because they have no
+// sender in common.
+type queue struct {
+	topic       string
+	group       int
+	target      string // owner that received the unacknowledged forwards
+	outstanding int
+	buffered    []waiting // from edges, backends and sites
+	parked      []waiting // from peers
+}
+
+type waiting struct {
+	publish.Request
+
+	since  time.Time // when it was buffered first; zero if it never was
+	reason string    // why the last attempt failed
+}
+
+// New returns an empty table.
+func New(c Config) *Table { return &Table{c: c, links: map[string]*link{}} }
+
+// Route orders, forwards or buffers a publish. The publish of a peer is never forwarded
+// again: it is parked until this router owns the topic.
+func (t *Table) Route(r publish.Request, fromPeer bool) {
+	topic := r.Topic()
+	q := t.queues[r.Group][topic]
+	if (q == nil || fromPeer && len(q.parked) == 0) && t.mayOrder(topic) { // the common case needs no allocation
+		t.c.Order(r)
+		return
+	}
+	if q == nil {
+		q = &queue{topic: topic, group: r.Group}
+	}
+	switch {
+	case fromPeer:
+		t.Counts.Parked.Add(1)
+		t.buffer(&q.parked, r)
+	case len(q.buffered) > 0 || !t.send(q, waiting{Request: r}):
+		t.buffer(&q.buffered, r)
+	}
+	t.store(q)
+}
+
+func (t *Table) mayOrder(topic string) bool {
+	return t.c.Owners.MayOrder(topic) && (!t.c.HasHistory(topic) || t.c.LogReady(topic))
+}
+
+// send orders or forwards w. It returns false if w has to wait.
+func (t *Table) send(q *queue, w waiting) bool {
+	switch owner := t.c.Owners.Ring.Owner(q.topic); {
+	case q.outstanding > 0 && q.target != owner: // w would overtake earlier publishes
+		return false
+	case t.links[owner] != nil:
+		t.forward(q, w, owner)
+	case t.mayOrder(q.topic):
+		t.c.Order(w.Request)
+	default:
+		return false
+	}
+	return true
+}
+
+func (t *Table) buffer(list *[]waiting, r publish.Request) {
+	if !t.c.Budget.Take(r) {
+		t.c.Done(r, publish.Outcome{Error: publish.Overloaded})
+		return
+	}
+	t.Counts.Buffered.Add(1)
+	t.waiting.Add(1)
+	*list = append(*list, waiting{Request: r, since: t.c.Now()})
+	t.c.Wake()
+}
+
+func (t *Table) pop(list *[]waiting) waiting {
+	w := (*list)[0]
+	(*list)[0] = waiting{}
+	*list = (*list)[1:]
+	t.c.Budget.Return(w.Request)
+	t.waiting.Add(-1)
+	return w
+}
+
+// store keeps q in the table for as long as it has publishes.
+func (t *Table) store(q *queue) {
+	switch {
+	case q.outstanding == 0 && len(q.buffered) == 0 && len(q.parked) == 0:
+		delete(t.queues[q.group], q.topic)
+	case t.queues[q.group] == nil:
+		t.queues[q.group] = map[string]*queue{q.topic: q}
+	default:
+		t.queues[q.group][q.topic] = q
+	}
+}
+
+// Waits reports whether any publish is buffered or parked.
+func (t *Table) Waits() bool { return t.waiting.Load() > 0 }
+
+// Drain sends all publishes that no longer have to wait.
+func (t *Table) Drain() { t.eachWaiting(t.drain) }
+
+func (t *Table) eachWaiting(do func(*queue)) {
+	if !t.Waits() {
+		return
+	}
+	for _, queues := range &t.queues {
+		for _, q := range queues {
+			do(q)
+		}
+	}
+}
+
+func (t *Table) drain(q *queue) {
+	for len(q.parked) > 0 && t.mayOrder(q.topic) {
+		t.c.Order(t.pop(&q.parked).Request)
+	}
+	for len(q.buffered) > 0 && t.send(q, q.buffered[0]) {
+		t.pop(&q.buffered)
+	}
+	t.store(q)
+}
+
+// Expire refuses the publishes that have waited too long. It returns the parked publishes
+// that found no owner, for a flood. Those of topics with a history are refused instead,
+// because they would have no position.
+func (t *Table) Expire(now time.Time) (flood []publish.Request) {
+	t.eachWaiting(func(q *queue) {
+		owner := t.c.Owners.Ring.Owner(q.topic)
+		parkTime, bufferTime := RouteTime, RouteTime
+		switch {
+		case owner == t.c.Owners.Self:
+			parkTime, bufferTime = BufferTimeout, BufferTimeout
+		case q.outstanding > 0 || t.links[owner] != nil:
+			bufferTime = BufferTimeout
+		}
+		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) {
+			flood = append(flood, t.pop(&q.parked).Request)
+		}
+		for older(q.parked, now, parkTime) {
+			t.c.Done(t.pop(&q.parked).Request, publish.Outcome{Error: publish.Unavailable})
+		}
+		for older(q.buffered, now, bufferTime) {
+			t.Counts.NoOwner.Add(1)
+			w := t.pop(&q.buffered)
+			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable, Reason: w.reason})
+		}
+		t.store(q)
+	})
+	return flood
+}
+
+func older(list []waiting, now time.Time, age time.Duration) bool {
+	return len(list) > 0 && now.Sub(list[0].since) >= age
+}
+
+// Topics returns the number of topics with buffered publishes or unacknowledged forwards.
+func (t *Table) Topics() (n int) {
+	for _, queues := range &t.queues {
+		n += len(queues)
+	}
+	return n
+}

@@ -1,0 +1,128 @@
+package topiclog
+
+import (
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+)
+
+// wantInterval is the time after which the query for one topic is repeated. A router with
+// another view ignores it.
+const wantInterval = 200 * time.Millisecond
+
+// incoming is the side of the new owner in a [Transfer].
+type incoming struct {
+	c         *Config
+	round     uint64    // of the last query
+	converged bool      // no other router has a log of this router's topics
+	progress  time.Time // when the wait began, or the last part arrived
+	from      map[string]*source
+	wanted    [ring.Groups]map[string]*want
+}
+
+// source is the stream of one peer.
+type source struct {
+	responded uint64                  // round of the last query that it has responded to
+	parts     map[string]*history.Log // incomplete logs
+}
+
+// want is the query for one topic.
+type want struct {
+	sent   time.Time
+	absent []string // routers that have no log of it
+}
+
+func (in *incoming) source(id string) *source {
+	if in.from[id] == nil {
+		in.from[id] = &source{}
+	}
+	return in.from[id]
+}
+
+func (in *incoming) begin(now time.Time) {
+	if in.converged || now.Sub(in.progress) >= WaitTime {
+		in.converged, in.progress = false, now
+	}
+	in.round++
+	clear(in.wanted[:])
+	for id := range in.c.Peers {
+		in.query(id)
+	}
+}
+
+func (in *incoming) current() *meshv1.HistoryQuery {
+	return &meshv1.HistoryQuery{Round: in.round, View: in.c.Owners.Ring.Hash()}
+}
+
+func (in *incoming) query(id string) {
+	if !in.converged {
+		in.c.Peers.Send(id, &meshv1.PeerRequest{HistoryQuery: in.current()})
+	}
+}
+
+// silent returns the routers that have not responded. A disconnected router counts for as long
+// as gossip lists it, because it may still order messages.
+func (in *incoming) silent() (ids []string) {
+	for id, state := range in.c.Members.Others() {
+		if s := in.from[id]; state != meshv1.State_STATE_JOINING && (s == nil || s.responded != in.round) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (in *incoming) collect(now time.Time) {
+	if !in.converged && (len(in.silent()) == 0 || now.Sub(in.progress) >= WaitTime) {
+		in.converged = true
+		clear(in.wanted[:])
+	}
+}
+
+// absent reports whether no other router has a log of a topic. It queries those that may.
+func (in *incoming) absent(topic string) bool {
+	if in.converged {
+		return true
+	}
+	wanted := &in.wanted[ring.Group(topic)]
+	w := (*wanted)[topic]
+	if w == nil {
+		w = &want{}
+		set(wanted, topic, w)
+	}
+	silent := slices.DeleteFunc(in.silent(), func(id string) bool { return slices.Contains(w.absent, id) })
+	if now := in.c.Now(); now.Sub(w.sent) >= wantInterval {
+		w.sent = now
+		for _, id := range silent {
+			in.c.note(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.current()}})
+		}
+	}
+	return len(silent) == 0
+}
+
+func (in *incoming) handle(from string, m *meshv1.PeerRequest) {
+	if round := m.GetNoHistories(); round != 0 {
+		in.source(from).responded = round
+	}
+	for _, note := range m.GetHistoryNotes() {
+		if w := in.wanted[ring.Group(note.GetTopic())][note.GetTopic()]; w != nil && note.GetAbsent() == in.round {
+			w.absent = append(w.absent, from)
+		}
+	}
+}
+
+// receive returns the log after its last part.
+func (in *incoming) receive(from string, part *meshv1.HistoryPart, limits namespace.History) *history.Log {
+	s, topic := in.source(from), part.GetTopic()
+	in.progress = in.c.Now()
+	log := history.Receive(s.parts[topic], part, limits, in.progress)
+	if !part.GetLast() {
+		set(&s.parts, topic, log)
+		return nil
+	}
+	delete(s.parts, topic)
+	return log
+}

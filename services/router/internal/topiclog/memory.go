@@ -1,0 +1,215 @@
+package topiclog
+
+import (
+	"container/list"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+const (
+	// trimTime is the time in which the expired messages of all groups are removed once.
+	trimTime = 10 * time.Second
+	// topicBytes is the approximate memory of a log without messages and keys.
+	topicBytes = 300
+	// maxEvictions is the maximum number of logs from which one tick frees memory.
+	maxEvictions = 10_000
+)
+
+// memory implements [Log] in the memory of this router.
+type memory struct {
+	c        *Config
+	mayBegin func(topic string) bool // reports whether no earlier log of a topic exists
+	groups   [ring.Groups]group
+	bytes    atomic.Int64
+	epochs   atomic.Uint64
+	evicted  uint64 // messages
+
+	trimming int       // the next group
+	trimmed  time.Time // when the previous one was
+}
+
+type group struct {
+	logs  map[string]*kept
+	byAge list.List // of *kept, sorted by written
+}
+
+// kept is a log in memory.
+type kept struct {
+	*history.Log
+
+	topic   string
+	element *list.Element
+	bytes   int       // that are counted in the total
+	written time.Time // time of the last append or eviction
+	needed  time.Time // time when a subscriber last received its position
+}
+
+func (m *memory) get(topic string) *kept { return m.groups[ring.Group(topic)].logs[topic] }
+
+func (m *memory) len() (n int) {
+	for g := range m.groups {
+		n += len(m.groups[g].logs)
+	}
+	return n
+}
+
+func (m *memory) put(topic string, log *history.Log) *kept {
+	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic, written: m.c.Now()}
+	k.element = g.byAge.PushBack(k)
+	set(&g.logs, topic, k)
+	m.count(k)
+	return k
+}
+
+func (m *memory) remove(k *kept) {
+	g := &m.groups[ring.Group(k.topic)]
+	g.byAge.Remove(k.element)
+	delete(g.logs, k.topic)
+	m.bytes.Add(int64(-k.bytes))
+}
+
+func (m *memory) clear(group int) {
+	for _, k := range m.groups[group].logs {
+		m.remove(k)
+	}
+}
+
+// count updates the total after a change of k.
+func (m *memory) count(k *kept) {
+	before := k.bytes
+	if k.bytes = topicBytes + len(k.topic) + k.Memory(); k.bytes == before {
+		return
+	}
+	if m.bytes.Add(int64(k.bytes - before)); m.excess() > 0 {
+		m.c.Wake()
+	}
+}
+
+func (m *memory) excess() int {
+	if m.c.MemoryBytes == 0 {
+		return 0
+	}
+	return int(m.bytes.Load() - m.c.MemoryBytes)
+}
+
+// open returns the log of a topic. If there is none, a new epoch begins.
+func (m *memory) open(topic string, limits namespace.History) *kept {
+	k := m.get(topic)
+	if k == nil {
+		k = m.put(topic, history.NewLog(limits, m.c.Now()))
+		m.epochs.Add(1)
+		m.c.Subscribers.Announce(topic, k.Last())
+	}
+	return k
+}
+
+// Ready implements [Log].
+func (m *memory) Ready(topic string) bool {
+	return m.get(topic) != nil || m.mayBegin(topic) && (m.c.Receives == nil || m.c.Receives(ring.Group(topic)))
+}
+
+// Append implements [Log].
+func (m *memory) Append(r publish.Request, limits namespace.History) {
+	if r.GetBroadcast().GetSkipHistory() {
+		m.c.Deliver(r, r.GetBroadcast())
+		return
+	}
+	k := m.open(r.Topic(), limits)
+	k.written = m.c.Now()
+	m.groups[r.Group].byAge.MoveToBack(k.element)
+	b, at := k.Append(r.GetBroadcast(), string(r.GetKey()), k.written)
+	m.count(k)
+	if b == nil {
+		m.c.Done(r, publish.Outcome{Owner: m.c.Owners.Self, Position: at})
+		return
+	}
+	m.c.Deliver(r, b)
+}
+
+// Head implements [Log].
+func (m *memory) Head(topic string, limits namespace.History) (channel.Position, bool) {
+	existed := m.get(topic) != nil
+	k := m.open(topic, limits)
+	k.needed = m.c.Now()
+	return k.Last(), existed
+}
+
+// Read implements [Log].
+func (m *memory) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader {
+	k := m.open(req.GetTopic(), limits)
+	k.needed = m.c.Now()
+	k.Trim(k.needed)
+	m.count(k)
+	page := k.Page(req)
+	return func(context.Context) (*meshv1.ReadHistoryResponse, error) { return page, nil }
+}
+
+// Break implements [Log].
+func (m *memory) Break(topic string, limits namespace.History) {
+	if k := m.get(topic); k != nil {
+		m.remove(k)
+		m.open(topic, limits)
+	}
+}
+
+// Reassign implements [Log]. [Transfer] moves the logs.
+func (*memory) Reassign() {}
+
+// Saturated implements [Log].
+func (*memory) Saturated() bool { return false }
+
+// Idle implements [Log].
+func (*memory) Idle() bool { return true }
+
+// Tick implements [Log].
+func (m *memory) Tick(now time.Time) {
+	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {
+		for _, k := range m.groups[m.trimming].logs {
+			used := k.Trim(now)
+			if m.count(k); !used && now.Sub(k.needed) >= history.PositionTTL {
+				m.remove(k)
+			}
+		}
+		m.trimming, m.trimmed = (m.trimming+1)%ring.Groups, now
+	}
+	if m.excess() > 0 {
+		m.evict(now)
+	}
+}
+
+// evict frees memory, beginning with the logs that were not written for the longest time. A log
+// first loses its messages, oldest first. It loses its position when it is its turn again, unless
+// subscribers or repeated publishes need it.
+func (m *memory) evict(now time.Time) {
+	for n := min(m.len(), maxEvictions); n > 0 && m.excess() > 0; n-- {
+		g, k := m.oldest()
+		if k.Memory() == 0 && !m.c.Subscribers.Has(k.topic) {
+			m.remove(k)
+			continue
+		}
+		m.evicted += k.Evict(m.excess(), now)
+		if m.count(k); k.Bytes() == 0 {
+			k.written = now.Add(1) // behind the logs that were written at this moment
+			g.byAge.MoveToBack(k.element)
+		}
+	}
+}
+
+func (m *memory) oldest() (g *group, oldest *kept) {
+	for i := range m.groups {
+		if front := m.groups[i].byAge.Front(); front != nil {
+			if k, ok := front.Value.(*kept); ok && (oldest == nil || k.written.Before(oldest.written)) {
+				g, oldest = &m.groups[i], k
+			}
+		}
+	}
+	return g, oldest
+}

@@ -1,0 +1,197 @@
+package topiclog
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+)
+
+// window is the size of the logs that one peer may not have confirmed, in bytes. Publishes
+// share the link, and wait behind at most this much.
+const window = 4 << 20
+
+// outgoing is the side of the previous owner in a [Transfer].
+type outgoing struct {
+	c        *Config
+	returned func(topic string, log *history.Log) // takes a log whose topic this router owns again
+	groups   [ring.Groups]map[string]*moving
+	to       map[string]*lane                // by new owner
+	refused  []*moving                       // they are offered again in the next tick
+	queries  map[string]*meshv1.HistoryQuery // without a response, by peer
+	progress time.Time                       // when a peer last confirmed something
+
+	count, bytes int // of all logs
+	lost         uint64
+}
+
+// moving is a log that belongs to another router.
+type moving struct {
+	*kept
+
+	stopped time.Time // when another router became the owner
+	sentTo  string    // router that has not responded yet; "" for none
+}
+
+type lane struct {
+	unsent   []*moving
+	inFlight int // bytes
+}
+
+func (o *outgoing) get(topic string) *moving { return o.groups[ring.Group(topic)][topic] }
+
+func (o *outgoing) lane(id string) *lane {
+	if o.to[id] == nil {
+		o.to[id] = &lane{}
+	}
+	return o.to[id]
+}
+
+func (o *outgoing) add(l *moving) {
+	set(&o.groups[ring.Group(l.topic)], l.topic, l)
+	o.count, o.bytes = o.count+1, o.bytes+l.bytes
+}
+
+func (o *outgoing) remove(l *moving) {
+	o.landed(l)
+	delete(o.groups[ring.Group(l.topic)], l.topic)
+	if o.count, o.bytes = o.count-1, o.bytes-l.bytes; o.count == 0 {
+		clear(o.to)
+	}
+}
+
+// landed frees the room of l in its window.
+func (o *outgoing) landed(l *moving) {
+	if l.sentTo != "" {
+		o.lane(l.sentTo).inFlight -= l.bytes
+		l.sentTo = ""
+	}
+}
+
+func (o *outgoing) drop(topic string) {
+	if l := o.get(topic); l != nil {
+		o.remove(l)
+		o.lost++
+	}
+}
+
+func (o *outgoing) dropIf(lost func(*moving) bool) {
+	for _, logs := range &o.groups {
+		for topic, l := range logs {
+			if lost(l) {
+				o.drop(topic)
+			}
+		}
+	}
+}
+
+func (o *outgoing) clear(group int) {
+	for _, l := range o.groups[group] {
+		o.remove(l)
+	}
+}
+
+// reassign sorts the logs by their owners in a new view.
+func (o *outgoing) reassign() {
+	for _, lane := range o.to {
+		lane.unsent = nil
+	}
+	for _, logs := range &o.groups {
+		for _, l := range logs {
+			o.offer(l)
+		}
+	}
+}
+
+func (o *outgoing) unsent(l *moving) bool { return o.get(l.topic) == l && l.sentTo == "" }
+
+func (o *outgoing) offer(l *moving) {
+	lane := o.lane(o.c.Owners.Ring.Owner(l.topic))
+	lane.unsent = append(lane.unsent, l)
+}
+
+// fill sends the logs for which the window of their owner has room.
+func (o *outgoing) fill(owner string, lane *lane) {
+	for len(lane.unsent) > 0 && lane.inFlight < window && (o.c.Peers[owner].Link != nil || owner == o.c.Owners.Self) {
+		l := lane.unsent[0]
+		lane.unsent[0], lane.unsent = nil, lane.unsent[1:]
+		o.send(l, owner)
+	}
+}
+
+func (o *outgoing) send(l *moving, owner string) {
+	switch {
+	case !o.unsent(l):
+	case o.c.Sites != nil && !o.c.Sites.Complete(l.topic):
+		o.drop(l.topic)
+	case owner == o.c.Owners.Self:
+		o.remove(l)
+		o.returned(l.topic, l.Log)
+	default:
+		l.sentTo = owner
+		o.lane(owner).inFlight += l.bytes
+		for _, part := range l.Parts(l.topic, o.c.Now()) {
+			o.c.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
+		}
+	}
+}
+
+func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
+	for _, r := range m.GetHistoryResponses() {
+		switch l := o.get(r.GetTopic()); {
+		case l == nil || l.sentTo != from:
+		case r.GetAccepted():
+			o.remove(l)
+			o.progress = o.c.Now()
+			o.fill(from, o.lane(from))
+		default:
+			o.landed(l)
+			o.refused = append(o.refused, l)
+		}
+	}
+	if q := m.GetHistoryQuery(); q != nil {
+		o.queries[from] = q
+	}
+	for _, note := range m.GetHistoryNotes() {
+		switch l := o.get(note.GetTopic()); {
+		case note.GetReceiving():
+			o.progress = o.c.Now()
+		case !o.current(from, note.GetWanted()):
+		case l != nil:
+			o.send(l, from)
+		default:
+			o.c.note(from, &meshv1.HistoryNote{Topic: note.GetTopic(), Note: &meshv1.HistoryNote_Absent{Absent: note.GetWanted().GetRound()}})
+		}
+	}
+}
+
+// current reports whether this router has the view of a query, and can respond.
+func (o *outgoing) current(from string, q *meshv1.HistoryQuery) bool {
+	return q != nil && q.GetView() == o.c.Owners.Ring.Hash() && o.c.Peers[from].Link != nil
+}
+
+// respond responds to the queries when no log is left.
+func (o *outgoing) respond() {
+	for id, q := range o.queries {
+		if o.idle() && o.current(id, q) {
+			o.c.Peers.Send(id, &meshv1.PeerRequest{NoHistories: q.GetRound()})
+			delete(o.queries, id)
+		}
+	}
+}
+
+func (o *outgoing) idle() bool { return o.count == 0 }
+
+func (o *outgoing) tick(now time.Time) {
+	if !o.idle() && now.Sub(o.progress) >= KeepTime {
+		o.dropIf(func(l *moving) bool { return now.Sub(l.stopped) >= KeepTime })
+	}
+	for _, l := range o.refused {
+		o.offer(l)
+	}
+	o.refused = nil
+	for owner, lane := range o.to {
+		o.fill(owner, lane)
+	}
+}

@@ -1,0 +1,283 @@
+package topiclog
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+const (
+	// maxAppend is the maximum number of publishes in one call of the store.
+	maxAppend = 256
+	// maxChecks is the number of reads of heads above which further ones wait, so that they
+	// do not delay publishes.
+	maxChecks = 512
+	// checkInterval is the time between two rounds of such reads after a failure, and while
+	// other routers may append.
+	checkInterval = time.Second
+)
+
+// failover is implemented by stores that can lose their latest messages.
+type failover interface {
+	// Generation changes when heads may have changed without an append.
+	Generation() uint64
+	// Forget discards what the store knows about the heads of some topics.
+	Forget(matches func(topic string) bool)
+}
+
+// stored implements [Log] with a store. The store decides the order, and the owner delivers what
+// it has added. If two routers both act as the owner for a moment, each delivers only a part,
+// and subscribers read the rest.
+type stored struct {
+	c      *Config
+	heads  *heads
+	groups [ring.Groups]map[string]*calls
+
+	appends, checks atomic.Int64 // in progress
+	failed          atomic.Bool  // a check has failed in this round
+	round           time.Time    // when it began
+	generation      uint64
+}
+
+// calls has the unfinished work of one topic.
+type calls struct {
+	topic  string
+	group  int
+	limits namespace.History
+
+	waiting   []publish.Request
+	appending bool
+	checks    int  // requests for the head since the current read of it began, including that one
+	doubt     bool // a failed append may have added messages
+	gaps      int  // calls of Break that the store has not confirmed
+}
+
+func (s *stored) open(topic string, limits namespace.History) *calls {
+	g := ring.Group(topic)
+	t := s.groups[g][topic]
+	if t == nil {
+		t = &calls{topic: topic, group: g, limits: limits}
+		set(&s.groups[g], topic, t)
+	}
+	return t
+}
+
+func (s *stored) tidy(t *calls) {
+	if !t.appending && t.checks == 0 && !t.doubt && t.gaps == 0 {
+		delete(s.groups[t.group], t.topic)
+	}
+}
+
+// Ready implements [Log].
+func (*stored) Ready(string) bool { return true }
+
+// Append implements [Log].
+func (s *stored) Append(r publish.Request, limits namespace.History) {
+	if !s.c.Budget.Take(r) {
+		s.c.Done(r, publish.Outcome{Error: publish.Overloaded})
+		return
+	}
+	t := s.open(r.Topic(), limits)
+	t.waiting = append(t.waiting, r)
+	s.advance(t)
+}
+
+// advance begins the next append of t. Each topic has at most one in progress.
+func (s *stored) advance(t *calls) {
+	for !t.appending && len(t.waiting) > 0 && t.waiting[0].GetBroadcast().GetSkipHistory() {
+		r := t.waiting[0]
+		t.waiting = t.waiting[1:]
+		s.c.Budget.Return(r)
+		s.c.Deliver(r, r.GetBroadcast())
+	}
+	if t.appending || len(t.waiting) == 0 {
+		s.tidy(t)
+		return
+	}
+	publishes := make([]*meshv1.Publish, 0, min(len(t.waiting), maxAppend))
+	for _, r := range t.waiting[:cap(publishes)] {
+		if r.GetBroadcast().GetSkipHistory() {
+			break
+		}
+		publishes = append(publishes, r.Publish)
+	}
+	batch := t.waiting[:len(publishes)]
+	t.waiting = t.waiting[len(batch):]
+	s.call(t, t.limits, publishes, func(results []history.Appended, err error) { s.appended(t, batch, results, err) })
+}
+
+func (s *stored) call(t *calls, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error)) {
+	t.appending = true
+	s.appends.Add(1)
+	s.c.Store.Append(t.topic, limits, publishes, func(results []history.Appended, err error) {
+		s.c.Lock(t.group, func() {
+			t.appending = false
+			s.appends.Add(-1)
+			if done(results, err); err == nil {
+				s.appendGap(t)
+			}
+			s.advance(t)
+		})
+	})
+}
+
+func (s *stored) appended(t *calls, batch []publish.Request, results []history.Appended, err error) {
+	var refusal interface{ NotAppended() bool }
+	uncertain := err != nil && (!errors.As(err, &refusal) || !refusal.NotAppended())
+	if err == nil {
+		s.reportDoubt(t)
+	}
+	for i, r := range batch {
+		s.c.Budget.Return(r)
+		switch {
+		case err != nil:
+			s.c.Done(r, publish.Outcome{Error: publish.Unavailable, Uncertain: uncertain, Reason: "the history store failed: " + err.Error()})
+		case results[i].Repeated: // the router that added it may have failed before it delivered it
+			s.c.Subscribers.Announce(t.topic, results[i].Position)
+			s.c.Done(r, publish.Outcome{Owner: s.c.Owners.Self, Position: results[i].Position})
+		default:
+			s.c.Deliver(r, history.Stamp(r.GetBroadcast(), results[i].Position))
+		}
+	}
+	if uncertain {
+		t.doubt = true
+		s.check(t)
+	}
+}
+
+// reportDoubt is called when the store works again, so that subscribers can read from it.
+func (s *stored) reportDoubt(t *calls) {
+	if !t.doubt {
+		return
+	}
+	t.doubt = false
+	s.c.Subscribers.Doubt(t.topic)
+	if s.c.Sites != nil {
+		s.c.Sites.Missed(t.topic)
+	}
+}
+
+// Head implements [Log].
+func (s *stored) Head(topic string, limits namespace.History) (channel.Position, bool) {
+	s.check(s.open(topic, limits))
+	return channel.Position{}, false
+}
+
+// check reads the head of t and announces it.
+func (s *stored) check(t *calls) {
+	if t.checks++; t.checks > 1 {
+		return
+	}
+	s.checks.Add(1)
+	s.c.Store.Last(t.topic, t.limits, func(at channel.Position, err error) {
+		s.c.Lock(t.group, func() {
+			again := t.checks > 1
+			t.checks = 0
+			s.checks.Add(-1)
+			switch {
+			case err != nil:
+				s.failed.Store(true)
+				s.heads.outdate(t.group)
+			case again:
+				s.check(t)
+			default:
+				s.reportDoubt(t)
+				s.c.Subscribers.Announce(t.topic, at)
+			}
+			s.tidy(t)
+		})
+	})
+}
+
+// Read implements [Log].
+func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader {
+	if t := s.groups[ring.Group(req.GetTopic())][req.GetTopic()]; t != nil && t.gaps > 0 {
+		return nil
+	}
+	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
+		return s.c.Store.Read(ctx, req.GetTopic(), limits, req)
+	}
+}
+
+// Break implements [Log].
+func (s *stored) Break(topic string, limits namespace.History) {
+	t := s.open(topic, limits)
+	t.gaps++
+	s.appendGap(t)
+}
+
+// appendGap gives the missing messages an offset, and keeps no message up to it. No read can then
+// continue an earlier position.
+func (s *stored) appendGap(t *calls) {
+	if t.appending || t.gaps == 0 {
+		return
+	}
+	gaps, nothing := t.gaps, t.limits
+	nothing.Size = 0
+	s.call(t, nothing, []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{Topic: t.topic}}}, func(results []history.Appended, err error) {
+		if err != nil { // Tick repeats it, and the store reports its problem
+			return
+		}
+		if t.gaps -= gaps; s.c.Owners.Owns(t.topic) {
+			s.c.Subscribers.Announce(t.topic, results[0].Position)
+		}
+	})
+}
+
+// Reassign implements [Log].
+func (s *stored) Reassign() {
+	view, self := s.c.Owners.Ring, s.c.Owners.Self
+	if f, ok := s.c.Store.(failover); ok {
+		f.Forget(func(topic string) bool { return view.Owner(topic) != self })
+	}
+	s.each(func(t *calls) {
+		if view.Owner(t.topic) != self { // this router may stop before the store works again
+			s.reportDoubt(t)
+			s.tidy(t)
+		}
+	})
+}
+
+func (s *stored) each(do func(*calls)) {
+	for _, topics := range &s.groups {
+		for _, t := range topics {
+			do(t)
+		}
+	}
+}
+
+// Tick implements [Log].
+func (s *stored) Tick(now time.Time) {
+	if f, ok := s.c.Store.(failover); ok && f.Generation() != s.generation {
+		s.generation = f.Generation()
+		s.heads.outdateAll()
+	}
+	if now.Sub(s.round) < checkInterval {
+		return
+	}
+	s.round = now
+	s.failed.Store(false)
+	s.each(func(t *calls) {
+		if s.appendGap(t); t.doubt && t.checks == 0 && !s.Saturated() {
+			s.check(t)
+		}
+	})
+	unproven := s.c.Receives != nil && s.c.Sites == nil
+	if (unproven || len(s.c.Members.Suspects()) > 0) && !s.heads.pending() { // other routers may append unnoticed
+		s.heads.outdateAll()
+	}
+}
+
+// Saturated implements [Log].
+func (s *stored) Saturated() bool { return s.failed.Load() || s.checks.Load() >= maxChecks }
+
+// Idle implements [Log].
+func (s *stored) Idle() bool { return s.appends.Load() == 0 }

@@ -1,0 +1,237 @@
+// Package topiclog gives the messages of a topic with a history their positions. The logs are
+// in the memory of the owner, from where they move with their topics, or in a store.
+//
+// Subscribers notice a missing message by the position of the next one. So that they also
+// notice a missing last message, the owner announces the latest position, the head, whenever
+// it may differ from what they know.
+//
+// Methods that handle one topic need the lock of its group. The others need exclusive access.
+package topiclog
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// Log keeps the logs of the topics that this router owns.
+type Log interface {
+	// Ready reports whether Append, Head and Read may be called for a topic.
+	Ready(topic string) bool
+	// Append adds a publish, and passes it to Deliver or Done of [Config], now or later.
+	Append(r publish.Request, limits namespace.History)
+	// Head returns the latest position, or announces it to all subscribers when it is known.
+	// It keeps the position from expiring.
+	Head(topic string, limits namespace.History) (at channel.Position, returned bool)
+	// Read begins a read. It returns nil if the caller must try again.
+	Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader
+	// Break invalidates all positions of a topic, because its log lacks a message.
+	Break(topic string, limits namespace.History)
+	// Reassign follows a change of the view.
+	Reassign()
+	// Tick handles timeouts.
+	Tick(now time.Time)
+	// Saturated reports whether calls of Head should wait.
+	Saturated() bool
+	// Idle reports whether no append is in progress.
+	Idle() bool
+}
+
+// Reader completes a read. The caller holds no lock.
+type Reader func(context.Context) (*meshv1.ReadHistoryResponse, error)
+
+// Subscribers are the edges and backends that follow logs.
+type Subscribers interface {
+	Announce(topic string, head channel.Position)
+	Doubt(topic string) // its log may have messages that were not delivered
+	Has(topic string) bool
+	Topics(group int) []string
+}
+
+// Sites proves that a log has the messages of the other sites.
+type Sites interface {
+	// Complete reports whether a log in memory may be handed over.
+	Complete(topic string) bool
+	// Adopt reports whether a log that was handed over may continue, and returns the latest
+	// publishes of other sites, which it may lack.
+	Adopt(topic string) (recent []*meshv1.Publish, ok bool)
+	// Missed reports that the store may have a message that other sites did not receive.
+	Missed(topic string)
+}
+
+// Config connects the logs to the rest of the router.
+type Config struct {
+	Limits      func(topic string) *namespace.History // nil if no topic has a history
+	Rules       *meshv1.HistoryRules                  // of this router
+	Store       history.Store                         // nil keeps the logs in memory
+	MemoryBytes int64                                 // limit of all logs in memory; 0 for none
+
+	Members     *ownership.Members
+	Owners      *ownership.Owners
+	Peers       peers.Set
+	Budget      *publish.Budget
+	Subscribers Subscribers
+	Sites       Sites                // nil without proof from other sites
+	Receives    func(group int) bool // reports whether the messages of other sites arrive; nil without sites
+
+	Now     func() time.Time
+	Wake    func()                     // requests a call of Tick
+	Lock    func(group int, do func()) // for the responses of the store
+	Deliver func(publish.Request, *meshv1.Broadcast)
+	Done    func(publish.Request, publish.Outcome)
+}
+
+func (c *Config) limits(topic string) *namespace.History {
+	if c.Limits == nil {
+		return nil
+	}
+	return c.Limits(topic)
+}
+
+// Logs is the append stage of a router.
+type Logs struct {
+	Transfer *Transfer
+
+	c      *Config
+	log    Log
+	memory *memory // empty with a store
+	heads  *heads
+	bypass bypass
+}
+
+// New returns logs without topics.
+func New(c Config) *Logs {
+	l := &Logs{c: &c, heads: &heads{c: &c, renewed: c.Now()}, memory: &memory{c: &c}, bypass: bypass{c: &c}}
+	l.Transfer = newTransfer(&c, l.memory, l.heads)
+	l.memory.mayBegin = l.Transfer.absent
+	if l.log = l.memory; c.Store != nil {
+		l.log = &stored{c: &c, heads: l.heads}
+	}
+	return l
+}
+
+// Has reports whether a topic has a history.
+func (l *Logs) Has(topic string) bool { return l.c.limits(topic) != nil }
+
+// Ready reports whether the log of such a topic takes messages.
+func (l *Logs) Ready(topic string) bool { return l.log.Ready(topic) }
+
+// Append adds a publish to the log of its topic, if it has one. Then it passes the publish to
+// Deliver or Done of [Config].
+func (l *Logs) Append(r publish.Request) {
+	b, limits := r.GetBroadcast(), l.c.limits(r.Topic())
+	l.bypass.report(r, limits != nil)
+	switch {
+	case limits == nil && b.GetEpoch() != 0: // the position belongs to the log of another site
+		l.c.Deliver(r, history.Stamp(b, channel.Position{}))
+	case limits == nil:
+		l.c.Deliver(r, b)
+	case history.Size(b) > int(limits.Bytes) && r.GetSite() == "" && !b.GetSkipHistory(): // another site has acknowledged its messages
+		l.c.Done(r, publish.Outcome{Error: publish.TooLarge, Reason: fmt.Sprintf(
+			"the message needs %d bytes, but history.bytes of its namespace is %s; raise this limit, or publish a smaller message", history.Size(b), limits.Bytes)})
+	default:
+		l.log.Append(r, *limits)
+	}
+}
+
+// Head returns the latest position of a topic for a new subscriber. If it is not known now, all
+// subscribers receive it later.
+func (l *Logs) Head(topic string) (at channel.Position, known bool) {
+	limits := l.c.limits(topic)
+	if limits == nil || !l.c.Owners.Owns(topic) {
+		return at, false
+	}
+	if l.Transfer.awaits(topic) || l.log.Saturated() || !l.c.Owners.MayOrder(topic) || !l.log.Ready(topic) {
+		l.heads.outdate(ring.Group(topic))
+		return at, false
+	}
+	return l.log.Head(topic, *limits)
+}
+
+// Read returns nil unless this router orders the topic, because no other router can know that
+// its log has all messages.
+func (l *Logs) Read(req *meshv1.ReadHistoryRequest) Reader {
+	topic := req.GetTopic()
+	limits := l.c.limits(topic)
+	if limits == nil || !l.c.Owners.MayOrder(topic) || !l.log.Ready(topic) {
+		return nil
+	}
+	return l.log.Read(req, *limits)
+}
+
+// Connected follows the opening of either stream of a peer. Earlier messages may be lost, and its
+// rules may have changed.
+func (l *Logs) Connected(id string) {
+	l.Transfer.in.query(id)
+	l.bypass.forget(l.c.Now())
+}
+
+// Handle handles what a message of a peer contains about logs.
+func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
+	l.Transfer.handle(from, m)
+	for _, note := range m.GetHistoryNotes() {
+		if limits := l.c.limits(note.GetTopic()); note.GetBypassed() && limits != nil {
+			l.Transfer.out.drop(note.GetTopic())
+			l.log.Break(note.GetTopic(), *limits)
+		}
+	}
+}
+
+// Reassign follows a change of the view.
+func (l *Logs) Reassign() {
+	l.bypass.forget(l.c.Now())
+	l.log.Reassign()
+	l.Transfer.begin()
+	l.heads.outdateAll()
+}
+
+// Interrupt reports that others may have published to the topics of a group unnoticed. Logs in
+// memory end. A store has these messages, or [Log.Break] is called.
+func (l *Logs) Interrupt(group int) {
+	l.memory.clear(group)
+	l.Transfer.out.clear(group)
+	l.heads.outdate(group)
+}
+
+// Tick handles timeouts. It reports whether one is pending.
+func (l *Logs) Tick(now time.Time) (busy bool) {
+	if now.Sub(l.bypass.since) >= time.Second {
+		l.bypass.forget(now)
+	}
+	l.log.Tick(now)
+	l.heads.renew(now)
+	return l.Transfer.tick(now) || l.heads.pending()
+}
+
+// Announce announces the heads of the next group that needs it. It reports whether the caller
+// should continue immediately.
+func (l *Logs) Announce() (more bool) {
+	return l.c.Owners.Converged() && l.Transfer.in.converged && !l.log.Saturated() && l.heads.announce(l.log)
+}
+
+// Idle reports whether this router can stop without the loss of a log or an outcome.
+func (l *Logs) Idle() bool { return l.log.Idle() && l.Transfer.out.idle() }
+
+// Needs reports whether a log in memory needs the messages of other sites for a group.
+func (l *Logs) Needs(group int) bool { return len(l.memory.groups[group].logs) > 0 }
+
+// Stats describes the logs in memory.
+type Stats struct {
+	Logs, Bytes           int
+	Epochs, Lost, Evicted uint64 // totals of logs that began, logs that were not handed over, and messages
+}
+
+// Stats returns the current numbers.
+func (l *Logs) Stats() Stats {
+	m, out := l.memory, l.Transfer.out
+	return Stats{Logs: m.len() + out.count, Bytes: int(m.bytes.Load()) + out.bytes, Epochs: m.epochs.Load(), Lost: out.lost, Evicted: m.evicted}
+}

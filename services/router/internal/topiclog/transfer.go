@@ -1,0 +1,155 @@
+package topiclog
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// Timeouts of a transfer. Both count from its last progress.
+const (
+	// WaitTime is the time after which a new owner begins the logs that it has not received.
+	WaitTime = 4 * time.Second
+	// KeepTime is the time after which a previous owner deletes the logs that no router has
+	// accepted. It is shorter than WaitTime, so that a topic does not have two logs.
+	KeepTime = 2 * time.Second
+)
+
+// Transfer moves the logs in memory when the owners of their topics change:
+//
+//  1. Each router queries all others after a view change. Until all have responded, it does
+//     not begin the log of a topic: another router may have an earlier one.
+//  2. It sends each log that belongs to another router to the new owner. That router accepts
+//     it if it owns the topic in its own view.
+//  3. It responds to a query when it has the same view and no such log any more.
+//
+// If a publish or a read waits meanwhile, the same steps run for its topic alone, ahead of the
+// others. So it waits for a round trip, however long the transfer takes.
+//
+// If a link breaks, it is unknown whether a log arrived. The sender then deletes it, so that
+// there are never two. Should two meet nevertheless, a new epoch begins, because each of them
+// may lack messages of the other.
+type Transfer struct {
+	c      *Config
+	memory *memory
+	heads  *heads
+	in     *incoming
+	out    *outgoing
+}
+
+func newTransfer(c *Config, m *memory, h *heads) *Transfer {
+	t := &Transfer{c: c, memory: m, heads: h, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
+	t.out = &outgoing{c: c, returned: t.adopt, to: map[string]*lane{}, queries: map[string]*meshv1.HistoryQuery{}}
+	return t
+}
+
+// begin starts a transfer after a view change.
+func (t *Transfer) begin() {
+	if t.c.Limits == nil || t.c.Store != nil {
+		return
+	}
+	now := t.c.Now()
+	for g := range t.memory.groups {
+		for topic, k := range t.memory.groups[g].logs {
+			if !t.c.Owners.Owns(topic) {
+				t.memory.remove(k)
+				t.out.add(&moving{kept: k, stopped: now})
+			}
+		}
+	}
+	t.out.reassign()
+	t.in.begin(now)
+}
+
+// awaits reports whether the log of a topic may still arrive.
+func (t *Transfer) awaits(topic string) bool { return !t.in.converged && t.memory.get(topic) == nil }
+
+// absent reports whether no router has a log of a topic that this router owns.
+func (t *Transfer) absent(topic string) bool { return t.out.get(topic) == nil && t.in.absent(topic) }
+
+func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
+	var responses []*meshv1.HistoryResponse
+	for _, part := range m.GetHistories() {
+		if accepted := t.receive(from, part); part.GetLast() {
+			responses = append(responses, &meshv1.HistoryResponse{Topic: part.GetTopic(), Accepted: accepted})
+		} else {
+			t.c.note(from, &meshv1.HistoryNote{Topic: part.GetTopic(), Note: &meshv1.HistoryNote_Receiving{Receiving: true}})
+		}
+	}
+	if responses != nil {
+		t.c.Peers.Send(from, &meshv1.PeerRequest{HistoryResponses: responses})
+	}
+	t.in.handle(from, m)
+	t.out.handle(from, m)
+}
+
+// receive reports whether the sender must delete its copy after the last part.
+func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool) {
+	topic := part.GetTopic()
+	accepted = t.c.Owners.Owns(topic) && t.out.get(topic) == nil
+	limits := t.c.limits(topic)
+	if limits == nil || t.c.Store != nil { // this router would not continue the log
+		if accepted && part.GetLast() {
+			t.out.lost++
+		}
+		return accepted
+	}
+	switch log := t.in.receive(from, part, *limits); {
+	case log == nil || !accepted:
+	case t.memory.get(topic) != nil:
+		t.memory.Break(topic, *limits)
+	default:
+		t.adopt(topic, log)
+	}
+	return accepted
+}
+
+// adopt continues a log that has had no owner for a while. It adds what other sites have
+// published meanwhile.
+func (t *Transfer) adopt(topic string, log *history.Log) {
+	group, limits := ring.Group(topic), *t.c.limits(topic)
+	t.memory.put(topic, log)
+	t.heads.outdate(group)
+	if t.c.Sites == nil {
+		return
+	}
+	recent, ok := t.c.Sites.Adopt(topic)
+	if !ok {
+		t.memory.Break(topic, limits)
+		return
+	}
+	next := len(recent)
+	for next > 0 && !log.Has(string(recent[next-1].GetKey())) {
+		next--
+	}
+	for _, p := range recent[next:] {
+		if !p.GetBroadcast().GetSkipHistory() {
+			t.memory.Append(publish.Request{Publish: p, Group: group}, limits)
+		}
+	}
+}
+
+// LinkDown deletes the logs that a peer may or may not have received.
+func (t *Transfer) LinkDown(id string) {
+	t.out.dropIf(func(l *moving) bool { return l.sentTo == id })
+}
+
+// InboundDown forgets what a peer has sent on a stream that has ended.
+func (t *Transfer) InboundDown(id string) {
+	delete(t.in.from, id)
+	delete(t.out.queries, id)
+}
+
+// Settle sends and collects the responses to queries. The caller calls it after every change.
+func (t *Transfer) Settle(now time.Time) {
+	t.out.respond()
+	t.in.collect(now)
+}
+
+func (t *Transfer) tick(now time.Time) (busy bool) {
+	t.out.tick(now)
+	return t.out.count > 0 || !t.in.converged
+}
