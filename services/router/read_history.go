@@ -2,10 +2,12 @@ package router
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -28,40 +30,43 @@ type historyReader struct {
 // Has implements [api.Histories].
 func (r *historyReader) Has(topic string) bool { return r.limits(topic) != nil }
 
-// Read implements [api.Histories] and ReadHistory of skein.mesh.v1.
+// storeFailed begins the message of an error that no other attempt would avoid.
+const storeFailed = "the history store failed: "
+
+// Read implements [api.Histories] and ReadHistory of skein.mesh.v1. The options of the owner
+// decide whether and where a topic has a history.
 func (r *historyReader) Read(ctx context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
-	limits := r.limits(req.GetTopic())
-	if limits == nil {
-		return nil, status.Errorf(codes.FailedPrecondition, "topic %q has no history; set history in its namespace, at routers and edges", req.GetTopic())
-	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	if r.store != nil {
-		page, err := r.store.Read(ctx, req.GetTopic(), *limits, req)
-		if err != nil {
-			return nil, status.Errorf(codes.Unavailable, "the history store failed: %v", err)
-		}
-		return page, nil
-	}
 	for {
-		page, owner := r.exchange.History(req)
-		if page != nil {
+		page, owner, err := r.exchange.ReadHistory(ctx, req)
+		conn, reachable := r.mesh.Conn(owner)
+		switch {
+		case err != nil:
+			return nil, status.Error(codes.Unavailable, storeFailed+err.Error())
+		case page != nil:
 			return page, nil
-		}
-		if owner != "" && req.GetForwarded() {
+		case owner != "" && req.GetForwarded():
 			return nil, status.Errorf(codes.Unavailable, "the topic belongs to router %s now; try again", owner)
-		}
-		if conn, ok := r.mesh.Conn(owner); ok {
-			forwarded := &meshv1.ReadHistoryRequest{
-				Topic: req.GetTopic(), Epoch: req.GetEpoch(), Offset: req.GetOffset(), Latest: req.GetLatest(), Forwarded: true,
-			}
+		case reachable:
+			forwarded := proto.CloneOf(req)
+			forwarded.Forwarded = true
 			page, err := meshv1.NewMeshServiceClient(conn).ReadHistory(ctx, forwarded)
-			if status.Code(err) != codes.Unavailable {
+			if !ownerChanges(err) {
 				return page, err
 			}
+		case !r.Has(req.GetTopic()):
+			return nil, status.Errorf(codes.FailedPrecondition, "topic %q has no history; set history in its namespace, at routers and edges", req.GetTopic())
 		}
 		if !sleep(ctx, step) {
 			return nil, status.Error(codes.Unavailable, "no router has the history of the topic now; try again")
 		}
 	}
+}
+
+// ownerChanges reports whether a forwarded read failed because the other router has lost the topic
+// or its connection. The mesh cancels the calls of a connection that it closes.
+func ownerChanges(err error) bool {
+	s := status.Convert(err)
+	return s.Code() == codes.Canceled || s.Code() == codes.Unavailable && !strings.HasPrefix(s.Message(), storeFailed)
 }
