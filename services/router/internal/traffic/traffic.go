@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	periodTime  = time.Second
-	keptPeriods = 10
-	sampleSize  = 512 // of each period
+	periodTime = time.Second
+	keptTime   = 10 * time.Second
+	sampleSize = 512 // of each period
 )
 
 // Sampler may be used concurrently. The zero value is ready.
@@ -63,9 +63,7 @@ func (s *Sampler) Advance(now time.Time) {
 		return
 	}
 	s.current.to, s.current.broadcasts = now, s.broadcasts.Swap(0)
-	if !s.current.from.IsZero() {
-		s.last = append(s.last[max(len(s.last)-keptPeriods+1, 0):], s.current)
-	}
+	s.last = slices.DeleteFunc(append(s.last, s.current), func(p period) bool { return now.Sub(p.from) > keptTime })
 	s.current = period{from: now}
 }
 
