@@ -1,7 +1,7 @@
 // Package pump moves messages between queues and bidirectional gRPC streams.
 //
-// gRPC allows one sender and one receiver per stream. Here, the calling goroutine is the
-// only sender, and it starts one goroutine as the only receiver. They never wait for each
+// gRPC allows one sender and one receiver per stream. Here, one goroutine is the
+// only sender, and another one is the only receiver. They never wait for each
 // other: if two peers stopped receiving while they send, flow control would block both
 // forever.
 //
@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -80,16 +81,40 @@ func (s Stream[Item, Out, In]) Client(
 
 // Server runs an accepted stream until its context or ctx ends, the stream breaks or
 // Handle fails. The receiver ends only when the RPC handler returns, so Handle may be
-// called once after Server has returned. If flow control blocks the sender, the keepalive
-// of the gRPC server ends the stream. The owner of the server must configure it.
+// called once after Server has returned. The same applies to a Send that an unresponsive
+// peer blocks; the sender then ends without using s again.
 func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStreamingServer[In, Out]) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(stream.Context(), func() { cancel(context.Cause(stream.Context())) })()
 	received := receive(stream.Recv, s.Handle)
-	silence := newSilenceTimer(received, func() { cancel(ErrUnresponsive) })
+	ended := make(chan error, 2)
+	silence := newSilenceTimer(received, func() {
+		cancel(ErrUnresponsive)
+		ended <- context.Cause(ctx)
+	})
 	defer silence.stop()
-	return s.send(ctx, stream.Send, received)
+
+	var busy sync.Mutex // held by the sender, except during Send
+	abandoned := false  // guarded by busy
+	busy.Lock()
+	go func() {
+		defer busy.Unlock()
+		ended <- s.send(ctx, func(m *Out) error {
+			busy.Unlock()
+			err := stream.Send(m)
+			busy.Lock()
+			if abandoned {
+				return ErrUnresponsive
+			}
+			return err
+		}, received)
+	}()
+	err := <-ended
+	busy.Lock()
+	defer busy.Unlock()
+	abandoned = true
+	return err
 }
 
 func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, received *receiver) error {

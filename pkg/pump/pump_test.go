@@ -302,3 +302,22 @@ func TestConnectionIsNeverEstablished(t *testing.T) {
 		}
 	})
 }
+
+func TestUnresponsiveClientIsDetectedByABlockedSender(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ended := make(chan error, 1)
+		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
+			s := answers(numbers(), ignore[request])
+			s.First.Hello.Id = strings.Repeat("x", 2<<20) // fills the window, so that the first heartbeat blocks
+			ended <- s.Server(stream.Context(), stream)
+			return nil
+		})
+		began := time.Now()
+		if _, err := c.Peer(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-ended; !errors.Is(err, pump.ErrUnresponsive) || time.Since(began) != pump.IdleTimeout {
+			t.Errorf("ended after %s with %v", time.Since(began), err)
+		}
+	})
+}

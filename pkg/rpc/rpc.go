@@ -73,9 +73,9 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeader),
 		grpc.ConnectionTimeout(handshakeTime),
-		// Disconnect an unresponsive peer after three seconds. This also ends a sender
-		// that is blocked by flow control.
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Second, Timeout: 2 * time.Second}),
+		// A backend may be busy for a while: Node responds to pings on its event loop. The
+		// streams within the fleet have their own, faster heartbeat; see package pump.
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 20 * time.Second, Timeout: time.Minute}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 500 * time.Millisecond, PermitWithoutStream: true}),
 		grpc.StatsHandler(otelgrpc.NewServerHandler(instrumentation(tel)...)),
 		grpc.ChainUnaryInterceptor(logUnary(log)),
