@@ -2,10 +2,12 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -131,6 +133,8 @@ func (*codec) Unmarshal(text []byte, v any) error {
 	if !ok {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
+	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
+	body := text
 	var err error
 	switch v.(type) {
 	case *routerv1.PublishRequest:
@@ -142,13 +146,16 @@ func (*codec) Unmarshal(text []byte, v any) error {
 		err = protojson.Unmarshal(text, request)
 	}
 	if err != nil {
-		return fmt.Errorf("body: %s", plain(err))
+		return fmt.Errorf("body: %s", plain(cmp.Or(checkSyntax(body), err)))
 	}
 	return nil
 }
 
+// protoPrefix has a position in the text with wrapped payloads, which the caller never saw.
+var protoPrefix = regexp.MustCompile(`^proto: ((syntax error )?\(line \d+:\d+\): )?`)
+
 // plain returns the text of an error without the prefix of protojson.
 func plain(err error) string {
 	text := strings.ReplaceAll(err.Error(), "\u00a0", " ") // protojson inserts these at random
-	return strings.TrimPrefix(text, "proto: ")
+	return protoPrefix.ReplaceAllString(text, "")
 }

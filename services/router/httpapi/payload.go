@@ -37,12 +37,12 @@ func wrapPayload(text []byte) ([]byte, error) {
 // wrapPayloads does the same as [wrapPayload] for all messages of a batch.
 func wrapPayloads(text []byte) ([]byte, error) {
 	batch, ok := parse[map[string]json.RawMessage](text)
-	if !ok {
+	if !ok || batch[messagesField] == nil {
 		return text, nil
 	}
 	messages, ok := parse[[]map[string]json.RawMessage](batch[messagesField])
 	if !ok {
-		return text, nil
+		return nil, errors.New("messages: must be a list of JSON objects")
 	}
 	for _, m := range messages {
 		if err := wrap(m); err != nil {

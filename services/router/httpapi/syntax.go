@@ -1,0 +1,46 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+)
+
+// checkSyntax returns an error with the position if a body is not JSON.
+func checkSyntax(text []byte) error {
+	if json.Valid(text) {
+		return nil
+	}
+	err := json.Unmarshal(text, new(json.RawMessage))
+	syntax, ok := errors.AsType[*json.SyntaxError](err)
+	if !ok {
+		return err
+	}
+	at := max(int(syntax.Offset)-1, 0)
+	before := text[:at]
+	line, column := bytes.Count(before, []byte("\n"))+1, utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])+1
+	return fmt.Errorf("invalid JSON at line %d, column %d: %s", line, column, cause(syntax, before, text[at:]))
+}
+
+// cause names the usual mistakes of people and of JSON libraries.
+func cause(err *json.SyntaxError, before, rest []byte) string {
+	first, _ := utf8.DecodeRune(rest)
+	switch {
+	case strings.HasSuffix(err.Error(), "exceeded max depth"):
+		return "objects and arrays are nested more than 10000 levels deep"
+	case strings.HasPrefix(err.Error(), "unexpected end"):
+		return "the text ends too early"
+	case bytes.HasPrefix(rest, []byte("NaN")) || bytes.HasPrefix(rest, []byte("Infinity")):
+		return "JSON has no NaN or Infinity; send null or a string"
+	case strings.ContainsRune("}]", first) && bytes.HasSuffix(bytes.TrimSpace(before), []byte(",")):
+		return fmt.Sprintf("remove the comma before %c", first)
+	case strings.ContainsRune("'“”‘’", first):
+		return "strings need straight double quotes"
+	case first >= utf8.RuneSelf: // package json names only its first byte
+		return fmt.Sprintf("invalid character %U", first)
+	}
+	return err.Error()
+}
