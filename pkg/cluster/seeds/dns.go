@@ -24,7 +24,7 @@ type dns struct {
 }
 
 func parseDNS(text string, port uint16) (dns, error) {
-	host, number, hasPort := strings.Cut(text, ":")
+	host, number, hasPort := strings.Cut(strings.TrimPrefix(text, "///"), ":") // gRPC writes dns:///NAME
 	if err := checkName(host); err != nil {
 		return dns{}, fmt.Errorf("%.100q: %w", text, err)
 	}

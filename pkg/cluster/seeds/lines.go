@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // maxText is the maximum size of a file or of the output of a command, in bytes.
@@ -19,7 +21,7 @@ var errTooLong = fmt.Errorf("%w: more than %d bytes", errMalformed, maxText)
 func parseLines(text string) ([]string, error) {
 	var addresses []string
 	number := 0
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(keyfile.Text([]byte(text)))) {
 		number++
 		line, _, _ = strings.Cut(line, "#")
 		if line = strings.TrimSpace(line); line == "" {

@@ -96,7 +96,7 @@ func TestInvalidTexts(t *testing.T) {
 		"a b:1":                  {"letters, digits"},
 		":1":                     {"1 to 253 bytes"},
 		"consul:a":               {"1 to 65535", "static:, file:, dns:, kubernetes:, exec:"},
-		"dns:///a:1":             {"letters, digits"},
+		"dns://b/a:1":            {"letters, digits"},
 		"xds:///a":               {`"xds:///a"`},
 		"a,b,c:1":                {`"a"`, `"b"`},
 		"static:":                {"not host:port"},
@@ -196,4 +196,21 @@ func FuzzLines(f *testing.F) {
 			t.Errorf("%q became %q, %v", addresses, again, err)
 		}
 	})
+}
+
+func TestNameInTheFormOfGRPC(t *testing.T) {
+	sources, err := List{"dns:///routers:7"}.Sources("routers", 1)
+	if want, _ := parseDNS("routers:7", 1); err != nil || sources[0].Strategy != want {
+		t.Errorf("got %v, %v", sources, err)
+	}
+}
+
+func TestFilesOfOtherSystems(t *testing.T) {
+	const text = "# routers\r\na:1\r\nb:2\r\n"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"
+	for _, saved := range []string{"\ufeff" + text, utf16, strings.ReplaceAll(text, "\n", "")} {
+		if got, err := parseLines(saved); err != nil || strings.Join(got, " ") != "a:1 b:2" {
+			t.Errorf("%q: got %q, %v", saved, got, err)
+		}
+	}
 }
