@@ -8,12 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/rpc"
 )
@@ -94,7 +94,7 @@ func (d *Dashboard) preview(ctx context.Context, s *session, request []byte) (an
 	if err != nil {
 		return nil, err
 	}
-	p := preview{Command: shell(chosen.command(a)), Allowed: s.may(chosen.scope), Scope: chosen.scope}
+	p := preview{Command: display.Command(append([]string{"skein"}, chosen.command(a)...)...), Allowed: s.may(chosen.scope), Scope: chosen.scope}
 	if p.effect, err = chosen.effect(ctx, d.deps.Fleet, a); err != nil {
 		return nil, err
 	}
@@ -122,21 +122,6 @@ func (d *Dashboard) run(ctx context.Context, s *session, address string, request
 		return nil, err
 	}
 	return map[string]string{"text": text}, nil
-}
-
-// shell returns a command line that a shell splits into skein and args.
-func shell(args []string) string {
-	line := []string{"skein"}
-	for _, arg := range args {
-		plain := func(r rune) bool {
-			return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
-		}
-		if arg == "" || strings.ContainsFunc(arg, func(r rune) bool { return !plain(r) }) {
-			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
-		}
-		line = append(line, arg)
-	}
-	return strings.Join(line, " ")
 }
 
 // counted returns a number with its noun, such as "5,104 clients".

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/skein-mesh/skein/internal/display"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -74,11 +75,11 @@ func (a *arguments) text() string {
 }
 
 func publishCommand(a *arguments) []string {
-	command := []string{"publish", a.Topic, a.Event}
+	names := []string{a.Topic, a.Event}
 	if text := a.text(); text != "" {
-		command = append(command, text)
+		names = append(names, text)
 	}
-	return command
+	return display.Arguments("publish", names)
 }
 
 func publishEffect(ctx context.Context, f Fleet, a *arguments) (effect, error) {

@@ -7,14 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // actions of all pages, by name.
 var actions = map[string]action{ //nolint:gochecknoglobals // a constant table
-	"drain":   {apikey.Admin, func(a *arguments) []string { return []string{"drain", a.Edge} }, drainEffect, drain},
-	"undrain": {apikey.Admin, func(a *arguments) []string { return []string{"drain", a.Edge, "--undo"} }, undrainEffect, undrain},
+	"drain":   {apikey.Admin, func(a *arguments) []string { return display.Arguments("drain", []string{a.Edge}) }, drainEffect, drain},
+	"undrain": {apikey.Admin, func(a *arguments) []string { return display.Arguments("drain", []string{a.Edge}, "--undo") }, undrainEffect, undrain},
 	"pause":   {apikey.Admin, fixed("rebalance", "pause"), pauseEffect, pause(true, "Rebalancing is paused.")},
 	"resume":  {apikey.Admin, fixed("rebalance", "resume"), resumeEffect, pause(false, "Rebalancing continues.")},
 	"apply":   {apikey.Admin, fixed("rebalance", "apply"), applyEffect, apply},
@@ -27,9 +28,11 @@ var actions = map[string]action{ //nolint:gochecknoglobals // a constant table
 	"disconnect":   {apikey.Disconnect, disconnectCommand, disconnectEffect, disconnect},
 	"end_channels": {apikey.Disconnect, func(a *arguments) []string { return []string{"kick", "--topic", a.Topic, "--all-users"} }, endChannelsEffect, endChannels},
 	"publish":      {apikey.Publish, publishCommand, publishEffect, publish},
-	"trace":        {apikey.Admin, func(a *arguments) []string { return []string{"trace", a.Topic, "--for", a.duration().String()} }, traceEffect, trace},
+	"trace": {apikey.Admin, func(a *arguments) []string {
+		return display.Arguments("trace", []string{a.Topic}, "--for", a.duration().String())
+	}, traceEffect, trace},
 	"log_level": {apikey.Admin, func(a *arguments) []string {
-		return []string{"log-level", a.Node, a.Level, "--for", a.duration().String()}
+		return display.Arguments("log-level", []string{a.Node, a.Level}, "--for", a.duration().String())
 	}, logLevelEffect, logLevel},
 }
 

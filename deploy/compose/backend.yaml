@@ -26,7 +26,9 @@ services:
       SKEIN_TLS_SERVER_NAME: skein.internal
       SKEIN_API_KEY_FILE: /run/secrets/backend_key
     secrets: [backend_key]
-    volumes: ["certs:/certs:ro"]
+    volumes: ["trust:/certs:ro"]                  # only ca.crt; the volume "certs" has the private keys of the fleet
+    depends_on:
+      keys: {condition: service_completed_successfully}
     networks: [mesh]                              # add a network of your own for a database
 
   # Routers accept the API key, and call your backend instead of the example.

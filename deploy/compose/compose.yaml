@@ -65,10 +65,10 @@ services:
     build:
       <<: *image
       args: {SERVICE: skein, VERSION: "${SKEIN_TAG:-local}"}
-    command: [keys, certs, router, presence, edge, operator, --san=skein.internal, --for=365d, --dir=/certs, --authority=/authority]
+    command: [keys, certs, router, presence, edge, operator, --san=skein.internal, --for=365d, --dir=/certs, --authority=/authority, --trust=/trust]
     healthcheck: {disable: true}
     network_mode: none
-    volumes: ["authority:/authority", "certs:/certs"]
+    volumes: ["authority:/authority", "certs:/certs", "trust:/trust"]
     mem_limit: 64m
 
   router:
@@ -267,5 +267,6 @@ secrets:
 volumes:
   authority: {}
   certs: {}
+  trust: {} # only ca.crt, for backends
   metrics: {}
   dashboards: {}

@@ -3,7 +3,7 @@
 #
 #   docker build -f deploy/docker/Dockerfile --build-arg SERVICE=skein-router -t skein-router .
 #
-# The image contains the program and two empty folders. It runs as an unprivileged user, and
+# The image contains the program and three empty folders. It runs as an unprivileged user, and
 # works with a read-only file system. BuildKit builds only the stages that it needs.
 
 # BINARIES=prebuilt copies the program from bin/ instead of compiling it. .ci/images uses it
@@ -31,6 +31,7 @@ FROM $BINARIES AS binaries
 FROM scratch AS folders
 WORKDIR /image/authority
 WORKDIR /image/certs
+WORKDIR /image/trust
 
 FROM scratch
 COPY --from=binaries /image/ /

@@ -47,8 +47,8 @@ func Redact(url string) string {
 	return shown.String()
 }
 
-// redactWords applies [Redact] to each URL in a message.
-func redactWords(message string) string { return urlInText.ReplaceAllStringFunc(message, Redact) }
+// RedactText applies [Redact] to each URL in a message.
+func RedactText(message string) string { return urlInText.ReplaceAllStringFunc(message, Redact) }
 
 // redact returns the printable form of a value of this option.
 func (o *option) redact(value string) string {
@@ -71,7 +71,7 @@ func conceal(message string, opts []*option) string {
 			message = o.conceal(message, value)
 		}
 	}
-	return redactWords(message)
+	return RedactText(message)
 }
 
 // conceal removes the secret part of a value of this option from a message.

@@ -24,7 +24,7 @@ func Warnings(cfg any) []Warning { return appendWarnings(nil, reflect.ValueOf(cf
 func appendWarnings(all []Warning, v reflect.Value) []Warning {
 	if part, ok := reflect.TypeAssert[interface{ Warnings() []Warning }](v.Addr()); ok {
 		for _, w := range part.Warnings() {
-			w.Option, w.Text, w.Fix = redactWords(w.Option), redactWords(w.Text), redactWords(w.Fix)
+			w.Option, w.Text, w.Fix = RedactText(w.Option), RedactText(w.Text), RedactText(w.Fix)
 			if !slices.Contains(all, w) { // a struct also has the method of an embedded one
 				all = append(all, w)
 			}

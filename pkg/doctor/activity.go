@@ -3,6 +3,8 @@ package doctor
 import (
 	"fmt"
 	"strings"
+
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 // Thresholds of the alerts SkeinDeliverySlow and SkeinQueuesGrow.
@@ -22,7 +24,8 @@ func deliveries(f Fleet) []Finding {
 		all = append(all, Finding{
 			EdgeSlow, e.ID, fmt.Sprintf("edge %s delivers messages %.1f s late: 1 %% of them need at least this time", e.ID, p99/1000),
 			fmt.Sprintf("Its %d clients receive messages late. They stay connected.", e.Report.GetConnections()),
-			"Check the CPU usage of its machine, and the network between this machine and the routers. Until it is solved, skein drain " + e.ID + " moves its clients to other edges.",
+			"Check the CPU usage of its machine, and the network between this machine and the routers. Until it is solved, skein " +
+				display.Command(display.Arguments("drain", []string{e.ID})...) + " moves its clients to other edges.",
 		})
 	}
 	return all

@@ -27,6 +27,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
@@ -176,7 +177,7 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, res *resource.R
 	if endpoint != "" {
 		exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(endpoint))
 		if err != nil {
-			return fmt.Errorf("traces to %s: %w", endpoint, err)
+			return fmt.Errorf("traces to %s: %w", conf.Redact(endpoint), err)
 		}
 		sampler = t.Sampling.sampler()
 		options = append(options, sdktrace.WithBatcher(loggedExporter{exporter, t.Log}))

@@ -46,11 +46,14 @@ type Env struct {
 func Main(ctx context.Context, env Env) int {
 	a := &app{Env: env, common: defaults()}
 	root := newRoot(a)
-	root.SetArgs(env.Args)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
-	err := root.ExecuteContext(ctx)
+	args, err := resolveAliases(root, env.Args)
+	if err == nil {
+		root.SetArgs(args)
+		err = root.ExecuteContext(ctx)
+	}
 	if err == nil {
 		err = a.helpError
 	}
@@ -62,14 +65,14 @@ func Main(ctx context.Context, env Env) int {
 	case errors.Is(err, errFindings):
 		return exitFailed
 	case errors.As(err, &usage):
-		fmt.Fprintf(env.Stderr, "skein: %v\n", err)
+		a.note("skein: " + err.Error())
 		fmt.Fprintf(env.Stderr, "See: %s --help\n", usage.command)
 		return exitUsage
 	case errors.As(err, &bad):
-		fmt.Fprintf(env.Stderr, "skein: %v\n", err)
+		a.note("skein: " + err.Error())
 		return exitUsage
 	}
-	fmt.Fprintf(env.Stderr, "skein: %v\n", err)
+	a.note("skein: " + err.Error())
 	return exitFailed
 }
 
@@ -172,6 +175,7 @@ func newRoot(a *app) *cobra.Command {
 		}
 	}
 	root.AddCommand(a.versionCommand())
+	readLikeServices(root)
 	a.checkHelp(root)
 	return root
 }

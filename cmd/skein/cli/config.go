@@ -102,7 +102,7 @@ func (a *app) configShowCommand() *cobra.Command {
 				return err
 			}
 			for _, w := range conf.Warnings(all[i].config) {
-				fmt.Fprintln(a.Stderr, "warning:", w)
+				a.note("warning: " + w.String())
 			}
 			values, err := conf.Values(all[i].config)
 			if err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/charmbracelet/x/term"
 	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/internal/display"
 )
 
 // follower contains the flags of a command that shows the progress of an operation.
@@ -114,7 +116,7 @@ func (p *progress) show(l progressUpdate) {
 		return
 	}
 	p.last = line
-	line = printable(line)
+	line = display.Text(line)
 	if p.json || p.width == 0 {
 		fmt.Fprintln(p.out, line)
 		return

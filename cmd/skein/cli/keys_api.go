@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/apikey"
 )
 
@@ -60,7 +61,7 @@ func (a *app) printAPIKey(key string, made apikey.Key) error {
 // quoted returns a JSON string, which is also valid YAML.
 func quoted(s string) string {
 	text, _ := json.Marshal(s) //nolint:errchkjson // cannot fail for a string
-	return string(text)
+	return display.JSON(string(text))
 }
 
 func yamlList(items []string) string {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles/authority"
 )
 
@@ -20,6 +20,7 @@ type certRequest struct {
 	hosts     []string // additional names of all certificates
 	dir       string
 	authority string // folder; empty for dir
+	trust     string // further folder for ca.crt; empty for none
 	lifetime  string
 }
 
@@ -52,6 +53,7 @@ func (a *app) keysCertsCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&order.dir, "dir", order.dir, "folder for certificates and private keys")
 	flags.StringVar(&order.authority, "authority", "", "folder of ca.crt and ca.key; empty uses --dir")
+	flags.StringVar(&order.trust, "trust", "", "further folder that receives only ca.crt, for backends that must not read the private keys")
 	flags.StringSliceVar(&order.hosts, "san", nil, "further DNS names and IP addresses for all certificates, separated by commas")
 	flags.StringVar(&order.lifetime, "for", order.lifetime, "lifetime of a certificate, such as 90d or 12h")
 	return cmd
@@ -86,12 +88,7 @@ func (o certRequest) validate() (time.Duration, error) {
 
 // parseLifetime parses a number of days, such as "90d", or a [time.Duration].
 func parseLifetime(text string) (time.Duration, error) {
-	lifetime, err := time.ParseDuration(text)
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		lifetime = time.Duration(days) * 24 * time.Hour
-	}
+	lifetime, err := conf.ParseDuration(text)
 	if err != nil || lifetime < time.Minute || lifetime > authority.Lifetime {
 		return 0, fmt.Errorf("--for: %q is not a time from 1m to %dd, such as 90d or 12h", text, authority.Lifetime/(24*time.Hour))
 	}
@@ -117,8 +114,10 @@ func (o certRequest) fill(lifetime time.Duration, now time.Time) ([]madeCert, er
 	if err != nil {
 		return nil, err
 	}
-	if err := signer.Trust(o.dir); err != nil {
-		return nil, fmt.Errorf("certificates: %w", err)
+	for _, dir := range []string{o.dir, cmp.Or(o.trust, o.dir)} {
+		if err := signer.Trust(dir); err != nil {
+			return nil, fmt.Errorf("certificates: %w", err)
+		}
 	}
 	list := []madeCert{{Name: "ca", File: filepath.Join(folder, "ca.crt"), Until: signer.Until(), Did: did}}
 	for _, name := range o.names {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/token"
 )
 
@@ -52,6 +53,6 @@ func (a *app) writeKey(algorithm, path string, private, public []byte) error {
 		check, wrote = pub, fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
 	}
 	return a.print(map[string]string{"alg": algorithm, "private": path, "public": pub}, wrote,
-		"Edges check tokens with:    --token-keys "+check,
-		fmt.Sprintf("Make a token with it:       skein token make --key %s --alg %s --sub ada", path, algorithm))
+		"Edges check tokens with:    --token-keys "+display.Command(check),
+		fmt.Sprintf("Make a token with it:       skein token make --key %s --alg %s --sub ada", display.Command(path), algorithm))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,6 +52,7 @@ func (a *app) logLevelCommand() *cobra.Command {
 			if len(args) == 1 {
 				return a.logLevel(cmd.Context(), args[0], nil)
 			}
+			args[1] = strings.Replace(strings.ToLower(args[1]), "warning", "warn", 1)
 			var errs []error
 			if !slices.Contains(logLevels(), args[1]) {
 				errs = append(errs, fmt.Errorf("level: %q is unknown; use debug, info, warn, error or reset", args[1]))

@@ -12,6 +12,9 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	format "github.com/jedib0t/go-pretty/v6/text"
 	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/skein-mesh/skein/internal/display"
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // report is the output of a command: value as JSON, or text. Each part of text is a line,
@@ -57,13 +60,15 @@ func (a *app) write(w io.Writer, r report, indent string) error {
 
 // encode writes a value as JSON; without an indent it takes one line.
 func encode(w io.Writer, value any, indent string) error {
-	encoder := json.NewEncoder(w)
+	var out strings.Builder
+	encoder := json.NewEncoder(&out)
 	encoder.SetIndent("", indent)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(value); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
-	return nil
+	_, err := io.WriteString(w, display.JSON(out.String()))
+	return err
 }
 
 // rowsOr returns rows to print, or a line if there are none.
@@ -83,7 +88,7 @@ func writeText(w io.Writer, part any) {
 		fmt.Fprint(w, string(x))
 		return
 	case string:
-		fmt.Fprintln(w, printable(x))
+		fmt.Fprintln(w, display.Text(x))
 		return
 	case [][2]string:
 		writeFields(w, x)
@@ -110,7 +115,7 @@ func writeFields(w io.Writer, fields [][2]string) {
 		width = max(width, len(f[0]))
 	}
 	for _, f := range fields {
-		fmt.Fprintf(w, "%-*s  %s\n", width, printable(f[0]), printable(f[1]))
+		fmt.Fprintf(w, "%-*s  %s\n", width, display.Text(f[0]), display.Text(f[1]))
 	}
 }
 
@@ -198,7 +203,7 @@ func cell(v reflect.Value) any {
 	if shown == "" {
 		return "-"
 	}
-	return printable(shown)
+	return display.Text(shown)
 }
 
 // Numbers that text output shows in words, and JSON output as they are.
@@ -266,13 +271,9 @@ func counted[N int | uint32 | uint64](n N, noun string) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// printable replaces control characters by question marks, so that text of clients
-// cannot control the terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
-			return '?'
-		}
-		return r
-	}, s)
+// note writes the lines of a message to standard error, without the passwords in URLs.
+func (a *app) note(message string) {
+	for line := range strings.SplitSeq(conf.RedactText(message), "\n") {
+		fmt.Fprintln(a.Stderr, display.Text(line))
+	}
 }

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,7 +27,7 @@ func (a *app) presenceCommand() *cobra.Command {
 			"the number of users. With --user instead of a topic, it reports whether these users are online in any topic.",
 		Example: "  skein presence presence:lobby\n" +
 			"  skein presence presence:lobby --watch\n" +
-			"  skein presence --user ada,bob",
+			"  skein presence --user ada --user bob",
 		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeTopics,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPresence(args, users, count, watch); err != nil {
@@ -46,7 +48,7 @@ func (a *app) presenceCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the list, and then each change until ctrl-C")
 	cmd.Flags().BoolVar(&count, "count", false, "print only the number of users and channels")
-	cmd.Flags().StringSliceVar(&users, "user", nil, "report whether these users are online in any topic; separate them by commas")
+	cmd.Flags().StringArrayVar(&users, "user", nil, "report whether this user is online in any topic; repeat the flag for more. a,b means two users, unless one with this name is online")
 	return cmd
 }
 
@@ -143,7 +145,29 @@ type onlineUser struct {
 	Online bool   `json:"online" col:"online"`
 }
 
-func (a *app) online(ctx context.Context, c presenceClient, users []string) error {
+var plainList = regexp.MustCompile(`^[^\s",]+(,[^\s",]+)+$`)
+
+// splitUsers splits values such as ada,bob, unless they are the name of an online user.
+func splitUsers(values, online []string) []string {
+	var users []string
+	for _, value := range values {
+		if plainList.MatchString(value) && !slices.Contains(online, value) {
+			users = append(users, strings.Split(value, ",")...)
+		} else {
+			users = append(users, value)
+		}
+	}
+	return users
+}
+
+func (a *app) online(ctx context.Context, c presenceClient, values []string) error {
+	const maxKey = 255 // bytes; a longer value can only be a list
+	users := splitUsers(values, nil)
+	for _, value := range values {
+		if plainList.MatchString(value) && len(value) <= maxKey {
+			users = append(users, value)
+		}
+	}
 	found, err := callPresence(ctx, a, func(ctx context.Context) (*presencev1.IsOnlineResponse, error) {
 		return c.IsOnline(ctx, &presencev1.IsOnlineRequest{Keys: users})
 	})
@@ -151,7 +175,7 @@ func (a *app) online(ctx context.Context, c presenceClient, users []string) erro
 		return fmt.Errorf("find the users through %s: %w", c.target, plain(err))
 	}
 	var rows []onlineUser
-	for _, user := range users {
+	for _, user := range splitUsers(values, found.GetOnline()) {
 		rows = append(rows, onlineUser{user, slices.Contains(found.GetOnline(), user)})
 	}
 	return a.print(rows)

@@ -57,6 +57,10 @@ func (a *app) publish(cmd *cobra.Command, message *routerv1.PublishRequest) erro
 	if resp.GetCursor() != "" {
 		published["cursor"] = resp.GetCursor()
 	}
+	if warning := resp.GetWarning(); warning != "" {
+		published["warning"] = warning
+		a.note("warning: " + warning)
+	}
 	return a.print(published,
 		fmt.Sprintf("Published %q to %q through its owner %s.", message.GetEvent(), message.GetTopic(), resp.GetOwner()))
 }
@@ -68,6 +72,7 @@ func (a *app) message(args []string, binary bool) (*routerv1.PublishRequest, err
 	if len(args) > 2 {
 		payload, err := a.payload(args[2])
 		if err == nil && !binary {
+			payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 			err = checkObject(payload)
 		}
 		if binary {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/channel"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -118,7 +119,7 @@ func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last
 			fmt.Fprintf(a.Stderr, "Listening through %s; ctrl-C ends.\n", kind.Subscribed.GetRouter())
 		case *routerv1.SubscribeResponse_Resumed:
 			if !kind.Resumed.GetRecovered() {
-				fmt.Fprintf(a.Stderr, "Messages of %s are lost: its history was interrupted.\n", kind.Resumed.GetTopic())
+				fmt.Fprintf(a.Stderr, "Messages of %s are lost: its history was interrupted.\n", display.Text(kind.Resumed.GetTopic()))
 			}
 		case *routerv1.SubscribeResponse_Message:
 			printed++

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
@@ -42,7 +43,7 @@ func banner(cfg *Config, n *network, program string) string {
 	}
 	b.WriteString("\nTry next:\n\n")
 	for _, command := range commands(cfg, n) {
-		fmt.Fprintf(&b, "  %s %s\n", program, command)
+		fmt.Fprintf(&b, "  %s %s\n", display.Command(program), command)
 	}
 	b.WriteString("\nCtrl-C stops.\n")
 	return b.String()
@@ -70,7 +71,7 @@ func flag(name, value, usual string) string {
 	if value == usual {
 		return ""
 	}
-	return " " + name + " " + value
+	return " " + display.Command(name, value)
 }
 
 // browsable is an address that a browser on this machine can open.

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+)
+
+// readLikeServices makes the flags of a command and its subcommands accept days in
+// durations, and spaces in lists.
+func readLikeServices(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if items, ok := f.Value.(pflag.SliceValue); ok && f.Value.Type() == "stringSlice" {
+			f.Value, f.DefValue = listValue{f.Value, items}, strings.Trim(f.DefValue, "[]")
+		} else if f.Value.Type() == "duration" {
+			f.Value = durationValue{f.Value}
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		readLikeServices(sub)
+	}
+}
+
+type durationValue struct{ pflag.Value }
+
+// Set implements [pflag.Value].
+func (v durationValue) Set(text string) error {
+	d, err := conf.ParseDuration(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}
+
+type listValue struct {
+	pflag.Value
+	pflag.SliceValue
+}
+
+// Set implements [pflag.Value].
+func (v listValue) Set(text string) error {
+	for line := range strings.SplitSeq(text, "\n") { // pflag would read only the first
+		if v.Value.Set(strings.TrimSuffix(strings.TrimSpace(line), ",")) != nil || strings.TrimSpace(line) == "," {
+			return errors.New(`must be a list such as a,b; an item with a comma needs quotes: a,"b,c"`)
+		}
+	}
+	items := v.GetSlice()
+	for i, item := range items {
+		items[i] = strings.TrimSpace(item)
+	}
+	return v.Replace(items)
+}
