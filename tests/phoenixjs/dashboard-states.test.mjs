@@ -144,6 +144,13 @@ test("texts of the fleet are shown as text, not as HTML", async () => {
   assert.deepEqual(browser.complaints.filter((text) => !/WebSocket|ERR_CONNECTION/.test(text)), []);
 });
 
+test("a name cannot reverse or hide text", async () => {
+  const scene = scenes.healthy();
+  scene.overview.busiestTopics[0].topic = "a\u202eb\u200b\x1b";
+  const page = await open(scene);
+  await page.locator(".topics a", { hasText: String.raw`a\u202eb\u200b\u001b` }).waitFor();
+});
+
 test("the arrow keys move through the charts", async () => {
   const scene = scenes.healthy();
   const page = await open(scene);

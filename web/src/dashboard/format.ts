@@ -76,6 +76,14 @@ export function duration(seconds: number): string {
   return minutes % 60 ? `${hours} h ${minutes % 60} min` : `${hours} h`;
 }
 
+// Scripts and emoji need joiners and tags.
+const hidden = /(?![\n\t\p{Join_Control}\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+
+/** visible escapes the characters with which a name could reverse a line, or look like another name. */
+export function visible(text: string): string {
+  return text.replace(hidden, (found) => found.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(""));
+}
+
 /** sentence makes a sentence of an error message. */
 export function sentence(text: string): string {
   return text && text.charAt(0).toUpperCase() + text.slice(1) + (/[.!?]$/.test(text) ? "" : ".");

@@ -3,11 +3,16 @@
 // selected stays the same node.
 
 import { append, el, type Child } from "../dom";
+import { visible } from "./format";
 
 /** show makes content the content of parent. Elements with the same data-key are the same. */
 export function show(parent: Element, ...content: Child[]): void {
   const fresh = document.createDocumentFragment();
   append(fresh, content);
+  const texts = document.createTreeWalker(fresh, NodeFilter.SHOW_TEXT);
+  for (let text = texts.nextNode(); text; text = texts.nextNode()) {
+    if (text.parentNode?.nodeName !== "TEXTAREA") text.nodeValue = visible(text.nodeValue ?? "");
+  }
   patchChildren(parent, fresh);
 }
 

@@ -3,7 +3,7 @@
 import type { Channel } from "phoenix";
 import { el, svg, type Child } from "../dom";
 import { path } from "./charts";
-import { bytes, clock, count, counted, minute, missing, sentence } from "./format";
+import { bytes, clock, count, counted, minute, missing, sentence, visible } from "./format";
 import { reasonOf, type Link } from "./link";
 import { userLink } from "./lists";
 import type { Receiver, TailMessage, TopicInfo } from "./proto";
@@ -70,7 +70,7 @@ export class TopicPage {
   /** update shows the current state. */
   update(): void {
     const { info, topic, problem } = this;
-    document.title = `${topic} – Skein`;
+    document.title = `${visible(topic)} – Skein`;
     const owner = info?.trace?.owner;
     const edges = info?.trace?.receivers?.filter(({ reason }) => reason !== "TRACE_REASON_SUBSCRIPTION").length ?? 0;
     const online = info?.presence ? `${counted(Number(info.count?.keys ?? 0), "user")} online. ` : "";

@@ -3,7 +3,7 @@
 import type { Channel } from "phoenix";
 import { el, svg, type Child } from "../dom";
 import { line, path, Scale } from "./charts";
-import { bytes, clock, count, counted, duration, seconds } from "./format";
+import { bytes, clock, count, counted, duration, seconds, visible } from "./format";
 import { reasonOf, type Link } from "./link";
 import { topicLink } from "./lists";
 import type { Connection } from "./proto";
@@ -66,7 +66,7 @@ export class UserPage {
     const { connections } = this;
     const single = this.user.startsWith("conn:");
     const name = single ? this.user.slice("conn:".length) : this.user;
-    document.title = `${name} – Skein`;
+    document.title = `${visible(name)} – Skein`;
     const edges = [...new Set(connections?.map(({ edge }) => edge))].sort();
     const state = !connections ? "Loading…" : connections.length === 0 ? "Not connected." : `${counted(connections.length, "connection")}, on ${edges.join(", ")}.`;
     const current = connections?.find(({ connectionId }) => connectionId === this.selected) ?? largest(connections ?? []);
