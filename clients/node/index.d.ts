@@ -1,4 +1,5 @@
 import type { SecureContextOptions } from "node:tls";
+import type { ServiceDefinition } from "@grpc/grpc-js";
 
 export interface ClientOptions {
   /**
@@ -30,6 +31,12 @@ export interface PublishOptions {
    * unknown. Only topics with a history accept a key.
    */
   idempotencyKey?: string;
+  /** The client with this connection id does not receive the message. */
+  excludeConnectionId?: string;
+  /** The clients of this user do not receive the message. */
+  excludeUser?: string;
+  /** Delivers the message without storing it in the history of its topic. */
+  skipHistory?: boolean;
 }
 
 export interface OutgoingMessage extends PublishOptions {
@@ -44,6 +51,8 @@ export interface Receipt {
   owner: string;
   /** The position of the message in the history of its topic; empty if it has none. */
   cursor: string;
+  /** Why the message probably reaches no client, such as a topic without a namespace. */
+  warning?: string;
 }
 
 export interface Message {
@@ -96,6 +105,26 @@ export interface History {
   more: boolean;
 }
 
+/** One channel of an online user. A user with two devices has two presences with the same key. */
+export interface Presence {
+  key: string;
+  /** Unique in the fleet; changes with each update. */
+  ref: string;
+  /** The ref before the last update; empty if there was none. */
+  refPrev: string;
+  meta: Record<string, unknown>;
+}
+
+export interface PresenceChange {
+  /** True if `joins` is the complete list, which replaces the earlier one. */
+  state: boolean;
+  joins: Presence[];
+  leaves: Presence[];
+}
+
+/** The service `skein.handler.v1.ChannelHandler`, for `addService` of a gRPC server. */
+export const handlerService: ServiceDefinition;
+
 /** Selects all clients of a user, or one client by the id that handlers receive. They receive the reason, which has at most 123 bytes. */
 export type Target = ({ user: string } | { connectionId: string }) & { reason?: string };
 
@@ -122,6 +151,18 @@ export class Client {
 
   /** Returns the latest messages of a topic with a history, or those after the cursor `since`; at most `limit`, by default 100. */
   history(topic: string, options?: { since?: string; limit?: number }): Promise<History>;
+
+  /** Returns all presences of a topic, sorted by key. */
+  listPresences(topic: string): Promise<Presence[]>;
+
+  /** Returns the number of presences, and of their different keys, for at most 1,000 topics. */
+  countPresences(topics: string[]): Promise<{ topic: string; presences: number; keys: number }[]>;
+
+  /** Returns those of at most 1,000 keys that are in the presence list of any topic. */
+  online(keys: string[]): Promise<string[]>;
+
+  /** Returns the presences of a topic, and then each change. After an interruption, it returns the complete list again. */
+  watchPresences(topic: string, options?: Pick<Subscription, "signal" | "onInterrupted">): AsyncGenerator<PresenceChange, void, void>;
 
   /** Closes the sockets of a user, or one socket. Their clients reconnect, unless the next connection is rejected. */
   disconnect(target: Target): Promise<{ connections: number; edges: number }>;

@@ -1,8 +1,9 @@
 // Connects Node backends to Skein, through any of several routers.
 
-import { pause, Routers, SkeinError, statusError } from "./routers.js";
+import "./bundled.js"; // before gRPC
+import { handlerService, pause, Routers, SkeinError, statusError } from "./routers.js";
 
-export { SkeinError };
+export { handlerService, SkeinError };
 
 const MAX_PAYLOAD = 8 * 2 ** 20; // bytes
 // Limits of one call. More messages are sent in several calls.
@@ -30,8 +31,8 @@ export class Client {
     this.#routers.close();
   }
 
-  async publish(topic, event, payload, { idempotencyKey } = {}) {
-    const message = encode({ topic, event, payload, idempotencyKey });
+  async publish(topic, event, payload, options = {}) {
+    const message = encode({ ...options, topic, event, payload });
     const limits = { deadline: Date.now() + this.#timeout, repeat: this.#repeatable(message), waits: true };
     try {
       return receipt(await this.#routers.call("publish", message, limits));
@@ -71,33 +72,71 @@ export class Client {
   }
 
   async *subscribe({ topics = [], since = {}, signal, onSubscribed, onInterrupted, onGap }) {
+    const cursors = new Map(Object.entries(since));
+    const request = () => ({ topics: [...topics.map((pattern) => ({ pattern })), ...Array.from(cursors, ([pattern, cursor]) => ({ pattern, since: cursor }))] });
+    for await (const { subscribed, resumed, message } of this.#stream("subscribe", request, { signal, onInterrupted })) {
+      if (subscribed) {
+        await onSubscribed?.(subscribed.router);
+      } else if (resumed) {
+        cursors.set(resumed.topic, resumed.cursor);
+        if (!resumed.recovered) await onGap?.(resumed.topic);
+      } else if (message) {
+        yield decode(message);
+        if (cursors.has(message.topic)) cursors.set(message.topic, message.cursor);
+      }
+    }
+  }
+
+  /** #stream yields the responses of a stream, and opens it again with a new request after each interruption. */
+  async *#stream(method, request, { signal, onInterrupted }) {
     const routers = this.#routers;
     const stop = AbortSignal.any([routers.closing, ...(signal ? [signal] : [])]);
-    const cursors = new Map(Object.entries(since));
     for (let failures = 0; !stop.aborted; ) {
       const router = routers.current();
-      const patterns = [...topics.map((pattern) => ({ pattern })), ...Array.from(cursors, ([pattern, cursor]) => ({ pattern, since: cursor }))];
       let active = false;
       let error;
-      for await (const { subscribed, resumed, message, error: problem } of routers.receive(router, "subscribe", { topics: patterns }, stop)) {
+      for await (const response of routers.receive(router, method, request(), stop)) {
         if (stop.aborted) return;
-        if (subscribed) {
-          active = true;
-          await onSubscribed?.(subscribed.router);
-        } else if (resumed) {
-          cursors.set(resumed.topic, resumed.cursor);
-          if (!resumed.recovered) await onGap?.(resumed.topic);
-        } else if (message) {
-          yield decode(message);
-          if (cursors.has(message.topic)) cursors.set(message.topic, message.cursor);
-        }
-        error = problem;
+        active ||= Boolean(response.subscribed ?? response.state);
+        error = response.error;
+        if (!error) yield response;
       }
-      if (finalCodes.has(error.code)) throw error.during(`subscribe through ${router.address}`);
+      if (finalCodes.has(error.code)) throw error.during(`${method} through ${router.address}`);
       await onInterrupted?.(error);
       if (!active || !lossCodes.has(error.code)) router.failover();
       failures = active ? 0 : failures + 1;
       if (active || failures >= routers.count) await pause(Math.floor(failures / routers.count), Infinity, stop);
+    }
+  }
+
+  async listPresences(topic) {
+    const all = [];
+    let pageToken = "";
+    do {
+      const page = await this.#call(`list the presences of "${topic}"`, "list", { topic, pageToken });
+      all.push(...page.presences.map(presence));
+      pageToken = page.nextPageToken;
+    } while (pageToken);
+    return all;
+  }
+
+  async countPresences(topics) {
+    return (await this.#call("count presences", "count", { topics: texts("topics", topics) })).counts;
+  }
+
+  async online(keys) {
+    return (await this.#call("find online users", "isOnline", { keys: texts("keys", keys) })).online;
+  }
+
+  async *watchPresences(topic, options = {}) {
+    const pending = []; // a long state arrives in parts
+    const request = () => {
+      pending.length = 0;
+      return { topic };
+    };
+    for await (const { state, more, joins, leaves } of this.#stream("watch", request, options)) {
+      pending.push(joins);
+      if (!more) yield { state, joins: pending.splice(0).flat().map(presence), leaves: leaves.map(presence) };
     }
   }
 
@@ -126,7 +165,14 @@ export class Client {
 }
 
 const publishing = ({ topic, event }) => `publish "${event}" on "${topic}"`;
-const receipt = ({ owner, cursor }) => ({ owner, cursor });
+const receipt = ({ owner, cursor, warning }) => ({ owner, cursor, ...(warning && { warning }) });
+const presence = ({ key, ref, refPrev, meta }) => ({ key, ref, refPrev, meta: JSON.parse(meta || "{}") });
+
+/** texts checks that an argument is a list of strings. */
+function texts(name, list) {
+  if (!Array.isArray(list) || list.some((item) => typeof item !== "string")) throw new TypeError(`${name} must be a list of strings, such as ["42"]`);
+  return list;
+}
 
 /** only returns the target if exactly one of the fields is set. */
 function only(target, fields) {
@@ -136,8 +182,8 @@ function only(target, fields) {
 }
 
 /** encode converts a message for the API of the routers. */
-function encode({ topic, event, payload, idempotencyKey }) {
-  const message = { topic, event, idempotencyKey };
+function encode({ topic, event, payload, idempotencyKey, excludeConnectionId, excludeUser, skipHistory }) {
+  const message = { topic, event, idempotencyKey, excludeConnectionId, excludeUser, skipHistory };
   if (ArrayBuffer.isView(payload)) message.payload = { binary: Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength) };
   else if (payload instanceof ArrayBuffer) message.payload = { binary: Buffer.from(payload) };
   else if (typeof payload === "object" && payload !== null) message.payload = { json: JSON.stringify(payload) };

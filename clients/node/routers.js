@@ -3,17 +3,15 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
-import { fileURLToPath } from "node:url";
 import grpc from "@grpc/grpc-js";
-import { fromJSON, loadSync } from "@grpc/proto-loader";
+import { fromJSON } from "@grpc/proto-loader";
+import descriptors from "./dist/descriptors.js";
 
-const folder = (path) => fileURLToPath(new URL(path, import.meta.url));
-const definition = loadSync("skein/router/v1/router.proto", {
-  defaults: true,
-  longs: Number,
-  includeDirs: [folder("proto"), folder("../../proto")], // in the npm package, and in the repository
-});
-const { RouterService } = grpc.loadPackageDefinition(definition).skein.router.v1;
+const definition = fromJSON(descriptors, { defaults: true, longs: Number });
+export const handlerService = definition["skein.handler.v1.ChannelHandler"];
+
+// The methods of the two services have different names, so they share one connection.
+const RouterService = grpc.makeGenericClientConstructor({ ...definition["skein.router.v1.RouterService"], ...definition["skein.presence.v1.PresenceService"] }, "");
 const Status = definition["skein.router.v1.PublishError"]; // has the fields of google.rpc.Status
 const { ErrorInfo } = fromJSON({ nested: { ErrorInfo: { fields: { reason: { type: "string", id: 1 }, domain: { type: "string", id: 2 } } } } });
 

@@ -1,16 +1,13 @@
 // Node backends with clients/node.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 import { Client } from "../../clients/node/index.js";
 import { Client as Browser, versions } from "./client.mjs";
 import { Fleet, host, run } from "./fleet.mjs";
@@ -261,22 +258,4 @@ test("close ends subscriptions", async () => {
   closed.close();
   await got.ended;
   await assert.rejects(closed.publish("room:1", "e"), /the client is closed/);
-});
-
-test("the npm package contains the protos", async () => {
-  const exec = promisify(execFile);
-  const repository = fileURLToPath(new URL("../..", import.meta.url));
-  const folder = mkdtempSync(path.join(tmpdir(), "skein-package-"));
-  const modules = path.join("clients", "node", "node_modules");
-  for (const part of ["clients/node", "proto/skein"]) { // a copy, because npm adds files while it packs
-    cpSync(path.join(repository, part), path.join(folder, part), { recursive: true, filter: (file) => !file.endsWith(modules) });
-  }
-  await exec("npm", ["pack", "--silent", "--pack-destination", folder], { cwd: path.join(folder, "clients/node") });
-  await exec("tar", ["xf", "skein-mesh-server-0.0.0.tgz"], { cwd: folder });
-  symlinkSync(path.join(repository, modules), path.join(folder, "package/node_modules"));
-  rmSync(path.join(folder, "proto"), { recursive: true });
-  const packed = await import(path.join(folder, "package/index.js"));
-  const made = new packed.Client([fleet.routers[0].grpc]);
-  await made.publish("chat:1", "e");
-  made.close();
 });
