@@ -12,7 +12,7 @@ import (
 const (
 	DefaultPage = 1_000
 	MaxPage     = 10_000
-	pageBytes   = 4 << 20
+	pageBytes   = 1 << 20 // generated gRPC clients accept 4 MiB
 )
 
 // ErrNotSynced means that not all edges have reported their presences, so that the result
@@ -147,10 +147,29 @@ func (l *Store) sendToSinks(t *topic, d *delta) {
 	if len(t.sinks) == 0 {
 		return
 	}
-	r := &presencev1.WatchResponse{Joins: presences(d.joins), Leaves: append(presences(d.leaves), presences(d.freed)...)}
-	for s := range t.sinks {
-		s.sink.Send(r)
+	for _, r := range changes(presences(d.joins), append(presences(d.leaves), presences(d.freed)...)) {
+		for s := range t.sinks {
+			s.sink.Send(r)
+		}
 	}
+}
+
+// changes splits a change into responses of the size of a page. Joins come first, so that
+// an updated user does not seem to be offline in between.
+func changes(joins, leaves []*presencev1.Presence) []*presencev1.WatchResponse {
+	all, size := []*presencev1.WatchResponse{{}}, 0
+	for i, p := range slices.Concat(joins, leaves) {
+		if size >= pageBytes {
+			all, size = append(all, &presencev1.WatchResponse{}), 0
+		}
+		size += len(p.GetKey()) + len(p.GetRef()) + len(p.GetMeta())
+		if r := all[len(all)-1]; i < len(joins) {
+			r.Joins = append(r.Joins, p)
+		} else {
+			r.Leaves = append(r.Leaves, p)
+		}
+	}
+	return all
 }
 
 func presences(entries []*entry) []*presencev1.Presence {
