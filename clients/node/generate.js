@@ -27,7 +27,8 @@ root.loadSync(["router", "presence", "handler"].map((name) => `skein/${name}/v1/
 write("dist/descriptors.js", `export default ${JSON.stringify(root)};\n`);
 
 const { outputFiles } = buildSync({
-  entryPoints: ["index.js"], bundle: true, packages: "external", platform: "node", target: "node20.3", minifyWhitespace: true, lineLimit: 160, write: false,
+  absWorkingDir: process.cwd(), entryPoints: ["index.js"], bundle: true,
+    packages: "external", platform: "node", target: "node20.3", minifyWhitespace: true, lineLimit: 160, write: false,
 });
 write("dist/index.cjs", outputFiles.map(({ text }) => text).join(""));
 write("dist/index.d.cts", readFileSync("index.d.ts", "utf8"));

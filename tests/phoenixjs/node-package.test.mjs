@@ -51,7 +51,7 @@ before(async () => {
   await promisify(server.bindAsync.bind(server))(handler, grpc.ServerCredentials.createInsecure());
   await fleet.start();
   backend = new Client([fleet.routers[0].grpc]);
-  browser = new Browser(versions["1.8.16"], fleet.edges[0].url);
+  browser = new Browser(versions["1.8.16"], fleet.edges[0].socket);
 });
 after(async () => {
   browser?.close();
