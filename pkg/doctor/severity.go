@@ -37,6 +37,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	NoPlanner:             {fleetv1.Level_LEVEL_NOTICE, 2 * usualDelay, "skeinnobodyplans"},
 	SingleRouter:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	SingleEdge:            {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
+	"events-delayed":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},
 	"configuration":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PausedRebalancing:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},

@@ -15,11 +15,13 @@ type Settings struct {
 	Namespaces     []Namespace   `conf:"namespaces" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
 	ConnectHandler string        `conf:"connect-handler" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" usage:"timeout for calls of connect-handler"`
+
+	BackendEvents
 }
 
 // DefaultSettings returns the settings of a fleet without a backend.
 func DefaultSettings() Settings {
-	return Settings{Namespaces: Default(), ConnectTimeout: DefaultTimeout}
+	return Settings{Namespaces: Default(), ConnectTimeout: DefaultTimeout, BackendEvents: defaultEvents()}
 }
 
 // Validate returns all errors in s.
@@ -38,6 +40,7 @@ func (s Settings) Validate() error {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
 	}
 	p.Check(s.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", s.ConnectTimeout)
+	s.validateEvents(&p)
 	return p.Err()
 }
 

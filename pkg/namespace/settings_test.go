@@ -53,7 +53,7 @@ namespaces:
 		t.Fatal(err)
 	}
 	want := namespace.Settings{
-		ConnectHandler: "dns:///chat:50051", ConnectTimeout: namespace.DefaultTimeout,
+		ConnectHandler: "dns:///chat:50051", ConnectTimeout: namespace.DefaultTimeout, BackendEvents: namespace.DefaultSettings().BackendEvents,
 		Namespaces: []namespace.Namespace{
 			{
 				Topics: "room:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: "127.0.0.1:50051",

@@ -6,6 +6,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
@@ -43,4 +45,11 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 	}
 	deps.Dial = handlers.Dial(d.Telemetry, extra...)
 	return deps, nil
+}
+
+// registerProxy adds the services with which edges and presence instances reach backends.
+func (r *Router) registerProxy() {
+	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
+	handlerv1.RegisterEventServiceServer(r.server, r.handlers)
+	meshv1.RegisterEdgeListServiceServer(r.server, edgeList{router: r})
 }

@@ -22,7 +22,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -106,7 +105,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	histories := &historyReader{x, m, topics.History, deps.Histories}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Namespaces: topics})
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
-	r.presence = presence.New(deps.Membership.Members, deps.Dial)
+	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
 	process := node.New(node.Options{
 		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: tel, StartsTraces: true, Membership: deps.Membership,
@@ -121,7 +120,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
 	}
 	adminv1.RegisterAdminServiceServer(r.server, admin.New(process, x, edges, m))
-	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
+	r.registerProxy()
 	meshv1.RegisterMeshServiceServer(r.server, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
 	if deps.HTTP != nil {
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), httpapi.Services{Router: r.backends, Presence: r.presence}, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {

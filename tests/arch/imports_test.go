@@ -47,6 +47,7 @@ var layers = []struct {
 	{"dashboard/settings/", []string{"pkg/"}},
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
+	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
 	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it
 	{"pkg/bubble/", nil},
 	{"pkg/channel/", nil},
@@ -110,6 +111,7 @@ var pure = []string{
 	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
+	"internal/occupancy/", "services/presence/internal/events/census/",
 }
 
 func TestPurePackagesDoNoIO(t *testing.T) {

@@ -134,7 +134,7 @@ func fleetByHand(r *reader) {
 	fleet := r.open("fleet")
 	r.next(fleet)
 	r.until(fleet, "bin/skein doctor", "Nothing is wrong", "3 routers, 1 presence instance and 2 edges")
-	r.until(fleet, "bin/skein presence room:1", "No user is online") // presence instances know all edges
+	r.until(fleet, "bin/skein presence presence:lobby", "No user is online") // presence instances know all edges
 	r.next(fleet)
 	if written := r.next(fleet); !contains(written, "room:lobby") {
 		r.t.Errorf("unexpected list of traced topics: %s", written)

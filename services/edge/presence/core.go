@@ -33,11 +33,16 @@ type core struct {
 	arrived   uint64          // total number of presences
 	presences int             // in all replicas
 	counts    counts
+
+	occupancies occupancies
 }
 
 func newCore(cfg Config) *core {
 	return &core{cfg: cfg, refs: newRefs(cfg.ID, cfg.Incarnation), topics: map[string]*topic{}, ports: map[string]port{}}
 }
+
+// ownerPort returns the stream to the owner of a name, or nil.
+func (c *core) ownerPort(name string) port { return c.ports[c.view.Owner(name)] }
 
 // enter adds the channel w to a topic. p is its presence, or nil.
 func (c *core) enter(name string, w session.Watcher, maxListed int, p *localPresence, now time.Time) {
@@ -109,7 +114,7 @@ func (c *core) leave(name string, w session.Watcher, moving bool) {
 	var change meshv1.TrackChange
 	switch {
 	case r == nil:
-	case moving && c.ports[c.view.Owner(name)] != nil:
+	case moving && c.ownerPort(name) != nil:
 		c.disown(t, r)
 		change.Moving = []string{r.GetRef()}
 	default:
@@ -180,7 +185,7 @@ func (c *core) forget(t *topic) {
 // sendChange sends a change to the owner of a topic. If the owner is not connected,
 // attach sends everything later.
 func (c *core) sendChange(t *topic, change *meshv1.TrackChange) {
-	p := c.ports[c.view.Owner(t.name)]
+	p := c.ownerPort(t.name)
 	if p == nil || !change.GetUnwatch() && change.GetWatch() == 0 && len(change.GetPut())+len(change.GetGone())+len(change.GetMoving()) == 0 {
 		return
 	}

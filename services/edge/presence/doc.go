@@ -28,6 +28,11 @@
 // new owner sends its list, and broadcasts only the difference. Clients therefore do not
 // notice when a presence instance restarts.
 //
+// # Events for backends
+//
+// With an events handler, the same streams carry which users and topics have a client on this
+// edge, with or without a presence list; see occupancies.go.
+//
 // # Locks
 //
 // The type core makes all decisions. It does no I/O and receives the time as an argument.

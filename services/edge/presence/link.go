@@ -37,6 +37,9 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	defer cancel(nil)
 	s := &stream{target: l.target, accepted: accepted, kick: cancel, out: queue.New(t.cfg.QueueBytes, cost)}
 	hello := &meshv1.TrackHello{Edge: t.cfg.ID, Incarnation: t.cfg.Incarnation}
+	if events := t.deps.Events; events.EventsHandler != "" {
+		hello.EventsGraceMs = new(events.EventsGrace.Milliseconds())
+	}
 	err := pump.Stream[*meshv1.TrackStep, meshv1.TrackRequest, meshv1.TrackResponse]{
 		First:     &meshv1.TrackRequest{Hello: hello},
 		Queue:     s.out,
@@ -99,5 +102,5 @@ const (
 // the replica.
 func cost(step *meshv1.TrackStep) int {
 	c := step.GetChange()
-	return stepBytes + presenceBytes*(len(c.GetPut())+len(c.GetGone())+len(c.GetMoving()))
+	return stepBytes + presenceBytes*(len(c.GetPut())+len(c.GetGone())+len(c.GetMoving())+len(step.GetOccupancies().GetItems()))
 }

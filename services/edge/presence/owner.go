@@ -72,6 +72,7 @@ func (c *core) announce(t *topic) {
 }
 
 func (c *core) announced(p port) {
+	c.occupancies.announce(p)
 	p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Announced{Announced: c.view.Hash()}})
 }
 

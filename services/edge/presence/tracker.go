@@ -10,9 +10,11 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/occupancy"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -50,6 +52,7 @@ type Deps struct {
 	Members func() []cluster.Member                        // returns the presence instances
 	Dial    func(address string) (*grpc.ClientConn, error) // must not block
 	Deliver func(channel.Broadcast) int                    // sends to the subscribers of this edge, and returns their number
+	Events  namespace.BackendEvents
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
@@ -85,6 +88,7 @@ func New(cfg Config, deps Deps) (*Tracker, error) {
 		cfg: cfg, deps: deps, core: newCore(cfg), links: map[target]*link{},
 		wake: make(chan struct{}, 1), taken: make(chan struct{}, 1),
 	}
+	t.core.occupancies = occupancies{grace: deps.Events.EventsGrace, now: time.Now, owner: t.core.ownerPort, keys: map[occupancy.Key]*occupied{}}
 	var err error
 	t.unregister, err = t.observe(deps.Meter)
 	return t, err
@@ -263,10 +267,13 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 		s.accepted(s.id)
 		t.do(func(c *core) { c.attach(s.id, s) })
 	}
-	if len(m.GetUpdates()) > 0 {
+	if len(m.GetUpdates())+len(m.GetStore()) > 0 {
 		t.do(func(c *core) {
 			for _, u := range m.GetUpdates() {
 				c.take(u)
+			}
+			for _, last := range m.GetStore() {
+				c.occupancies.store(s, last)
 			}
 		})
 	}

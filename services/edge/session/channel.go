@@ -223,6 +223,9 @@ func (c *Channel) kick(reason string) bool {
 // notifyEnded reports the end of a channel to presence and to its handler. Only the
 // first call has an effect for each of them. The caller may hold a lock of the hub.
 func (c *Channel) notifyEnded(why LeaveReason) {
+	if o := c.session.shared.Occupants; o != nil {
+		o.Leave(c, why == LeftLost || c.session.moving.Load())
+	}
 	if c.extra != nil && c.extra.entered.Swap(false) {
 		c.session.shared.Presence.Leave(c.topic, c, why == LeftClosed && c.session.moving.Load())
 	}

@@ -131,6 +131,7 @@ func (c *Channel) accept(do joinEffects) error {
 		}
 		c.post(do.pushes)
 		c.enter(do.presence)
+		c.occupy(do.presence)
 		if !do.expires.IsZero() {
 			c.extra.expiry = time.AfterFunc(time.Until(do.expires), func() { c.expire(errDecisionExpired) })
 		}

@@ -115,12 +115,16 @@ type Client struct {
 
 // New returns the session of a new connection.
 func New(conn Conn, shared *Shared, client Client) *Session {
-	return &Session{
+	s := &Session{
 		conn:     conn,
 		shared:   shared,
 		format:   socketFormat{Version: client.Version, Deflate: client.Deflate},
 		identity: newIdentity(client),
 	}
+	if shared.Occupants != nil {
+		shared.Occupants.Enter(s, s.user(nil), "")
+	}
+	return s
 }
 
 // Message handles one message of the client. data is not kept.
@@ -284,6 +288,9 @@ func (s *Session) Closed() {
 	defer s.turn.Unlock()
 	for s.hasReleased() {
 		s.handleReleased()
+	}
+	if o := s.shared.Occupants; o != nil {
+		o.Leave(s, s.moving.Load())
 	}
 	s.mu.Lock()
 	s.holds.Store(nil)

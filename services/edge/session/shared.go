@@ -79,6 +79,7 @@ type Deps struct {
 	Backend    Backend         // may be nil if no namespace has a handler
 	Tokens     Tokens          // may be nil if no namespace needs a token
 	Presence   PresenceTracker // may be nil if no namespace has presence
+	Occupants  Occupants       // nil if no backend receives events
 	Tracer     Tracer          // may be nil
 	Meter      metric.Meter
 	// Rejected is called for each rejected join, so that operators can see the reason;

@@ -113,7 +113,9 @@ func (s *Session) adopt(c *Channel, g *grant.Grant) error {
 	}
 	s.shared.counts.add(refreshed)
 	if isReplaced(socket.grant) {
+		before := s.user(nil)
 		s.setGrant(g)
+		s.userChanged(s, before, s.user(nil))
 	}
 	for _, other := range s.snapshot() {
 		if other.extra == nil || other.state.Load() != joined || !isReplaced(other.extra.grant.Load()) {
@@ -131,7 +133,9 @@ func (s *Session) adopt(c *Channel, g *grant.Grant) error {
 func (c *Channel) replaceGrant(g *grant.Grant) error {
 	err := c.rules().mayStay(c.session.who().user, c.extra.grant.Load(), g)
 	if err == nil {
+		before := c.user()
 		c.extra.grant.Store(g)
+		c.session.userChanged(c, before, c.user())
 	}
 	return err
 }

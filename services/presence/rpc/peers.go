@@ -43,17 +43,21 @@ func (p *peers) ready() []cluster.Member {
 // false.
 func (p *peers) owner(topic string) (cluster.Member, bool) {
 	ready := p.ready()
-	var candidates []ring.Member
-	for _, m := range ready {
-		candidates = append(candidates, ring.Member{ID: m.ID, Incarnation: m.Incarnation})
-	}
-	id := ring.New(candidates...).Owner(topic)
+	id := viewOf(ready).Owner(topic)
 	for _, m := range ready {
 		if m.ID == id && id != p.members.Self().ID {
 			return m, true
 		}
 	}
 	return cluster.Member{}, false
+}
+
+func viewOf(ready []cluster.Member) ring.Ring {
+	var candidates []ring.Member
+	for _, m := range ready {
+		candidates = append(candidates, ring.Member{ID: m.ID, Incarnation: m.Incarnation})
+	}
+	return ring.New(candidates...)
 }
 
 // client returns a client for the presences of another instance.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/events/census"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
 
@@ -136,33 +138,44 @@ func (s presenceServer) IsOnline(
 	if len(req.GetKeys()) > maxKeys {
 		return nil, status.Errorf(codes.InvalidArgument, "presence: at most %d keys, got %d", maxKeys, len(req.GetKeys()))
 	}
-	var here []string
-	var err error
-	s.store.do(func(l *store.Store, now time.Time) { here, err = l.Online(req.GetKeys(), now) })
-	if err != nil || meshrpc.Forwarded(ctx) {
-		return &presencev1.IsOnlineResponse{Online: here}, notSynced(err)
+	if len(req.GetTopics()) > maxKeys {
+		return nil, status.Errorf(codes.InvalidArgument, "presence: at most %d topics, got %d", maxKeys, len(req.GetTopics()))
 	}
-	everywhere, err := s.queryAll(ctx, req.GetKeys())
+	found, err := s.onlineHere(req)
+	if err == nil && !meshrpc.Forwarded(ctx) {
+		err = s.queryAll(ctx, req, found)
+	}
 	if err != nil {
 		return nil, err
 	}
-	for _, key := range here {
-		everywhere[key] = true
-	}
-	resp := &presencev1.IsOnlineResponse{}
-	for _, key := range req.GetKeys() {
-		if everywhere[key] {
-			resp.Online = append(resp.Online, key)
-		}
-	}
-	return resp, nil
+	return &presencev1.IsOnlineResponse{Online: among(req.GetKeys(), found.GetOnline()), Occupied: among(req.GetTopics(), found.GetOccupied())}, nil
 }
 
-// queryAll queries all other instances at the same time, and returns the online users among
-// keys.
-func (s presenceServer) queryAll(ctx context.Context, keys []string) (map[string]bool, error) {
-	var mu sync.Mutex // guards the next two
-	online := map[string]bool{}
+// among returns the requested names that were found, in their order. It sorts found.
+func among(requested, found []string) []string {
+	slices.Sort(found)
+	return slices.DeleteFunc(slices.Clone(requested), func(name string) bool {
+		_, ok := slices.BinarySearch(found, name)
+		return !ok
+	})
+}
+
+// onlineHere returns the requested users and topics that this instance has, in any order.
+func (s presenceServer) onlineHere(req *presencev1.IsOnlineRequest) (found *presencev1.IsOnlineResponse, err error) {
+	found = &presencev1.IsOnlineResponse{}
+	s.store.do(func(l *store.Store, now time.Time) { found.Online, err = l.Online(req.GetKeys(), now) })
+	s.events.Do(func(c *census.Census, now time.Time) {
+		if c.Active() && c.Complete(now) != nil {
+			err = store.ErrNotSynced
+		}
+		found.Online, found.Occupied = append(found.Online, c.Present(req.GetKeys(), false)...), c.Present(req.GetTopics(), true)
+	})
+	return found, notSynced(err)
+}
+
+// queryAll queries all other instances at the same time, and adds their results to found.
+func (s presenceServer) queryAll(ctx context.Context, req *presencev1.IsOnlineRequest, found *presencev1.IsOnlineResponse) error {
+	var mu sync.Mutex // guards found and failed
 	var failed error
 	var queries sync.WaitGroup
 	for _, m := range s.peers.ready() {
@@ -170,31 +183,28 @@ func (s presenceServer) queryAll(ctx context.Context, keys []string) (map[string
 			continue
 		}
 		queries.Go(func() {
-			found, err := s.query(ctx, m, keys)
+			resp, err := s.query(ctx, m, req)
 			mu.Lock()
 			defer mu.Unlock()
 			failed = cmp.Or(failed, err)
-			for _, key := range found {
-				online[key] = true
-			}
+			found.Online, found.Occupied = append(found.Online, resp.GetOnline()...), append(found.Occupied, resp.GetOccupied()...)
 		})
 	}
 	queries.Wait()
-	return online, failed
+	return failed
 }
 
-// query queries another instance for the online users among keys, in the topics that it
-// owns.
-func (s presenceServer) query(ctx context.Context, m cluster.Member, keys []string) ([]string, error) {
+// query queries another instance for the users and topics that it has.
+func (s presenceServer) query(ctx context.Context, m cluster.Member, req *presencev1.IsOnlineRequest) (*presencev1.IsOnlineResponse, error) {
 	client, err := s.peers.client(m)
 	if err != nil {
 		return nil, unreachable(m, err)
 	}
-	resp, err := client.IsOnline(s.peers.forward(ctx), &presencev1.IsOnlineRequest{Keys: keys})
+	resp, err := client.IsOnline(s.peers.forward(ctx), req)
 	if err != nil {
 		return nil, unreachable(m, err)
 	}
-	return resp.GetOnline(), nil
+	return resp, nil
 }
 
 // ownerOf returns a client for the owner of a topic, or nil if it is this instance.

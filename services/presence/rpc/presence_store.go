@@ -25,8 +25,8 @@ const (
 type presenceStore struct {
 	waits chan struct{} // signals that the store needs ticks; capacity 1
 
-	// mu guards the store. No other mutex is locked under it, because the store only adds
-	// messages to queues.
+	// mu guards the store. The store only adds messages to queues. When an edge attaches, the
+	// mutex of the events is locked under it.
 	mu    sync.Mutex
 	store *store.Store
 }

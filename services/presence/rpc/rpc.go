@@ -36,6 +36,8 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/events"
+	"github.com/skein-mesh/skein/services/presence/internal/events/census"
 )
 
 // Members lists the members of the fleet; see [cluster.Membership].
@@ -50,6 +52,7 @@ type Service struct {
 	// Static after construction.
 	fleetState *fleetState
 	store      *presenceStore
+	events     *events.Sender
 	members    Members
 	peers      *peers
 	metrics    *instruments
@@ -97,6 +100,10 @@ func New(d Deps) (*Service, error) {
 		s.sites = newSites(d.Bridge, s.store)
 		s.store.store.Connect(s.sites)
 	}
+	if s.events, err = events.New(events.Deps{Self: d.Members.Self(), Members: d.Members.Members, Conn: s.peers.conn, Log: d.Log, Meter: d.Meter}); err != nil {
+		return nil, err
+	}
+	d.Node.AddFindings(s.events.Findings)
 	d.Node.AddFindings(s.vanishedEdges)
 	if d.Bridge != nil {
 		d.Node.AddFindings(d.Bridge.Findings)
@@ -132,7 +139,11 @@ func (s *Service) Fleet() (edges []*fleetv1.Edge, elected bool) {
 
 // MembersChanged must be called when the members have changed, because topics may have
 // new owners.
-func (s *Service) MembersChanged() { s.peers.membersChanged() }
+func (s *Service) MembersChanged() {
+	s.peers.membersChanged()
+	view := viewOf(s.peers.ready())
+	s.events.Do(func(c *census.Census, _ time.Time) { c.Adopt(view) })
+}
 
 // Interceptors returns the server options that the services need.
 func (s *Service) Interceptors() []grpc.ServerOption {
@@ -160,7 +171,7 @@ func (s *Service) SetReplaced(yes bool) {
 func (s *Service) Run(ctx context.Context) error {
 	defer s.peers.forget(func(string) bool { return true })
 	defer s.calls.Refuse(errStopping)
-	components := []lifecycle.Component{lifecycle.Func(s.endLeases), lifecycle.Func(s.store.run), lifecycle.Func(s.planning.run), lifecycle.Func(s.overviews.run)}
+	components := []lifecycle.Component{lifecycle.Func(s.endLeases), lifecycle.Func(s.store.run), lifecycle.Func(s.planning.run), lifecycle.Func(s.overviews.run), s.events}
 	if s.sites != nil {
 		link := func(ctx context.Context) error { return s.sites.bridge.Run(ctx, s.sites) }
 		components = append(components, lifecycle.Func(s.sites.run), lifecycle.Func(link))

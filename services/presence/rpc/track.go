@@ -15,6 +15,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/events"
+	"github.com/skein-mesh/skein/services/presence/internal/events/census"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
 
@@ -23,19 +25,20 @@ var (
 	errBehind      = status.Error(codes.ResourceExhausted, "presence: the edge reads too slowly; it must open a new stream")
 )
 
-// edgeMessage is either an update for an edge, or the acknowledgement of its changes.
+// edgeMessage is an update for an edge, an event for it to store, or the acknowledgement of its changes.
 type edgeMessage struct {
 	update *meshv1.TrackUpdate
+	last   *meshv1.Occupancy
 	taken  uint64
 }
 
 // size returns the size of an update on the wire, in bytes.
-func (s edgeMessage) size() int { return proto.Size(s.update) }
+func (s edgeMessage) size() int { return proto.Size(s.update) + proto.Size(s.last) }
 
 // cost returns the memory of an update in the queue, in bytes. The presences in it are
 // shared with the store. Acknowledgements cost nothing, so they always fit.
 func (s edgeMessage) cost() int {
-	if s.update == nil {
+	if s.update == nil && s.last == nil {
 		return 0
 	}
 	return changeBytes + presenceBytes*(len(s.update.GetPut())+len(s.update.GetGone()))
@@ -54,7 +57,7 @@ func (s trackingServer) Track(
 	ctx := stream.Context()
 	ctx, kick := context.WithCancelCause(ctx)
 	defer kick(nil)
-	p := &edgePort{store: s.store, kick: kick, out: queue.New(s.queues.edge, edgeMessage.cost)}
+	p := &edgePort{store: s.store, events: s.events, kick: kick, out: queue.New(s.queues.edge, edgeMessage.cost)}
 	err := pump.Stream[edgeMessage, meshv1.TrackResponse, meshv1.TrackRequest]{
 		First:     &meshv1.TrackResponse{Instance: s.members.Self().ID},
 		Queue:     p.out,
@@ -70,12 +73,13 @@ func (s trackingServer) Track(
 	return ending(err)
 }
 
-// edgePort is the stream of one edge. It implements [store.Port].
+// edgePort is the stream of one edge. It implements [store.Port] and [census.Port].
 type edgePort struct {
 	// Static after construction.
-	store *presenceStore
-	kick  context.CancelCauseFunc
-	out   *queue.Queue[edgeMessage]
+	store  *presenceStore
+	events *events.Sender
+	kick   context.CancelCauseFunc
+	out    *queue.Queue[edgeMessage]
 
 	// mu guards the fields below. It is locked before the mutex of the store.
 	mu   sync.Mutex
@@ -85,6 +89,9 @@ type edgePort struct {
 
 // Send implements [store.Port].
 func (p *edgePort) Send(u *meshv1.TrackUpdate) { p.push(edgeMessage{update: u}) }
+
+// Store implements [census.Port].
+func (p *edgePort) Store(m *meshv1.Occupancy) { p.push(edgeMessage{last: m}) }
 
 func (p *edgePort) push(s edgeMessage) {
 	if p.out.Push(s) != nil {
@@ -123,6 +130,11 @@ func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 	if !current {
 		return errLaterStream
 	}
+	p.events.Do(func(c *census.Census, now time.Time) {
+		for _, step := range m.GetSteps() {
+			c.Step(p, step, now)
+		}
+	})
 	if m.GetSeq() > 0 {
 		p.push(edgeMessage{taken: m.GetSeq()})
 	}
@@ -132,7 +144,11 @@ func (p *edgePort) handle(m *meshv1.TrackRequest) error {
 func (p *edgePort) attach(hello *meshv1.TrackHello) error {
 	var replaced store.Port
 	var err error
-	p.store.do(func(l *store.Store, now time.Time) { p.edge, replaced, err = l.Attach(hello, p, now) })
+	p.store.do(func(l *store.Store, now time.Time) {
+		if p.edge, replaced, err = l.Attach(hello, p, now); err == nil {
+			p.events.Do(func(c *census.Census, _ time.Time) { c.Attach(hello, p) }) // both must have the same current stream
+		}
+	})
 	if earlier, ok := replaced.(*edgePort); ok {
 		earlier.kick(errLaterStream)
 	}
@@ -154,6 +170,7 @@ func (p *edgePort) ended() {
 	p.over = true
 	if p.edge != nil {
 		p.store.do(func(l *store.Store, now time.Time) { l.Detach(p.edge, p, now) })
+		p.events.Do(func(c *census.Census, now time.Time) { c.Detach(p, now) })
 	}
 }
 
@@ -162,9 +179,12 @@ func (p *edgePort) ended() {
 func packMessages(items []edgeMessage) *meshv1.TrackResponse {
 	m := &meshv1.TrackResponse{}
 	for _, s := range items {
-		if s.update != nil {
+		switch {
+		case s.update != nil:
 			m.Updates = append(m.Updates, s.update)
-		} else {
+		case s.last != nil:
+			m.Store = append(m.Store, s.last)
+		default:
 			m.Taken = s.taken
 		}
 	}

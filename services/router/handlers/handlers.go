@@ -60,11 +60,13 @@ type Deps struct {
 // cancelled the call.
 type Proxy struct {
 	handlerv1.UnimplementedChannelHandlerServer
+	handlerv1.UnimplementedEventServiceServer
 
 	// Static after construction.
 	namespaces     *namespace.Set
 	backends       map[string]*backend // by target
 	connectHandler string              // target; empty for none
+	eventsHandler  string              // target; empty for none
 	connectTimeout time.Duration
 	metrics        *metrics
 }
@@ -82,7 +84,7 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	}
 	p := &Proxy{
 		namespaces: set, backends: map[string]*backend{},
-		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, metrics: m,
+		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, eventsHandler: cfg.EventsHandler, metrics: m,
 	}
 	secrets, err := cfg.secrets()
 	if err != nil {
@@ -174,6 +176,15 @@ func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginReque
 			return &handlerv1.CheckOriginResponse{Rejection: r}
 		},
 	})
+}
+
+// eventsTimeout is the time that a backend has for a batch of events.
+const eventsTimeout = 10 * time.Second
+
+// HandleEvents implements skein.handler.v1. Presence instances call it.
+func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
+	r := route{metrics: p.metrics, method: "events", backend: p.backends[p.eventsHandler], missing: "events_handler", timeout: eventsTimeout}
+	return forward(ctx, r, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 }
 
 // route selects the backend and the timeout of one call.

@@ -32,6 +32,7 @@ func (c Config) uses() map[string][]string {
 	for _, n := range c.Namespaces {
 		uses[n.Handler] = append(uses[n.Handler], n.Topics)
 	}
+	uses[c.EventsHandler] = append(uses[c.EventsHandler], "events")
 	delete(uses, "")
 	return uses
 }

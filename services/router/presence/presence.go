@@ -28,6 +28,7 @@ type Server struct {
 	// Static after construction.
 	members func() []cluster.Member
 	dial    func(address string) (*grpc.ClientConn, error)
+	rules   *rules
 
 	mu    sync.Mutex                  // guards conns
 	conns map[string]*grpc.ClientConn // by address
@@ -41,7 +42,11 @@ func New(members func() []cluster.Member, dial func(address string) (*grpc.Clien
 
 // List implements skein.presence.v1.
 func (s *Server) List(ctx context.Context, req *presencev1.ListRequest) (*presencev1.ListResponse, error) {
-	return forward(ctx, s, req, presencev1.PresenceServiceClient.List)
+	resp, err := forward(ctx, s, req, presencev1.PresenceServiceClient.List)
+	if err == nil && len(resp.GetPresences()) == 0 && req.GetPageToken() == "" {
+		err = s.rules.explainEmpty(req.GetTopic())
+	}
+	return resp, err
 }
 
 // Count implements skein.presence.v1.
@@ -51,6 +56,9 @@ func (s *Server) Count(ctx context.Context, req *presencev1.CountRequest) (*pres
 
 // IsOnline implements skein.presence.v1.
 func (s *Server) IsOnline(ctx context.Context, req *presencev1.IsOnlineRequest) (*presencev1.IsOnlineResponse, error) {
+	if err := s.rules.checkReported(req.GetTopics()); err != nil {
+		return nil, err
+	}
 	return forward(ctx, s, req, presencev1.PresenceServiceClient.IsOnline)
 }
 
@@ -73,7 +81,7 @@ func (s *Server) Watch(req *presencev1.WatchRequest, stream grpc.ServerStreaming
 	err := errNoInstance
 	for _, instance := range s.instances() {
 		var begun bool
-		if begun, err = relay(req, instance, stream); begun || status.Code(err) != codes.Unavailable {
+		if begun, err = s.relay(req, instance, stream); begun || status.Code(err) != codes.Unavailable {
 			break
 		}
 	}
@@ -81,7 +89,7 @@ func (s *Server) Watch(req *presencev1.WatchRequest, stream grpc.ServerStreaming
 }
 
 // relay forwards the stream of one instance. begun reports whether it had any response.
-func relay(
+func (s *Server) relay(
 	req *presencev1.WatchRequest, instance presencev1.PresenceServiceClient, stream grpc.ServerStreamingServer[presencev1.WatchResponse],
 ) (begun bool, _ error) {
 	ctx, cancel := context.WithCancel(stream.Context())
@@ -94,6 +102,9 @@ func relay(
 		resp, err := from.Recv()
 		if errors.Is(err, io.EOF) {
 			return begun, nil
+		}
+		if err == nil && !begun && len(resp.GetJoins()) == 0 {
+			err = s.rules.explainEmpty(req.GetTopic())
 		}
 		if err != nil {
 			return begun, err

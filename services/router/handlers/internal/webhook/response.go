@@ -109,7 +109,8 @@ var title = regexp.MustCompile(`(?i)<title[^>]*>([^<]+)`)
 // summary describes the body of an error for operators.
 func summary(body []byte) string {
 	if !isPage(body) {
-		return cmp.Or(reason(body), "no message")
+		first, _, _ := bytes.Cut(body, []byte("\n")) // Django sends its traceback as text
+		return cmp.Or(reason(body), reason(first), "no message")
 	}
 	found := title.FindSubmatch(body)
 	if found == nil {

@@ -1,0 +1,124 @@
+package presence
+
+import (
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/occupancy"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// occupancies counts the clients of each user and topic on this edge. It reports the first and
+// the last one to the presence instance that owns the name, and stores the events that this
+// instance creates. It is not safe for concurrent use.
+type occupancies struct {
+	grace time.Duration
+	now   func() time.Time
+	owner func(name string) port // returns nil if the owner is not connected
+	keys  map[occupancy.Key]*occupied
+}
+
+// occupied is the state of a key with clients or with a stored event.
+type occupied struct {
+	clients int
+	until   time.Time // end of the grace time of the clients that have left
+	last    occupancy.Last
+}
+
+func (o *occupancies) at(key occupancy.Key) *occupied {
+	if o.keys[key] == nil {
+		o.keys[key] = &occupied{}
+	}
+	return o.keys[key]
+}
+
+// add counts a client. It ignores a key without a name, as does remove.
+func (o *occupancies) add(key occupancy.Key) {
+	if key.Name == "" {
+		return
+	}
+	k := o.at(key)
+	if k.clients++; k.clients == 1 {
+		o.report(key)
+	}
+}
+
+// remove undoes add. returns is set if the client did not choose to leave.
+func (o *occupancies) remove(key occupancy.Key, returns bool) {
+	k := o.keys[key]
+	if k == nil {
+		return
+	}
+	o.wait(k, returns)
+	if k.clients--; k.clients > 0 {
+		return
+	}
+	o.report(key)
+	if k.last == (occupancy.Last{}) {
+		delete(o.keys, key)
+	}
+}
+
+// wait starts a grace time.
+func (o *occupancies) wait(k *occupied, returns bool) {
+	grace := o.grace
+	if returns {
+		grace = max(grace, occupancy.ReturnTime)
+	}
+	if until := o.now().Add(grace); until.After(k.until) {
+		k.until = until
+	}
+}
+
+// store keeps or deletes a last event for an instance. An event from a previous owner is
+// passed on to the current one.
+func (o *occupancies) store(from port, m *meshv1.Occupancy) {
+	key, last := occupancy.Decode(m)
+	k, owns := o.keys[key], o.owner(key.Name) == from
+	if last == (occupancy.Last{}) {
+		if k != nil && k.clients == 0 && owns {
+			delete(o.keys, key)
+		}
+		return
+	}
+	if k == nil {
+		k = o.at(key)
+		o.wait(k, true) // the edge of its clients may have just ended
+	}
+	if last.Replaces(k.last) {
+		k.last = last
+	}
+	if !owns {
+		o.report(key)
+	}
+}
+
+func (o *occupancies) report(key occupancy.Key) {
+	if p := o.owner(key.Name); p != nil {
+		sendOccupancies(p, o.describe(key))
+	}
+}
+
+// announce reports all keys that an instance owns.
+func (o *occupancies) announce(p port) {
+	var all []*meshv1.Occupancy
+	for key := range o.keys {
+		if o.owner(key.Name) == p {
+			all = append(all, o.describe(key))
+		}
+	}
+	for part := range slices.Chunk(all, stepPresences) {
+		sendOccupancies(p, part...)
+	}
+}
+
+func (o *occupancies) describe(key occupancy.Key) *meshv1.Occupancy {
+	k := o.keys[key]
+	m := occupancy.Encode(key, k.last)
+	m.Present, m.WaitMs = k.clients > 0, max(k.until.Sub(o.now()), 0).Milliseconds()
+	return m
+}
+
+func sendOccupancies(p port, items ...*meshv1.Occupancy) {
+	p.send(&meshv1.TrackStep{Step: &meshv1.TrackStep_Occupancies{Occupancies: &meshv1.Occupancies{Items: items}}})
+}

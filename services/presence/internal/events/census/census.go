@@ -1,0 +1,280 @@
+// Package census decides when a user is online or offline, and when a topic is occupied or
+// empty, for the names that one presence instance owns. It does no I/O, and the caller passes
+// the time. A Census is not safe for concurrent use.
+//
+// Edges report whether they have a client for a key. An event is due when their reports differ
+// from the last event of the key. The edges also store this last event, so a new owner continues
+// where the previous one stopped: a restart causes no event, and loses no change.
+package census
+
+import (
+	"container/list"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/occupancy"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// Limits bound the memory of a census.
+type Limits struct {
+	Keys   int // users and topics; further ones have no events
+	Queued int // events; further ones are created when there is room, if they are still due
+	Ended  int // keys that are remembered after their last event
+}
+
+// DefaultLimits returns the limits of a presence instance.
+func DefaultLimits() Limits { return Limits{Keys: 2_000_000, Queued: 100_000, Ended: 100_000} }
+
+// rememberTime is how long an offline user or an empty topic is remembered. An edge that was cut
+// off still has the event before the last one, which must not count when the edge returns.
+const rememberTime = time.Hour
+
+// Census has the users and topics of one instance.
+type Census struct {
+	limits  Limits
+	fleet   fleet
+	queue   queue
+	keys    map[occupancy.Key]*entry
+	changed map[*entry]struct{} // keys for the next tick
+	ended   list.List           // of *entry without clients and queued events, the oldest first
+	stats   Stats
+}
+
+// Stats are the metrics of a census.
+type Stats struct {
+	Queued    int
+	Delivered uint64
+	QueueFull uint64 // visits that began and ended while the queue was full
+	KeysFull  uint64 // reports that were ignored at the limit of keys
+}
+
+// New returns the census of an instance.
+func New(self ring.Member, limits Limits) *Census {
+	return &Census{
+		limits: limits, fleet: newFleet(self), queue: queue{batch: maxBatch},
+		keys: map[occupancy.Key]*entry{}, changed: map[*entry]struct{}{},
+	}
+}
+
+// Active reports whether the census needs calls of [Census.Tick] and [Census.Listed].
+func (c *Census) Active() bool { return len(c.keys) > 0 || len(c.fleet.keepers) > 0 }
+
+// Stats returns the current metrics.
+func (c *Census) Stats() Stats {
+	s := c.stats
+	s.Queued = c.queue.events
+	return s
+}
+
+// Adopt sets the ready presence instances.
+func (c *Census) Adopt(view ring.Ring) {
+	if c.fleet.adopt(view) {
+		for _, k := range c.keys {
+			c.changed[k] = struct{}{}
+		}
+	}
+}
+
+// Listed sets the edges that a router has.
+func (c *Census) Listed(ids []string, now time.Time) { c.fleet.list(ids, now) }
+
+// Attach starts a stream of an edge.
+func (c *Census) Attach(hello *meshv1.TrackHello, port Port) {
+	c.fleet.attach(hello, port)
+}
+
+// Detach ends a stream. The edge may have ended, so other edges store its events.
+func (c *Census) Detach(port Port, now time.Time) {
+	e := c.fleet.detach(port, now)
+	if e == nil || !c.fleet.serves() {
+		return
+	}
+	for k := range e.keys {
+		c.changed[k] = struct{}{}
+		k.distribute(c.fleet.keepers)
+	}
+}
+
+// Step processes a message of an edge.
+func (c *Census) Step(port Port, step *meshv1.TrackStep, now time.Time) {
+	e := c.fleet.streams[port]
+	if e == nil {
+		return
+	}
+	switch step := step.GetStep().(type) {
+	case *meshv1.TrackStep_Announcing:
+		e.register()
+	case *meshv1.TrackStep_Occupancies:
+		for _, m := range step.Occupancies.GetItems() {
+			c.report(e, m, now)
+		}
+	case *meshv1.TrackStep_Announced:
+		e.registered, e.view = true, step.Announced
+		c.sweep(e)
+	}
+}
+
+func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
+	key, last := occupancy.Decode(m)
+	k := c.keys[key]
+	if k == nil {
+		if len(c.keys) >= c.limits.Keys {
+			c.stats.KeysFull++
+			return
+		}
+		k = &entry{key: key}
+		c.keys[key] = k
+	}
+	c.changed[k] = struct{}{}
+	if last.Replaces(k.last) { // of another owner
+		k.last = last
+		c.queue.remove(k)
+		if !last.Delivered {
+			c.queue.add(k)
+		}
+	}
+	if until := now.Add(time.Duration(m.GetWaitMs()) * time.Millisecond); until.After(k.until) {
+		k.until = until
+	}
+	s := k.shareOf(e)
+	s.round, s.present, s.stored = e.round, m.GetPresent(), last
+	k.visited = k.visited || s.present
+	if !s.present && e.registered {
+		s.stored = occupancy.Last{Time: -1} // unknown: a request to delete the event may have crossed this report
+	}
+}
+
+// sweep removes the keys that an edge has not reported in its latest registration.
+func (c *Census) sweep(e *edge) {
+	for k, s := range e.keys {
+		if s.round < e.round {
+			k.drop(s)
+			c.changed[k] = struct{}{}
+		}
+	}
+}
+
+// Complete returns the reason why reports of edges may be missing, or nil. Until they are
+// complete, the census creates and sends no events.
+func (c *Census) Complete(now time.Time) error { return c.fleet.complete(now) }
+
+// Tick creates the events that are due.
+func (c *Census) Tick(now time.Time) {
+	if c.Complete(now) != nil {
+		return
+	}
+	for _, e := range c.fleet.expire(now) {
+		e.register()
+		c.sweep(e)
+	}
+	for k := range c.changed {
+		c.update(k, now)
+	}
+	if len(c.changed) == 0 {
+		c.changed = map[*entry]struct{}{} // a map does not shrink, and each tick iterates over it
+	}
+	for c.ended.Len() > 0 {
+		k := entryOf(c.ended.Front())
+		if c.ended.Len() <= c.limits.Ended && now.Sub(time.UnixMilli(k.last.Time)) < rememberTime {
+			break
+		}
+		c.forget(k)
+	}
+}
+
+// update processes a changed key. The key stays changed while it waits for the end of its grace
+// time, for room in the queue, or for an edge that stores its event.
+func (c *Census) update(k *entry, now time.Time) {
+	if !c.fleet.owns(k.key) {
+		c.forget(k)
+		return
+	}
+	present := k.present()
+	c.decide(k, present, now)
+	due := present != k.last.Present || k.visited
+	if !due && k.last == (occupancy.Last{}) {
+		c.forget(k)
+		return
+	}
+	if k.distribute(c.fleet.keepers) && !due {
+		delete(c.changed, k)
+	}
+	c.setEnded(k, !due && !present && k.last.Delivered)
+}
+
+// decide creates the next event of a key, if one is due.
+func (c *Census) decide(k *entry, present bool, now time.Time) {
+	gone := !present && !now.Before(k.until) && !c.fleet.recovers(now)
+	begins, ends := !k.last.Present && (present || k.visited), k.last.Present && gone
+	switch {
+	case !begins && !ends:
+	case c.queue.events < c.limits.Queued:
+		k.last = occupancy.Last{Time: max(now.UnixMilli(), k.last.Time+1), Present: begins}
+		c.queue.add(k)
+	case begins && gone:
+		c.stats.QueueFull++
+	default:
+		return
+	}
+	k.visited = false
+}
+
+func (c *Census) setEnded(k *entry, ended bool) {
+	switch {
+	case ended && k.ended == nil:
+		k.ended = c.ended.PushBack(k)
+	case !ended && k.ended != nil:
+		c.ended.Remove(k.ended)
+		k.ended = nil
+	}
+}
+
+// forget removes a key. Edges keep its event if it has a new owner.
+func (c *Census) forget(k *entry) {
+	for len(k.shares) > 0 {
+		if c.fleet.owns(k.key) {
+			k.store(k.shares[0], occupancy.Last{})
+		}
+		k.drop(k.shares[0])
+	}
+	c.queue.remove(k)
+	c.setEnded(k, false)
+	delete(c.changed, k)
+	delete(c.keys, k.key)
+}
+
+// Present returns those users that are online, or those topics that are occupied. This includes
+// the grace time.
+func (c *Census) Present(names []string, areTopics bool) (present []string) {
+	for _, name := range names {
+		if k := c.keys[occupancy.Key{Name: name, IsTopic: areTopics}]; k != nil && (k.last.Present || k.present()) {
+			present = append(present, name)
+		}
+	}
+	return present
+}
+
+// Next returns the events to send. [Census.Sent] must follow before the next call.
+func (c *Census) Next(now time.Time) []Event {
+	if c.queue.events == 0 || c.Complete(now) != nil {
+		return nil
+	}
+	return c.queue.next(c.fleet.owns)
+}
+
+// Sent records whether the backend has acknowledged events.
+func (c *Census) Sent(events []Event, acknowledged bool) {
+	c.queue.resize(len(events), acknowledged)
+	if !acknowledged {
+		return
+	}
+	for _, event := range events {
+		c.stats.Delivered++
+		if k := c.keys[event.Key]; k != nil && c.queue.acknowledge(k, event) {
+			k.last.Delivered = true
+			k.distribute(c.fleet.keepers)
+			c.changed[k] = struct{}{}
+		}
+	}
+}

@@ -1,0 +1,167 @@
+// Package events sends the events about users and topics of one presence instance. Package
+// census decides which events there are, and a router delivers them to the backend.
+package events
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
+	"github.com/skein-mesh/skein/pkg/ring"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/events/census"
+)
+
+// Intervals and timeouts.
+const (
+	tickInterval = 200 * time.Millisecond
+	listTimeout  = time.Second
+	sendTimeout  = 12 * time.Second // longer than the timeout of the router, whose error says more
+	maxBackoff   = 5 * time.Second
+)
+
+// Deps are the dependencies of a sender.
+type Deps struct {
+	Self    cluster.Member
+	Members func() []cluster.Member
+	Conn    func(router cluster.Member) (*grpc.ClientConn, error) // returns a shared connection
+	Log     *slog.Logger
+	Meter   metric.Meter
+}
+
+// Sender runs a census, and sends its events. All methods may be called concurrently.
+type Sender struct {
+	// Static after construction.
+	deps   Deps
+	active chan struct{} // signals that the census needs ticks; capacity 1
+	ticked chan struct{} // signals that there may be events to send; capacity 1
+
+	deciding, sending delay
+
+	mu     sync.Mutex // guards census, which only adds messages to queues
+	census *census.Census
+}
+
+// New returns a sender. It is idle until an edge with events attaches.
+func New(deps Deps) (*Sender, error) {
+	s := &Sender{
+		deps: deps, active: make(chan struct{}, 1), ticked: make(chan struct{}, 1),
+		census: census.New(ring.Member{ID: deps.Self.ID, Incarnation: deps.Self.Incarnation}, census.DefaultLimits()),
+	}
+	return s, s.observe()
+}
+
+// Do calls f with exclusive access to the census.
+func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f(s.census, time.Now())
+	if s.census.Active() {
+		signal(s.active)
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Run creates and sends events until ctx ends.
+func (s *Sender) Run(ctx context.Context) error {
+	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
+	return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send))
+}
+
+// decide gives the census the edges of a router and the time, while it is active.
+func (s *Sender) decide(ctx context.Context) error {
+	router := caller{deps: s.deps, timeout: listTimeout}
+	for await(ctx, s.active) {
+		list, err := meshv1.NewEdgeListServiceClient(&router).ListEdges(ctx, &meshv1.ListEdgesRequest{})
+		s.Do(func(c *census.Census, now time.Time) {
+			if err == nil {
+				c.Listed(list.GetIds(), now)
+				err = c.Complete(now)
+			}
+			c.Tick(now)
+			if !c.Active() {
+				err = nil
+			}
+		})
+		s.deciding.record(ctx, s.deps.Log, err)
+		signal(s.ticked)
+		await(ctx, time.After(tickInterval))
+	}
+	return nil
+}
+
+// send makes one request at a time, which keeps the events of each key in order.
+func (s *Sender) send(ctx context.Context) error {
+	router := caller{deps: s.deps, timeout: sendTimeout}
+	for backoff := tickInterval; ctx.Err() == nil; {
+		var events []census.Event
+		s.Do(func(c *census.Census, now time.Time) { events = c.Next(now) })
+		if len(events) == 0 {
+			s.sending.record(ctx, s.deps.Log, nil)
+			await(ctx, s.ticked)
+			continue
+		}
+		_, err := handlerv1.NewEventServiceClient(&router).HandleEvents(ctx, request(events))
+		s.Do(func(c *census.Census, _ time.Time) { c.Sent(events, err == nil) })
+		s.sending.record(ctx, s.deps.Log, err)
+		if err == nil {
+			backoff = tickInterval
+			continue
+		}
+		await(ctx, time.After(backoff))
+		backoff = min(2*backoff, maxBackoff)
+	}
+	return nil
+}
+
+// await waits for c. It returns false if ctx has ended.
+func await[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-ctx.Done():
+	case <-c:
+	}
+	return ctx.Err() == nil
+}
+
+func request(events []census.Event) *handlerv1.HandleEventsRequest {
+	req := &handlerv1.HandleEventsRequest{}
+	for _, e := range events {
+		m := &handlerv1.OccupancyEvent{Type: typeOf(e), Time: timestamppb.New(time.UnixMilli(e.Time))}
+		if m.Subject = (&handlerv1.OccupancyEvent_User{User: e.Key.Name}); e.Key.IsTopic {
+			m.Subject = &handlerv1.OccupancyEvent_Topic{Topic: e.Key.Name}
+		}
+		// Every instance computes the same id for an event that the edges store.
+		sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s", m.GetType(), e.Time, e.Key.Name))
+		m.Id = fmt.Sprintf("evt_%x", sum[:16])
+		req.Events = append(req.Events, m)
+	}
+	return req
+}
+
+func typeOf(e census.Event) string {
+	switch {
+	case e.Key.IsTopic && e.Present:
+		return "topic.occupied"
+	case e.Key.IsTopic:
+		return "topic.empty"
+	case e.Present:
+		return "user.online"
+	}
+	return "user.offline"
+}
