@@ -59,6 +59,7 @@ func checkPush(req *handlerv1.PushRequest, resp *handlerv1.PushResponse) error {
 	topic := req.GetCaller().GetTopic()
 	return cmp.Or(
 		checkSize(resp),
+		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
 		checkLen("reply.status", len(resp.GetReply().GetStatus()), MaxStatus),
 		checkPayload("reply.response", topic, resp.GetReply().GetResponse()),
 		checkObject("assigns", resp.GetAssigns()),

@@ -156,12 +156,14 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 
 // Push implements skein.handler.v1.
 func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	return forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
-		check: checkPush,
-		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse {
-			return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
-		},
+	resp, err := forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+		check:  checkPush,
+		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
 	})
+	if r := resp.GetRejection(); r != nil {
+		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
+	}
+	return resp, err
 }
 
 // Leave implements skein.handler.v1.

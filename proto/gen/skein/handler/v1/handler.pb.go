@@ -450,7 +450,7 @@ func (x *ConnectResponse) GetAssigns() string {
 	return ""
 }
 
-// Rejection is the reason why a socket, an origin or a join is rejected.
+// Rejection is the reason why a socket, an origin, a join or a push is rejected.
 type Rejection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Reason that the client receives, such as "staff only".
@@ -964,6 +964,9 @@ type PushResponse struct {
 	Stop bool `protobuf:"varint,5,opt,name=stop,proto3" json:"stop,omitempty"`
 	// StopReason is sent to the client as reason in the payload of phx_close, if stop is set.
 	StopReason string `protobuf:"bytes,8,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
+	// Rejection of the push; absent if it is accepted. The client receives an error with the
+	// reason, and all other fields are ignored.
+	Rejection *Rejection `protobuf:"bytes,9,opt,name=rejection,proto3" json:"rejection,omitempty"`
 	// Presence changes the presence of the channel.
 	//
 	// Types that are valid to be assigned to Presence:
@@ -1045,6 +1048,13 @@ func (x *PushResponse) GetStopReason() string {
 		return x.StopReason
 	}
 	return ""
+}
+
+func (x *PushResponse) GetRejection() *Rejection {
+	if x != nil {
+		return x.Rejection
+	}
+	return nil
 }
 
 func (x *PushResponse) GetPresence() isPushResponse_Presence {
@@ -1516,7 +1526,7 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\x06caller\x18\x01 \x01(\v2\x18.skein.handler.v1.CallerR\x06caller\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
 	"\apayload\x18\x03 \x01(\v2\x19.skein.payload.v1.PayloadR\apayload\x12\x10\n" +
-	"\x03ref\x18\x04 \x01(\tR\x03ref\"\xf1\x02\n" +
+	"\x03ref\x18\x04 \x01(\tR\x03ref\"\xac\x03\n" +
 	"\fPushResponse\x12-\n" +
 	"\x05reply\x18\x01 \x01(\v2\x17.skein.handler.v1.ReplyR\x05reply\x12\x18\n" +
 	"\aassigns\x18\x02 \x01(\tR\aassigns\x12/\n" +
@@ -1526,7 +1536,8 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"broadcasts\x12\x12\n" +
 	"\x04stop\x18\x05 \x01(\bR\x04stop\x12\x1f\n" +
 	"\vstop_reason\x18\b \x01(\tR\n" +
-	"stopReason\x122\n" +
+	"stopReason\x129\n" +
+	"\trejection\x18\t \x01(\v2\x1b.skein.handler.v1.RejectionR\trejection\x122\n" +
 	"\x05track\x18\x06 \x01(\v2\x1a.skein.handler.v1.PresenceH\x00R\x05track\x125\n" +
 	"\auntrack\x18\a \x01(\v2\x19.skein.handler.v1.UntrackH\x00R\auntrackB\n" +
 	"\n" +
@@ -1628,29 +1639,30 @@ var file_skein_handler_v1_handler_proto_depIdxs = []int32{
 	14, // 18: skein.handler.v1.PushResponse.reply:type_name -> skein.handler.v1.Reply
 	9,  // 19: skein.handler.v1.PushResponse.pushes:type_name -> skein.handler.v1.Event
 	15, // 20: skein.handler.v1.PushResponse.broadcasts:type_name -> skein.handler.v1.Broadcast
-	10, // 21: skein.handler.v1.PushResponse.track:type_name -> skein.handler.v1.Presence
-	13, // 22: skein.handler.v1.PushResponse.untrack:type_name -> skein.handler.v1.Untrack
-	23, // 23: skein.handler.v1.Reply.response:type_name -> skein.payload.v1.Payload
-	9,  // 24: skein.handler.v1.Broadcast.event:type_name -> skein.handler.v1.Event
-	6,  // 25: skein.handler.v1.LeaveRequest.caller:type_name -> skein.handler.v1.Caller
-	0,  // 26: skein.handler.v1.LeaveRequest.reason:type_name -> skein.handler.v1.LeaveReason
-	2,  // 27: skein.handler.v1.CheckOriginRequest.info:type_name -> skein.handler.v1.ConnectInfo
-	5,  // 28: skein.handler.v1.CheckOriginResponse.rejection:type_name -> skein.handler.v1.Rejection
-	3,  // 29: skein.handler.v1.ChannelHandler.Connect:input_type -> skein.handler.v1.ConnectRequest
-	7,  // 30: skein.handler.v1.ChannelHandler.Join:input_type -> skein.handler.v1.JoinRequest
-	11, // 31: skein.handler.v1.ChannelHandler.Push:input_type -> skein.handler.v1.PushRequest
-	16, // 32: skein.handler.v1.ChannelHandler.Leave:input_type -> skein.handler.v1.LeaveRequest
-	18, // 33: skein.handler.v1.ChannelHandler.CheckOrigin:input_type -> skein.handler.v1.CheckOriginRequest
-	4,  // 34: skein.handler.v1.ChannelHandler.Connect:output_type -> skein.handler.v1.ConnectResponse
-	8,  // 35: skein.handler.v1.ChannelHandler.Join:output_type -> skein.handler.v1.JoinResponse
-	12, // 36: skein.handler.v1.ChannelHandler.Push:output_type -> skein.handler.v1.PushResponse
-	17, // 37: skein.handler.v1.ChannelHandler.Leave:output_type -> skein.handler.v1.LeaveResponse
-	19, // 38: skein.handler.v1.ChannelHandler.CheckOrigin:output_type -> skein.handler.v1.CheckOriginResponse
-	34, // [34:39] is the sub-list for method output_type
-	29, // [29:34] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	5,  // 21: skein.handler.v1.PushResponse.rejection:type_name -> skein.handler.v1.Rejection
+	10, // 22: skein.handler.v1.PushResponse.track:type_name -> skein.handler.v1.Presence
+	13, // 23: skein.handler.v1.PushResponse.untrack:type_name -> skein.handler.v1.Untrack
+	23, // 24: skein.handler.v1.Reply.response:type_name -> skein.payload.v1.Payload
+	9,  // 25: skein.handler.v1.Broadcast.event:type_name -> skein.handler.v1.Event
+	6,  // 26: skein.handler.v1.LeaveRequest.caller:type_name -> skein.handler.v1.Caller
+	0,  // 27: skein.handler.v1.LeaveRequest.reason:type_name -> skein.handler.v1.LeaveReason
+	2,  // 28: skein.handler.v1.CheckOriginRequest.info:type_name -> skein.handler.v1.ConnectInfo
+	5,  // 29: skein.handler.v1.CheckOriginResponse.rejection:type_name -> skein.handler.v1.Rejection
+	3,  // 30: skein.handler.v1.ChannelHandler.Connect:input_type -> skein.handler.v1.ConnectRequest
+	7,  // 31: skein.handler.v1.ChannelHandler.Join:input_type -> skein.handler.v1.JoinRequest
+	11, // 32: skein.handler.v1.ChannelHandler.Push:input_type -> skein.handler.v1.PushRequest
+	16, // 33: skein.handler.v1.ChannelHandler.Leave:input_type -> skein.handler.v1.LeaveRequest
+	18, // 34: skein.handler.v1.ChannelHandler.CheckOrigin:input_type -> skein.handler.v1.CheckOriginRequest
+	4,  // 35: skein.handler.v1.ChannelHandler.Connect:output_type -> skein.handler.v1.ConnectResponse
+	8,  // 36: skein.handler.v1.ChannelHandler.Join:output_type -> skein.handler.v1.JoinResponse
+	12, // 37: skein.handler.v1.ChannelHandler.Push:output_type -> skein.handler.v1.PushResponse
+	17, // 38: skein.handler.v1.ChannelHandler.Leave:output_type -> skein.handler.v1.LeaveResponse
+	19, // 39: skein.handler.v1.ChannelHandler.CheckOrigin:output_type -> skein.handler.v1.CheckOriginResponse
+	35, // [35:40] is the sub-list for method output_type
+	30, // [30:35] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_skein_handler_v1_handler_proto_init() }
