@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/skein-mesh/skein/internal/follow"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -58,106 +59,43 @@ func (s *Server) History(ctx context.Context, req *routerv1.HistoryRequest) (*ro
 		return nil, bad.err()
 	}
 	size := cmp.Or(req.GetPageSize(), defaultPageSize)
-	read := &meshv1.ReadHistoryRequest{Topic: req.GetTopic(), Epoch: since.Epoch, Offset: since.Offset}
-	if since.Epoch == 0 {
-		read.Latest = size
-	}
-	page, err := s.histories.Read(ctx, read)
+	page, err := s.read(ctx, req.GetTopic(), since, size)
 	if err != nil {
 		return nil, err
 	}
-	messages := page.GetMessages()
-	if !page.GetComplete() {
-		messages = nil // the caller has to reload, and continues after the cursor
+	resp := &routerv1.HistoryResponse{Recovered: page.recovered, Cursor: page.head.String()}
+	if !page.recovered { // the caller has to reload, and continues after the cursor
+		return resp, nil
 	}
-	messages = messages[:min(len(messages), int(size))]
-	last := channel.Position{Epoch: page.GetEpoch(), Offset: page.GetOffset()}
-	resp := &routerv1.HistoryResponse{Recovered: page.GetComplete(), Cursor: last.String()}
-	for _, b := range messages {
-		resp.Messages = append(resp.Messages, message(b))
-		resp.Cursor = positionOf(b).String()
+	for _, e := range page.entries[:min(len(page.entries), int(size))] {
+		resp.Messages = append(resp.Messages, message(e.Message))
+		resp.Cursor, resp.More = e.At.String(), e.At != page.head
 	}
-	resp.More = resp.GetCursor() != last.String()
 	return resp, nil
 }
 
-// resumedTopic is a topic that a subscription requested with a cursor.
-type resumedTopic struct {
-	name string
-	last channel.Position // of the last message that was sent
+// page is a part of a history.
+type page struct {
+	entries   []entry
+	head      channel.Position
+	recovered bool
 }
 
-// send sends messages that follow the last one.
-func (t *resumedTopic) send(stream routerv1.RouterService_SubscribeServer, messages ...*meshv1.Broadcast) error {
-	for _, b := range messages {
-		if err := sendMessage(stream, b); err != nil {
-			return err
-		}
-		t.last = positionOf(b)
+// read returns messages after a position. For the zero position, it returns the latest ones.
+func (s *Server) read(ctx context.Context, topic string, since channel.Position, latest uint32) (page, error) {
+	req := &meshv1.ReadHistoryRequest{Topic: topic, Epoch: since.Epoch, Offset: since.Offset}
+	if since.Epoch == 0 {
+		req.Latest = latest
 	}
-	return nil
-}
-
-// resume begins a topic after a position, or now if it is zero. It sends what the
-// subscriber has missed.
-func (s *Server) resume(stream routerv1.RouterService_SubscribeServer, topic string, since channel.Position) (*resumedTopic, error) {
-	t := &resumedTopic{name: topic, last: since}
-	page, err := s.readAfter(stream.Context(), t)
+	resp, err := s.histories.Read(ctx, req)
 	if err != nil {
-		return nil, err
+		return page{}, err
 	}
-	missed := page.GetMessages()
-	if since.Epoch == 0 || !page.GetComplete() {
-		t.last, missed = channel.Position{Epoch: page.GetEpoch(), Offset: page.GetOffset()}, nil
+	p := page{head: channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}}
+	var first channel.Position
+	for _, b := range resp.GetMessages() {
+		p.entries, first = append(p.entries, entryOf(b)), cmp.Or(first, positionOf(b))
 	}
-	err = stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{
-		Topic: topic, Recovered: page.GetComplete(), Cursor: t.last.String(),
-	}}})
-	if err == nil {
-		err = t.send(stream, missed...)
-	}
-	if err == nil {
-		err = s.catchUp(stream, t, page.GetOffset()) // the subscription delivers all later messages
-	}
-	return t, err
-}
-
-func (s *Server) readAfter(ctx context.Context, t *resumedTopic) (*meshv1.ReadHistoryResponse, error) {
-	return s.histories.Read(ctx, &meshv1.ReadHistoryRequest{Topic: t.name, Epoch: t.last.Epoch, Offset: t.last.Offset})
-}
-
-// catchUp reads and sends messages up to an offset, and possibly later ones.
-func (s *Server) catchUp(stream routerv1.RouterService_SubscribeServer, t *resumedTopic, offset uint64) error {
-	for t.last.Offset < offset {
-		page, err := s.readAfter(stream.Context(), t)
-		if err != nil {
-			return err
-		}
-		if !page.GetComplete() || len(page.GetMessages()) == 0 {
-			return errInterrupted
-		}
-		if err := t.send(stream, page.GetMessages()...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// deliver sends a message that the subscription received, unless it was sent already.
-// While the owner changes, messages of two routers can arrive in the wrong order; deliver
-// then reads the missing ones.
-func (s *Server) deliver(stream routerv1.RouterService_SubscribeServer, t *resumedTopic, b *meshv1.Broadcast) error {
-	at := positionOf(b)
-	if at.Epoch != t.last.Epoch {
-		return errInterrupted
-	}
-	if at.Offset > t.last.Offset {
-		if err := s.catchUp(stream, t, at.Offset-1); err != nil {
-			return err
-		}
-	}
-	if at.Offset <= t.last.Offset {
-		return nil
-	}
-	return t.send(stream, b)
+	p.recovered = follow.Recovered(since, first, p.head)
+	return p, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -123,12 +124,14 @@ func explain(o exchange.Outcome) *status.Status {
 	switch {
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
 		return nil
+	case o.Error == meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
+		return failure(codes.InvalidArgument, notPublished, o.Reason)
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
 		return failure(codes.ResourceExhausted, notPublished, "a queue to the owner of the topic is full")
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE && !o.Uncertain:
-		return failure(codes.Unavailable, notPublished, "the owner of the topic is unreachable")
+		return failure(codes.Unavailable, notPublished, cmp.Or(o.Reason, "the owner of the topic is unreachable"))
 	}
-	return failure(codes.Unavailable, maybePublished, "the owner of the topic failed before it responded")
+	return failure(codes.Unavailable, maybePublished, cmp.Or(o.Reason, "the owner of the topic failed before it responded"))
 }
 
 func publishError(s *status.Status) *routerv1.PublishError {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -24,14 +24,11 @@ const maxPatterns = 1000
 // error and has to subscribe again, because it would not notice missing messages.
 func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
 	filters, bad := filtersOf(req)
-	since, invalid := s.cursorsOf(req)
+	resumed, invalid := s.feedsOf(req)
 	if bad = append(bad, invalid...); bad != nil {
 		return bad.err()
 	}
-	sub := &subscriber{
-		out: queue.New(s.config.QueueBytes, broadcastCost), pending: len(filters), established: make(chan struct{}), ended: make(chan struct{}),
-		resumed: map[string]*resumedTopic{},
-	}
+	sub := newSubscriber(s.config.QueueBytes, len(filters), resumed)
 	var handles []*exchange.Subscription
 	defer func() {
 		for _, h := range handles {
@@ -59,18 +56,18 @@ func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.Route
 	if err != nil {
 		return err
 	}
-	for topic, at := range since {
-		if sub.resumed[topic], err = s.resume(stream, topic, at); err != nil {
+	for _, f := range resumed {
+		if err := s.resume(stream, f); err != nil {
 			return err
 		}
 	}
 	return s.run(sub, stream)
 }
 
-// cursorsOf returns the cursors of a request by topic. The zero position begins now.
-func (s *Server) cursorsOf(req *routerv1.SubscribeRequest) (map[string]channel.Position, problems) {
+// feedsOf returns the topics of a request that have a cursor. The zero position begins now.
+func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 	var bad problems
-	since := map[string]channel.Position{}
+	since := map[string]*feed{}
 	for i, t := range req.GetTopics() {
 		if t.Since == nil {
 			continue
@@ -81,9 +78,9 @@ func (s *Server) cursorsOf(req *routerv1.SubscribeRequest) (map[string]channel.P
 			invalid = badField(field, "requires one topic with a history as pattern, got %q", t.GetPattern())
 		}
 		bad = append(bad, invalid...)
-		since[t.GetPattern()] = at
+		since[t.GetPattern()] = newFeed(t.GetPattern(), at, true)
 	}
-	return since, bad
+	return slices.Collect(maps.Values(since)), bad
 }
 
 // ended returns the reason why the context of a stream ended, as a status.
@@ -94,12 +91,6 @@ func ended(ctx context.Context) error {
 	}
 	return status.FromContextError(cause).Err()
 }
-
-// Errors that end a subscription while the caller and this router are running.
-var (
-	errSlow        = status.Error(codes.ResourceExhausted, "the subscriber is too slow, messages were lost: subscribe again")
-	errInterrupted = status.Error(codes.Aborted, "the connection to another router was interrupted, messages may be lost: subscribe again")
-)
 
 // filtersOf returns filters of which at most one matches a topic.
 func filtersOf(req *routerv1.SubscribeRequest) ([]exchange.Filter, problems) {
@@ -146,54 +137,10 @@ func distinct(filters []exchange.Filter) []exchange.Filter {
 	return kept
 }
 
-// subscriber is one call of Subscribe. It implements [exchange.Sink].
-type subscriber struct {
-	out         *queue.Queue[*meshv1.Broadcast]
-	established chan struct{}            // closed when every router has received all filters
-	ended       chan struct{}            // closed when messages may be missing
-	resumed     map[string]*resumedTopic // owned by the goroutine of the call
-
-	// Guarded by the exchange's lock.
-	pending int   // filters that not all routers have received
-	reason  error // set before ended is closed
-}
-
-// Deliver implements [exchange.Sink].
-func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
-	if s.reason != nil {
-		return false
-	}
-	if s.pending > 0 { // lost broadcasts are reported only after Established
-		return true
-	}
-	if s.out.Push(b) != nil {
-		s.end(errSlow)
-		return false
-	}
-	return true
-}
-
-// Interrupted implements [exchange.Sink].
-func (s *subscriber) Interrupted() { s.end(errInterrupted) }
-
-func (s *subscriber) end(reason error) {
-	if s.reason == nil {
-		s.reason = reason
-		close(s.ended)
-	}
-}
-
-// Established implements [exchange.Sink].
-func (s *subscriber) Established() {
-	if s.pending--; s.pending == 0 {
-		close(s.established)
-	}
-}
-
 // run sends the messages of a subscription until it ends.
 func (s *Server) run(sub *subscriber, stream routerv1.RouterService_SubscribeServer) error {
 	ctx := stream.Context()
-	var batch []*meshv1.Broadcast
+	var batch []delivery
 	for {
 		select {
 		case <-ctx.Done():
@@ -203,12 +150,13 @@ func (s *Server) run(sub *subscriber, stream routerv1.RouterService_SubscribeSer
 		case <-sub.out.Ready():
 		}
 		batch = sub.out.Take(batch)
-		for _, b := range batch {
+		for _, d := range batch {
 			var err error
-			if t := sub.resumed[b.GetTopic()]; t != nil {
-				err = s.deliver(stream, t, b)
+			if d.feed != nil {
+				d.feed.add(d.entry)
+				err = s.flush(stream, d.feed)
 			} else {
-				err = sendMessage(stream, b)
+				err = sendMessage(stream, d.Message)
 			}
 			if err != nil {
 				return err
@@ -219,8 +167,4 @@ func (s *Server) run(sub *subscriber, stream routerv1.RouterService_SubscribeSer
 
 func sendMessage(stream routerv1.RouterService_SubscribeServer, b *meshv1.Broadcast) error {
 	return stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: message(b)}})
-}
-
-func broadcastCost(b *meshv1.Broadcast) int {
-	return 64 + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
 }

@@ -1,0 +1,120 @@
+package api
+
+import (
+	"maps"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/queue"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
+)
+
+// Errors that end a subscription while the caller and this router are running.
+var (
+	errSlow        = status.Error(codes.ResourceExhausted, "the subscriber is too slow, messages were lost: subscribe again")
+	errInterrupted = status.Error(codes.Aborted, "the connection to another router, site or the history store was interrupted, messages may be lost: subscribe again")
+)
+
+// maxFeeds is the number of topics after which a subscription forgets their positions, because a
+// prefix can match any number of them.
+const maxFeeds = 50_000
+
+// subscriber queues the messages of one call of Subscribe. It implements [exchange.Sink].
+type subscriber struct {
+	out         *queue.Queue[delivery]
+	established chan struct{} // closed when every router has received all filters
+	ended       chan struct{} // closed when messages may be missing
+
+	mu      sync.Mutex       // guards the fields below
+	pending int              // filters that not all routers have received
+	reason  error            // set before ended is closed
+	feeds   map[string]*feed // topics with a cursor, and those that had a message with a position
+}
+
+var _ fanout.Follower = (*subscriber)(nil)
+
+// delivery is a message or a position, with the feed of its topic if it has one.
+type delivery struct {
+	entry
+	feed *feed
+}
+
+func newSubscriber(queueBytes, filters int, resumed []*feed) *subscriber {
+	s := &subscriber{
+		out:         queue.New(queueBytes, func(d delivery) int { return 64 + d.Bytes }),
+		established: make(chan struct{}), ended: make(chan struct{}), pending: filters, feeds: map[string]*feed{},
+	}
+	for _, f := range resumed {
+		s.feeds[f.topic] = f
+	}
+	return s
+}
+
+// Deliver implements [exchange.Sink].
+func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending > 0 { // lost broadcasts are reported only after Established
+		return true
+	}
+	f := s.feeds[b.GetTopic()]
+	if f == nil && b.GetEpoch() != 0 {
+		if len(s.feeds) >= maxFeeds {
+			maps.DeleteFunc(s.feeds, func(_ string, f *feed) bool { return !f.resumes })
+		}
+		f = newFeed(b.GetTopic(), positionOf(b), false)
+		s.feeds[f.topic] = f
+	}
+	return s.push(delivery{entryOf(b), f})
+}
+
+// Announce implements [fanout.Follower]. Without a feed, it is unknown which messages of the
+// history belong to this subscription.
+func (s *subscriber) Announce(topic string, at channel.Position) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch f := s.feeds[topic]; {
+	case s.pending > 0:
+	case f == nil && at.Epoch == 0:
+		s.end(errInterrupted)
+	case f != nil && at.Epoch != 0 && at != f.queued:
+		s.push(delivery{entry{At: at, Announcement: true}, f})
+	}
+}
+
+func (s *subscriber) push(d delivery) bool {
+	if s.reason == nil && s.out.Push(d) != nil {
+		s.end(errSlow)
+	}
+	if d.feed != nil {
+		d.feed.queued = d.At
+	}
+	return s.reason == nil
+}
+
+// Interrupted implements [exchange.Sink].
+func (s *subscriber) Interrupted() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.end(errInterrupted)
+}
+
+func (s *subscriber) end(reason error) {
+	if s.reason == nil {
+		s.reason = reason
+		close(s.ended)
+	}
+}
+
+// Established implements [exchange.Sink].
+func (s *subscriber) Established() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pending--; s.pending == 0 {
+		close(s.established)
+	}
+}
