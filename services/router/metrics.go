@@ -5,6 +5,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
 )
 
 // queues is implemented by the parts of a router that have send queues.
@@ -34,7 +35,8 @@ func observe(meter metric.Meter, x *exchange.Exchange, edges, peers queues) erro
 	epochs := all.Counter("skein.router.history.epochs", "", "histories that began; clients that resume an earlier one of the same topic have to reload")
 	lostHistories := all.Counter("skein.router.history.lost", "", "histories that no other router accepted in time when their owner changed")
 	histories := all.Gauge("skein.router.histories", "", "topics whose history this router keeps")
-	historyBytes := all.Gauge("skein.router.history.bytes", "", "bytes of the messages in these histories")
+	historyBytes := all.Gauge("skein.router.history.bytes", "", "memory of these histories, with their keys and positions")
+	evicted := all.Counter("skein.router.history.evicted", "", "messages that were removed early, because the histories reached history-memory")
 	return all.Observe(func(o metric.Observer) {
 		s := x.Stats()
 		for source, n := range s.Publishes {
@@ -59,6 +61,7 @@ func observe(meter metric.Meter, x *exchange.Exchange, edges, peers queues) erro
 		metrics.Int(o, queue, sum(peers.Queued()), "to", "router")
 		metrics.Int(o, epochs, s.Epochs)
 		metrics.Int(o, lostHistories, s.LostHistories)
+		metrics.Int(o, evicted, s.Evicted)
 		metrics.Int(o, histories, s.Histories)
 		metrics.Int(o, historyBytes, s.HistoryBytes)
 	})

@@ -143,7 +143,7 @@ func (o *Owners) InboundDown(id string) { delete(o.releases, id) }
 // Orders reports whether a peer may order messages. A router that is joining or has left as
 // planned does not.
 func (o *Owners) Orders(id string) bool {
-	return o.Ring.Has(id) || o.releases[id].view != o.Ring.Hash() && o.ownedEarlier(id)
+	return o.Ring.Has(id) || o.releases[id] != release{view: o.Ring.Hash()} && o.ownedEarlier(id)
 }
 
 // Agreed reports whether all connected owners have adopted the current view.

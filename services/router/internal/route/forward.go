@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -86,7 +87,7 @@ func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 // repeatable reports whether the owner ignores f if it has ordered it already.
 func (f *Forward) repeatable() bool { return len(f.GetKey()) > 0 }
 
-// end reports the outcome of f, or buffers f again before all other publishes of its topic.
+// end reports the outcome of f, or buffers f again before the later publishes of its topic.
 func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 	if f.traced != nil {
 		f.traced(o)
@@ -102,7 +103,8 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 	}
 	t.c.Budget.Force(f.Request)
 	t.waiting.Add(1)
-	f.queue.buffered = slices.Insert(f.queue.buffered, 0, f.waiting)
+	i, _ := slices.BinarySearchFunc(f.queue.buffered, f.number, func(w waiting, number uint64) int { return cmp.Compare(w.number, number) })
+	f.queue.buffered = slices.Insert(f.queue.buffered, i, f.waiting)
 	t.c.Wake()
 }
 
@@ -110,17 +112,9 @@ func (t *Table) end(f *Forward, o publish.Outcome, again bool) {
 func (t *Table) LinkDown(id string) {
 	lost, failed := t.links[id].pending, publish.Outcome{Error: publish.Unavailable, Uncertain: true}
 	delete(t.links, id)
-	seqs := slices.Sorted(maps.Keys(lost))
-	for _, seq := range slices.Backward(seqs) {
-		if f := lost[seq]; f.repeatable() {
-			t.end(f, failed, true)
-		}
-	}
-	for _, seq := range seqs {
-		if f := lost[seq]; !f.repeatable() {
-			t.end(f, failed, false)
-			t.store(f.queue)
-		}
+	for _, seq := range slices.Sorted(maps.Keys(lost)) {
+		t.end(lost[seq], failed, lost[seq].repeatable())
+		t.store(lost[seq].queue)
 	}
 }
 

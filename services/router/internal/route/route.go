@@ -66,6 +66,7 @@ type queue struct {
 	group       int
 	target      string // owner that received the unacknowledged forwards
 	outstanding int
+	arrivals    uint64
 	buffered    []waiting // from edges, backends and sites
 	parked      []waiting // from peers
 }
@@ -73,6 +74,7 @@ type queue struct {
 type waiting struct {
 	publish.Request
 
+	number uint64    // in the order of arrival at its queue
 	since  time.Time // when it was buffered first; zero if it never was
 	reason string    // why the last attempt failed
 }
@@ -92,12 +94,13 @@ func (t *Table) Route(r publish.Request, fromPeer bool) {
 	if q == nil {
 		q = &queue{topic: topic, group: r.Group}
 	}
-	switch {
+	q.arrivals++
+	switch w := (waiting{Request: r, number: q.arrivals}); {
 	case fromPeer:
 		t.Counts.Parked.Add(1)
-		t.buffer(&q.parked, r)
-	case len(q.buffered) > 0 || !t.send(q, waiting{Request: r}):
-		t.buffer(&q.buffered, r)
+		t.buffer(&q.parked, w)
+	case len(q.buffered) > 0 || !t.send(q, w):
+		t.buffer(&q.buffered, w)
 	}
 	t.store(q)
 }
@@ -121,14 +124,15 @@ func (t *Table) send(q *queue, w waiting) bool {
 	return true
 }
 
-func (t *Table) buffer(list *[]waiting, r publish.Request) {
-	if !t.c.Budget.Take(r) {
-		t.c.Done(r, publish.Outcome{Error: publish.Overloaded})
+func (t *Table) buffer(list *[]waiting, w waiting) {
+	if !t.c.Budget.Take(w.Request) {
+		t.c.Done(w.Request, publish.Outcome{Error: publish.Overloaded})
 		return
 	}
 	t.Counts.Buffered.Add(1)
 	t.waiting.Add(1)
-	*list = append(*list, waiting{Request: r, since: t.c.Now()})
+	w.since = t.c.Now()
+	*list = append(*list, w)
 	t.c.Wake()
 }
 

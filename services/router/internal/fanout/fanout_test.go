@@ -1,0 +1,124 @@
+package fanout
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+// recorder is an edge stream, a link and a sink.
+type recorder struct {
+	Stream
+
+	full bool
+	got  []string
+}
+
+func (r *recorder) Deliver(b *meshv1.Broadcast) bool {
+	if !r.full {
+		r.got = append(r.got, fmt.Sprint(b.GetEvent(), "@", b.GetOffset()))
+	}
+	return !r.full
+}
+func (*recorder) Forward(*meshv1.Publish) bool { return true }
+func (*recorder) Established()                 {}
+func (r *recorder) Interrupted()               { r.got = append(r.got, "interrupted") }
+func (r *recorder) String() string             { return strings.Join(r.got, " ") }
+
+func (r *recorder) Control(m *meshv1.PeerRequest) {
+	if m.GetMissed() {
+		r.Interrupted()
+	}
+}
+
+type follower struct{ *recorder }
+
+func (f follower) Announce(topic string, at channel.Position) { f.Deliver(head(topic, at)) }
+
+func newAudience(p peers.Set) Audience {
+	m := ownership.NewMembers("self", p)
+	m.Set([]*meshv1.Member{{Id: "self", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY}})
+	return NewAudience(m, ownership.NewOwners("self", p), p)
+}
+
+func TestEdgeWithAFullQueueReceivesTheLastPosition(t *testing.T) {
+	a, stream := newAudience(nil), &recorder{full: true}
+	a.Edges.Attach(&meshv1.Hello{Id: "e"}, stream)
+	a.Edges.Sync()
+	for offset := range uint64(3) {
+		if c := a.Deliver(ring.Group("t"), &meshv1.Broadcast{Topic: "t", Event: "e", Epoch: 1, Offset: offset + 1}, false); c != (Count{Floods: 1, FullEdges: 1}) {
+			t.Errorf("%+v", c)
+		}
+	}
+	for _, stream.full = range []bool{true, false, false} {
+		a.Edges.Tick(time.Time{})
+	}
+	if stream.String() != "@3" {
+		t.Errorf("got %q", stream)
+	}
+}
+
+func TestOnlyBackendsThatCannotRepairAreInterrupted(t *testing.T) {
+	gap := func(logged bool) func(Audience) {
+		return func(a Audience) { a.Interrupt(ring.Group("t"), func(string) bool { return logged }) }
+	}
+	for name, c := range map[string]struct {
+		filter           Filter
+		happens          func(Audience)
+		following, other string
+	}{
+		"a head":                 {Filter{"", true}, func(a Audience) { a.Announce("t", channel.Position{Epoch: 1, Offset: 7}) }, "@7", ""},
+		"a doubt":                {Filter{"", true}, func(a Audience) { a.Doubt("t") }, "@0", "interrupted"},
+		"a gap":                  {Filter{"t", false}, gap(false), "interrupted", "interrupted"},
+		"a gap in another group": {Filter{"u", false}, gap(false), "", ""},
+		"a gap that a log fills": {Filter{"t", false}, gap(true), "@0", "interrupted"},
+		"the same for a prefix":  {Filter{"t", true}, gap(true), "interrupted", "interrupted"},
+	} {
+		var sink, plain, current, earlier recorder
+		a := newAudience(peers.Set{"current": {Link: &current, Hello: &meshv1.Hello{Histories: &meshv1.HistoryRules{}}}, "earlier": {Link: &earlier}})
+		a.Backends.Subscribe(c.filter, follower{&sink})
+		a.Backends.Subscribe(c.filter, &plain)
+		a.Backends.Establish()
+		topics, prefixes := c.filter.names()
+		for id := range a.Routers.peers {
+			a.Routers.Change(id, &meshv1.Subscriptions{Topics: topics, Prefixes: prefixes})
+		}
+		c.happens(a)
+		got := [...]string{sink.String(), current.String(), plain.String(), earlier.String()}
+		if want := [...]string{c.following, c.following, c.other, c.other}; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestIndexMatchesLikeAList(t *testing.T) {
+	name := rapid.StringMatching("[ab]{0,3}")
+	rapid.Check(t, func(t *rapid.T) {
+		var x index[Filter]
+		added := map[Filter]bool{}
+		for range 30 {
+			f := Filter{name.Draw(t, "name"), rapid.Bool().Draw(t, "prefix")}
+			if added[f] = !added[f]; added[f] {
+				x.add(f, f)
+			} else {
+				x.remove(f, f)
+			}
+		}
+		topic, got := name.Draw(t, "topic"), map[Filter]bool{}
+		x.match(topic, func(f Filter) { got[f] = !got[f] })
+		for f, is := range added {
+			if want := is && (f.Name == topic || f.Prefix && strings.HasPrefix(topic, f.Name)); got[f] != want {
+				t.Fatalf("%+v matches %q: %v", f, topic, got[f])
+			}
+		}
+	})
+}

@@ -1,0 +1,21 @@
+package peers
+
+import (
+	"testing"
+	"time"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+func TestPeerStaysUntilBothStreamsEnd(t *testing.T) {
+	s := Set{}
+	s.SetLink("b", struct{ Link }{}, time.Time{})
+	s.SetInbound("b", &meshv1.Hello{})
+	s.SetEdges("b", Edges{"e": 1})
+	if s.SetInbound("b", nil); s["b"].Link == nil || s["b"].Edges != nil {
+		t.Errorf("with only a link: %+v", s)
+	}
+	if s.SetLink("b", nil, time.Time{}); len(s) != 0 {
+		t.Errorf("without streams: %+v", s)
+	}
+}

@@ -1,0 +1,93 @@
+package route
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// rig is the table of router "a" with a link to "b". It records what happens to each publish.
+type rig struct {
+	*Table
+	peers.Link
+
+	now     time.Time
+	blocked bool // the log is not ready
+	trace   []string
+}
+
+func (r *rig) Forward(p *meshv1.Publish) bool {
+	r.trace = append(r.trace, "forward:"+p.GetBroadcast().GetEvent())
+	return true
+}
+
+func newRig() *rig {
+	r := &rig{now: time.Unix(1e9, 0)}
+	r.Table = New(Config{
+		Owners: ownership.NewOwners("a", nil), Peers: peers.Set{"b": {Link: r}}, Budget: &publish.Budget{Limit: 1 << 20},
+		Now: func() time.Time { return r.now }, Wake: func() {},
+		HasHistory: func(string) bool { return true }, LogReady: func(string) bool { return !r.blocked },
+		Trace: func(b *meshv1.Broadcast, _ string) (*meshv1.Broadcast, func(publish.Outcome)) { return b, nil },
+		Order: func(p publish.Request) { r.trace = append(r.trace, "order:"+p.GetBroadcast().GetEvent()) },
+		Done: func(p publish.Request, o publish.Outcome) {
+			r.trace = append(r.trace, map[bool]string{true: "ok:", false: "failed:"}[o.Error == publish.Accepted]+p.GetBroadcast().GetEvent()+o.Reason)
+		},
+	})
+	r.LinkUp("b")
+	return r
+}
+
+func (r *rig) play(step string) {
+	switch verb, arg, _ := strings.Cut(step, ":"); verb {
+	case "owner":
+		r.c.Owners.Adopt(ring.New(ring.Member{ID: arg}), r.now)
+	case "edge", "peer":
+		r.Route(publish.Request{Publish: &meshv1.Publish{Key: []byte(arg), Broadcast: &meshv1.Broadcast{Topic: "t", Event: arg}}}, verb == "peer")
+	case "block", "ready":
+		r.blocked = verb == "block"
+	case "cut":
+		r.LinkDown("b")
+	case "wait":
+		r.now = r.now.Add(BufferTimeout)
+		r.Expire(r.now)
+	default:
+		seq, _ := strconv.ParseUint(arg, 10, 64)
+		r.Acknowledged(r.Take("b", r, seq), map[string]*meshv1.PublishAck{
+			"ack": {}, "moved": {Error: publish.Unavailable}, "refuse": {Error: publish.Unavailable, Reason: "(OOM)"},
+		}[verb])
+	}
+	r.Drain()
+}
+
+func TestPublishesKeepTheirOrderAndGetOneOutcome(t *testing.T) {
+	for script, want := range map[string]string{
+		"owner:a block edge:x edge:y ready":        "order:x order:y",
+		"owner:a block peer:x edge:y wait":         "failed:x failed:y",
+		"owner:b edge:x owner:a edge:y ack:1":      "forward:x ok:x order:y",
+		"owner:b edge:x edge:y cut edge:z owner:a": "forward:x forward:y order:x order:y order:z",
+		"owner:b edge:x moved:1 ack:2":             "forward:x forward:x ok:x",
+		"owner:b edge:x refuse:1":                  "forward:x failed:x(OOM)",
+		"owner:b peer:x owner:a":                   "order:x",
+		"owner:b peer:x wait":                      "failed:x",
+
+		"owner:b edge:x edge:y owner:a edge:z moved:1 moved:2": "forward:x forward:y order:x order:y order:z",
+	} {
+		r := newRig()
+		for step := range strings.FieldsSeq(script) {
+			r.play(step)
+		}
+		if got := strings.Join(r.trace, " "); got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+		if !r.Idle() || r.Topics() != 0 || r.c.Budget.Used() != 0 {
+			t.Errorf("%s: %d topics and %d bytes are left", script, r.Topics(), r.c.Budget.Used())
+		}
+	}
+}
