@@ -122,15 +122,16 @@ type batchResponse struct {
 
 // publishResult is the JSON form of the result of one message.
 type publishResult struct {
-	Owner  string     `json:"owner,omitempty"`
-	Cursor string     `json:"cursor,omitempty"`
-	Error  *errorBody `json:"error,omitempty"`
+	Owner   string     `json:"owner,omitempty"`
+	Cursor  string     `json:"cursor,omitempty"`
+	Error   *errorBody `json:"error,omitempty"`
+	Warning string     `json:"warning,omitempty"`
 }
 
 func newBatchResponse(resp *routerv1.PublishBatchResponse) batchResponse {
 	results := make([]publishResult, 0, len(resp.GetResults()))
 	for _, r := range resp.GetResults() {
-		result := publishResult{Owner: r.GetOwner(), Cursor: r.GetCursor()}
+		result := publishResult{Owner: r.GetOwner(), Cursor: r.GetCursor(), Warning: r.GetWarning()}
 		if e := r.GetError(); e != nil {
 			s := &spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()}
 			result.Error = &newErrorResponse(status.FromProto(s), 0).Error
