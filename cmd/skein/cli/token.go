@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/token"
 )
@@ -75,7 +75,7 @@ func (a *app) tokenMakeCommand() *cobra.Command {
 }
 
 func (a *app) tokenMake(order tokenRequest, claims map[string]any) error {
-	text, err := os.ReadFile(order.key)
+	text, err := keyfile.Read(order.key)
 	if err != nil {
 		return fmt.Errorf("read the key: %w", err)
 	}

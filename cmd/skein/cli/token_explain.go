@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/token"
 )
@@ -44,6 +45,7 @@ func (a *app) tokenExplainCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&rules.Keys, "key", nil, "files with keys that check the signature, separated by commas")
 	flags.StringVar(&rules.JWKS, "jwks", "", "URL of a JWKS that checks the signature")
+	flags.StringVar(&rules.UserClaim, "user-claim", rules.UserClaim, "claim that names the user")
 	flags.StringVar(&rules.Issuer, "iss", "", "required claim iss")
 	flags.StringSliceVar(&rules.Audience, "aud", nil, "accepted claims aud, separated by commas")
 	flags.DurationVar(&rules.Leeway, "leeway", rules.Leeway, "accepted clock difference, such as 5s")
@@ -61,12 +63,12 @@ func (a *app) tokenExplain(ctx context.Context, rules token.Config, text string)
 		}
 		text = string(read)
 	}
-	text = strings.TrimSpace(text)
+	text = strings.TrimPrefix(keyfile.Value([]byte(text)), "Bearer ")
 	contents, err := token.Inspect(text)
 	if err != nil {
 		return fmt.Errorf("this is not a JWT: %w", err)
 	}
-	e := explain(contents, time.Now())
+	e := explain(contents, rules.UserClaim, time.Now())
 	if rules.Enabled() {
 		ctx, cancel := a.callContext(ctx)
 		defer cancel()
@@ -95,12 +97,13 @@ type explanation struct {
 	Verified *bool           `json:"verified"` // nil if there was no key
 	Reason   string          `json:"reason,omitempty"`
 
-	now time.Time
+	now       time.Time
+	userClaim string
 }
 
-func explain(c token.Contents, now time.Time) *explanation {
-	e := &explanation{Header: c.Header, Claims: c.Claims, MayJoin: []string{}, MayPush: []string{}, now: now}
-	g, err := grant.Parse(c.Claims)
+func explain(c token.Contents, userClaim string, now time.Time) *explanation {
+	e := &explanation{Header: c.Header, Claims: c.Claims, MayJoin: []string{}, MayPush: []string{}, now: now, userClaim: userClaim}
+	g, err := grant.ParseWithUser(c.Claims, userClaim)
 	if err != nil {
 		e.Reason = err.Error()
 		return e
@@ -127,7 +130,7 @@ func (e *explanation) text(c token.Contents) []any {
 	var summary [][2]string
 	if e.Verified != nil || e.Reason == "" {
 		summary = [][2]string{
-			{"user", cmp.Or(e.User, "none: the claim sub is missing")},
+			{"user", cmp.Or(e.User, "none: the claim "+e.userClaim+" is missing")},
 			{"may join", patterns(e.MayJoin)}, {"may push", patterns(e.MayPush)}, {"expires", e.lifetime()},
 		}
 	}

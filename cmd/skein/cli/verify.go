@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/client"
 	"github.com/skein-mesh/skein/cmd/skein/verify"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -83,7 +83,7 @@ func (a *app) publicTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the authorities of the system: %w", err)
 	}
-	text, err := os.ReadFile(a.common.CA)
+	text, err := keyfile.PEM(a.common.CA)
 	if err != nil {
 		return nil, fmt.Errorf("tls-ca: %w", err)
 	}
