@@ -15,6 +15,7 @@ type Settings struct {
 	Namespaces     []Namespace   `conf:"namespaces" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
 	ConnectHandler string        `conf:"connect-handler" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" usage:"timeout for calls of connect-handler"`
+	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. Set it for edges and routers"`
 
 	BackendEvents
 }
@@ -28,8 +29,7 @@ func DefaultSettings() Settings {
 func (s Settings) Validate() error {
 	var p conf.Problems
 	seen := map[string]string{}
-	for i := range s.Namespaces {
-		n := &s.Namespaces[i]
+	for _, n := range s.Effective()[:len(s.Namespaces)] { // an added copy has no errors of its own
 		p.Add(n.Validate())
 		if n.Handler != "" {
 			p.Add(checkTarget(fmt.Sprintf("namespace %q: handler", n.Topics), n.Handler))

@@ -10,7 +10,7 @@ import (
 // Warnings returns the settings of namespaces that have no effect, or a surprising one.
 func (s Settings) Warnings() []conf.Warning {
 	var all []conf.Warning
-	for _, n := range s.Namespaces {
+	for _, n := range s.Effective() {
 		n.warn(func(applies bool, text, fix string) {
 			if applies {
 				all = append(all, conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics), Text: text, Fix: fix})
@@ -33,7 +33,6 @@ func (n *Namespace) warn(when func(applies bool, text, fix string)) {
 	when(p.Key == KeyHandler && len(p.Meta) > 0, "presence.meta has no effect, because the handler returns the metadata", "Remove it.")
 	when(p.Key == KeyHandler && n.Join != JoinHandler && n.Push != PushHandler,
 		"the presence list stays empty, because no join or push calls the handler", "Set join to handler.")
-	const realtime = "realtime:"
-	when(supabase && !strings.HasPrefix(n.Topics, realtime) && !n.Match(realtime),
+	when(supabase && !strings.HasPrefix(n.Topics, SupabasePrefix) && !n.Match(SupabasePrefix),
 		"Supabase clients join only topics that begin with realtime:", "Add this prefix to topics.")
 }

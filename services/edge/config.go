@@ -53,6 +53,7 @@ type Sockets struct {
 	socket.Limits
 
 	Mounts           []Mount       `conf:"mounts" usage:"additional mounts next to /socket, as a list of mappings; missing values are those of the options with the same names"`
+	SupabaseKeys     []string      `conf:"supabase-keys" usage:"API keys of which clients of the mount /realtime/v1 need one, such as the publishable key of your project; such a client connects without a token. Empty accepts every key" secret:"true"`
 	MaxPendingPushes int           `conf:"max-pending-pushes" usage:"maximum number of pushes of one socket without a reply; the edge reads no further messages until a reply is sent"`
 	MaxConnections   int           `conf:"max-connections" usage:"maximum number of client connections, including HTTP requests; 0 uses the descriptor limit (ulimit -n) minus a reserve. Further clients get status 503"`
 	SocketsPerIP     int           `conf:"sockets-per-ip" usage:"maximum number of sockets for each IPv4 address or IPv6 /64 network; 0 turns the limit off"`
@@ -203,6 +204,9 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 		check(!seen[m.Path], "mounts: %q is given twice", m.Path)
 		seen[m.Path] = true
 		errs = append(errs, m.inherit(Default().MountOptions).validate(fmt.Sprintf("mount %q: ", m.Path)))
+	}
+	if errors.Join(errs...) == nil && len(seen) == len(c.Mounts) {
+		errs = append(errs, checkPatterns(c.mounts()))
 	}
 	tokens := c.Sockets.Config
 	connects := slices.ContainsFunc(c.mounts(), func(m Mount) bool { return m.Connect == admit.ConnectHandler })

@@ -16,7 +16,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -112,18 +111,9 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	if err := e.newParts(); err != nil {
 		return nil, err
 	}
-	names, err := namespace.NewSet(cfg.Namespaces)
+	mounts, pages, err := e.newMounts()
 	if err != nil {
 		return nil, err
-	}
-	var mounts []socket.Mount
-	for _, m := range cfg.mounts() {
-		p, err := e.newMountServer(m, names)
-		if err != nil {
-			return nil, err
-		}
-		e.mounts = append(e.mounts, p)
-		mounts = append(mounts, p.sockets())
 	}
 	balancers, err := cfg.balancers()
 	if err != nil {
@@ -133,7 +123,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Listener:  deps.Clients,
 		Balancers: balancers,
 		Mounts:    mounts,
-		Fallback:  e.pages(),
+		Fallback:  pages,
 		Budget:    e.budget,
 		Overload:  e.overload.noMemory,
 		Addresses: e.addresses,

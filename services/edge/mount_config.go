@@ -3,11 +3,13 @@ package edge
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/internal/supabase"
 	"github.com/skein-mesh/skein/services/edge/socket"
 )
 
@@ -45,7 +47,7 @@ func (m Mount) inherit(all MountOptions) Mount {
 }
 
 // mounts returns all mounts: the default one, unless a configured mount has the same
-// path, and the configured ones.
+// path, the configured ones, and that of the option supabase.
 func (c Config) mounts() []Mount {
 	all := []Mount{c.mount()}
 	for _, m := range c.Mounts {
@@ -55,6 +57,9 @@ func (c Config) mounts() []Mount {
 		} else {
 			all = append(all, m)
 		}
+	}
+	if c.Supabase && !slices.ContainsFunc(all, Mount.forSupabase) {
+		all = append(all, Mount{Path: supabase.Mount, MountOptions: c.MountOptions})
 	}
 	return all
 }

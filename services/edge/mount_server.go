@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -27,13 +28,37 @@ type mountServer struct {
 	polls      *longpoll.Server // nil if long-poll is off
 }
 
-// newMountServer creates the server of a mount. newParts must have been called.
+// newMounts creates the servers of all mounts. It returns the mounts for WebSockets, and the
+// handler of all other requests. newParts must have been called.
+func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
+	names, err := namespace.NewSet(e.cfg.Effective())
+	if err != nil {
+		return nil, nil, err
+	}
+	var mounts []socket.Mount
+	for _, m := range e.cfg.mounts() {
+		p, err := e.newMountServer(m, names)
+		if err != nil {
+			return nil, nil, err
+		}
+		e.mounts = append(e.mounts, p)
+		mounts = append(mounts, p.sockets())
+	}
+	others := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
+	if e.deps.Page != nil {
+		others.Handle("/", e.deps.Page)
+	}
+	return mounts, e.pages(others), e.supabasePages(others, names)
+}
+
+// newMountServer creates the server of a mount.
 func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, error) {
 	tel := e.deps.Telemetry
 	p := &mountServer{Mount: m, edge: e}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
 		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Log: tel.Log, Meter: tel.Meter,
+		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
 		return nil, err
@@ -76,15 +101,21 @@ func (p *mountServer) sockets() socket.Mount {
 	return socket.Mount{Path: p.Path, Admit: p.admit, MountConfig: p.MountConfig}
 }
 
-// admit implements [transport.Admit].
-func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
+// authorize decides about a request, within its trace.
+func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
 	ctx = p.edge.within(ctx, r)
 	client, refusal := p.authorizer.Admit(ctx, r)
 	r.AllHeaders = nil
+	client.Trace = telemetry.Bytes(ctx)
+	return client, refusal
+}
+
+// admit implements [transport.Admit].
+func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
+	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
 		return nil, refusal
 	}
-	client.Trace = telemetry.Bytes(ctx)
 	return func(c transport.Conn) transport.Handler {
 		if client.Rejected != "" {
 			return session.NewRejected(c, client)
@@ -95,10 +126,10 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 }
 
 // pages returns the handler for long-poll requests, the health checks of load balancers
-// and the optional demo page. Cloud load balancers can often check only the port that
+// and all other requests. Cloud load balancers can often check only the port that
 // receives the clients. No mount conflicts with /readyz, because the paths of all mounts
 // end with /websocket or /longpoll.
-func (e *Edge) pages() http.Handler {
+func (e *Edge) pages(others http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", telemetry.Readiness(e.Ready))
 	for _, p := range e.mounts {
@@ -109,10 +140,25 @@ func (e *Edge) pages() http.Handler {
 		mux.Handle(at, p.polls.Handler(p.Path))
 		mux.Handle(at+"/{$}", p.polls.Handler(p.Path))
 	}
-	if e.deps.Page != nil {
-		mux.Handle("/", e.deps.Page)
-	}
+	mux.Handle("/", others)
 	return mux
+}
+
+// checkPatterns returns an error for paths that [http.ServeMux] rejects with a panic.
+func checkPatterns(mounts []Mount) (err error) {
+	var m Mount
+	defer func() {
+		if recover() != nil {
+			err = fmt.Errorf("mounts: long-poll cannot serve %q; its parameters must begin with a letter, and it must not overlap with another path", m.Path)
+		}
+	}()
+	mux := http.NewServeMux()
+	for _, m = range mounts {
+		if !m.WebSocketOnly {
+			mux.Handle(pattern(m.Path)+"/longpoll", mux)
+		}
+	}
+	return nil
 }
 
 // pattern converts a mount's path to a pattern of [http.ServeMux].

@@ -74,7 +74,7 @@ type Proxy struct {
 // New returns a proxy. It connects to a backend at the first call or health check. cfg
 // must be valid.
 func New(cfg Config, deps Deps) (*Proxy, error) {
-	set, err := namespace.NewSet(cfg.Namespaces)
+	set, err := namespace.NewSet(cfg.Effective())
 	if err != nil {
 		return nil, err
 	}

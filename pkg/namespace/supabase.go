@@ -1,0 +1,33 @@
+package namespace
+
+import (
+	"slices"
+	"strings"
+)
+
+// SupabasePrefix begins the topic of every channel of a Supabase client.
+const SupabasePrefix = "realtime:"
+
+// Effective returns the namespaces, with the changes of the option supabase. That option
+// never loosens a rule: a namespace such as * continues to apply to the channels.
+func (s Settings) Effective() []Namespace {
+	if !s.Supabase {
+		return s.Namespaces
+	}
+	all, configured := slices.Clone(s.Namespaces), false
+	var wider Namespace // the most specific one that contains all channels
+	for i, n := range all {
+		if strings.HasPrefix(n.Topics, SupabasePrefix) {
+			all[i].Dialect, configured = DialectSupabase, true
+		}
+		if prefix, ok := strings.CutSuffix(shape(n.Topics), "*"); ok && strings.HasPrefix(SupabasePrefix, prefix) && len(prefix) >= len(shape(wider.Topics)) {
+			wider = n
+		}
+	}
+	if strings.HasPrefix(wider.Topics, SupabasePrefix) || wider.Bound() || configured && wider.Topics == "" {
+		return all
+	}
+	wider.Topics, wider.Dialect, wider.Presence.Update = SupabasePrefix+"*", DialectSupabase, nil
+	wider.SetDefaults()
+	return append(all, wider)
+}

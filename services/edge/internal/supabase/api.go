@@ -1,0 +1,136 @@
+// Package supabase serves the HTTP requests of Supabase clients. They send a broadcast over
+// HTTP while their channel is not joined.
+//
+// The package has no rules of its own. It admits a request like a socket, and passes each
+// broadcast to a session as a join, a push and a leave. So a request has exactly the rights
+// of a push.
+package supabase
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+// Mount is the path that supabase-js appends to the URL of a project.
+const Mount = "/realtime/v1"
+
+// timeout limits a request. supabase-js waits as long.
+const timeout = 10 * time.Second
+
+// Broadcasts serves the broadcasts of one mount.
+type Broadcasts struct {
+	Mount    string
+	MaxBytes int // of a body
+	NextID   func() uint64
+	Admit    func(context.Context, *handshake.Request) (session.Client, handshake.Refusal)
+	Sessions *session.Shared // with [Unlisted]
+}
+
+// Path returns the path of broadcasts that clients derive from the path of a mount.
+func Path(mount string) string { return strings.TrimSuffix(mount, "/socket") + "/api/broadcast" }
+
+// Handle adds the routes to mux.
+func (b *Broadcasts) Handle(mux *http.ServeMux) {
+	for _, rest := range []string{"", "/{$}", "/{topic}/events/{event}"} {
+		mux.Handle(Path(b.Mount)+rest, endpoint(b.serve))
+	}
+}
+
+// RefuseOtherServices adds routes that explain why the other calls of a client fail.
+func RefuseOtherServices(mux *http.ServeMux) {
+	for path, name := range map[string]string{"rest": "Database", "graphql": "GraphQL", "auth": "Auth", "storage": "Storage", "functions": "Functions"} {
+		mux.Handle("/"+path+"/v1/", Refuse("Supabase "+name+" is not supported; Skein serves only Realtime"))
+	}
+}
+
+// Refuse returns a handler that responds with status 404 and an error that clients show.
+func Refuse(reason string) http.Handler {
+	return endpoint(func(*http.Request) *failure { return fail(http.StatusNotFound, "%s", reason) })
+}
+
+// failure is the response to a request that was not executed completely.
+type failure struct {
+	status int
+
+	Message   string `json:"message"`
+	Published int    `json:"published,omitempty"` // broadcasts of the batch before the one that failed
+}
+
+func fail(status int, format string, args ...any) *failure {
+	return &failure{status: status, Message: fmt.Sprintf(format, args...)}
+}
+
+// endpoint adds CORS and the format of responses to a function.
+type endpoint func(*http.Request) *failure
+
+// ServeHTTP implements [http.Handler]. Every page may send a request, because Admit checks
+// its origin.
+func (serve endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Access-Control-Allow-Origin", "*")
+	if r.Method == http.MethodOptions {
+		h.Set("Access-Control-Allow-Methods", r.Header.Get("Access-Control-Request-Method"))
+		h.Set("Access-Control-Allow-Headers", strings.Join(r.Header.Values("Access-Control-Request-Headers"), ", "))
+		h.Set("Access-Control-Max-Age", "3600")
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
+	f := serve(r)
+	if f == nil {
+		w.WriteHeader(http.StatusAccepted)
+		return
+	}
+	h.Set("Content-Type", "application/json")
+	w.WriteHeader(f.status)
+	_ = json.NewEncoder(w).Encode(f) //nolint:errchkjson // fails only if the client has disconnected
+}
+
+func (b *Broadcasts) serve(r *http.Request) *failure {
+	if r.Method != http.MethodPost {
+		return fail(http.StatusMethodNotAllowed, "use POST")
+	}
+	hello, err := handshake.FromHTTP(r)
+	if err != nil {
+		return fail(http.StatusBadRequest, "%v", err)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
+	defer cancel()
+	token := cmp.Or(hello.Bearer(), hello.AllHeaders.Get("Apikey"))
+	client, f := b.admit(ctx, hello)
+	if f != nil {
+		return f
+	}
+	messages, f := read(r, b.MaxBytes, b.Sessions.Namespaces)
+	for i, m := range messages {
+		v := newVisit(hello.Connection, i+1)
+		if f := v.publish(ctx, session.New(v, b.Sessions, client), m, token); f != nil {
+			f.Published = i
+			return f
+		}
+	}
+	return f
+}
+
+func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.Client, *failure) {
+	r.Connection, r.Transport, r.Version = b.NextID(), "http", phx.V2
+	r.URL.Path, r.URL.RawPath = b.Mount, "" // handlers receive the path as the mount
+	client, refusal := b.Admit(ctx, r)
+	if refusal.Status == 0 && client.Rejected == "" {
+		return client, nil
+	}
+	select {
+	case <-time.After(refusal.After):
+	case <-ctx.Done():
+	}
+	status := cmp.Or(refusal.Status, http.StatusForbidden)
+	return client, fail(status, "%s", cmp.Or(refusal.Body, client.Rejected, http.StatusText(status)+"; the log of the edge has the reason"))
+}

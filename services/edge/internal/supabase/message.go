@@ -1,0 +1,127 @@
+package supabase
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"mime"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+)
+
+// maxBatch is the maximum number of broadcasts in a request.
+const maxBatch = 100
+
+// message is one broadcast of a request.
+type message struct {
+	Name    string          `json:"topic"`
+	Event   string          `json:"event"`
+	Payload json.RawMessage `json:"payload"`
+	Private bool            `json:"private"`
+	Persist bool            `json:"persist"`
+
+	binary bool // the payload is not JSON
+}
+
+func (m *message) topic() string { return namespace.SupabasePrefix + m.Name }
+
+// read returns the broadcasts of a request, or none if one of them is invalid.
+func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *failure) {
+	body, err := io.ReadAll(io.LimitReader(r.Body, int64(maxBytes)+1))
+	switch {
+	case err != nil:
+		return nil, fail(http.StatusBadRequest, "the body is incomplete")
+	case len(body) > maxBytes:
+		return nil, fail(http.StatusRequestEntityTooLarge, "the body has more than %d bytes (max-fragmented-message-size)", maxBytes)
+	}
+	var messages []message
+	if r.PathValue("topic") == "" {
+		messages, err = parseBatch(body)
+	} else {
+		messages, err = parseSingle(r, body)
+	}
+	if err != nil {
+		return nil, fail(http.StatusUnprocessableEntity, "%v", err)
+	}
+	for i, m := range messages {
+		if err := m.validate(names); err != nil {
+			return nil, fail(http.StatusUnprocessableEntity, "message %d: %v", i+1, err)
+		}
+	}
+	return messages, nil
+}
+
+func parseBatch(body []byte) ([]message, error) {
+	var batch struct {
+		Messages []message `json:"messages"`
+	}
+	if err := json.Unmarshal(body, &batch); err != nil {
+		return nil, fmt.Errorf(`the body must be {"messages": [{"topic", "event", "payload", "private"}]}: %w`, err)
+	}
+	if n := len(batch.Messages); n == 0 || n > maxBatch {
+		return nil, fmt.Errorf("messages: must have 1 to %d items, got %d", maxBatch, n)
+	}
+	for i := range batch.Messages {
+		if m := &batch.Messages[i]; m.Payload == nil { // as supabase-js does over a socket
+			m.Payload = []byte("{}")
+		}
+	}
+	return batch.Messages, nil
+}
+
+func parseSingle(r *http.Request, body []byte) ([]message, error) {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // every other type must be JSON
+	m := message{Name: r.PathValue("topic"), Event: r.PathValue("event"), Payload: body, binary: kind == "application/octet-stream"}
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil { // a private broadcast must not become public
+		return nil, err
+	}
+	if query.Has("persist[ttl]") {
+		return nil, errors.New("persist.ttl is not supported; history.ttl of the namespace applies")
+	}
+	for name, to := range map[string]*bool{"private": &m.Private, "persist": &m.Persist} {
+		if *to, err = strconv.ParseBool(query.Get(name)); err != nil && query.Has(name) {
+			return nil, fmt.Errorf("%s: must be true or false", name)
+		}
+	}
+	return []message{m}, nil
+}
+
+func (m *message) validate(names *namespace.Set) error {
+	switch ns := names.Of(m.topic()); {
+	case m.Name == "" || m.Event == "":
+		return errors.New("topic and event are required")
+	case len(m.topic()) > math.MaxUint8 || len(m.Event) > math.MaxUint8 || !utf8.ValidString(m.Name) || !utf8.ValidString(m.Event):
+		return fmt.Errorf("topic and event must be UTF-8 of at most %d bytes", math.MaxUint8)
+	case ns == nil || ns.Dialect != namespace.DialectSupabase:
+		return fmt.Errorf("unmatched topic: no namespace for Supabase clients contains %q", m.topic())
+	case !m.binary && !phx.Valid(m.Payload):
+		return errors.New("the payload is not valid JSON; send bytes as application/octet-stream")
+	case m.Persist && !ns.History.Enabled():
+		return errors.New("persist is not supported in a namespace without a history")
+	case m.binary:
+		return channel.ValidateEvent(m.Event)
+	}
+	return nil
+}
+
+// frame returns the push of a Supabase client: its kind, the lengths of join_ref, ref, topic,
+// event and metadata, the encoding, these strings, and the payload.
+func (m *message) frame(ref string) []byte {
+	const kind = 3
+	encoding := byte(1)
+	if m.binary {
+		encoding = 0
+	}
+	head := []byte{kind, byte(len(ref)), byte(len(ref)), byte(len(m.topic())), byte(len(m.Event)), 0, encoding} //nolint:gosec // validated
+	return slices.Concat(head, []byte(ref+ref+m.topic()+m.Event), m.Payload)
+}
