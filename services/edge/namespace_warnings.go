@@ -2,6 +2,7 @@ package edge
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -10,7 +11,9 @@ import (
 )
 
 // Warnings returns the settings that are risky or have no effect.
-func (c Config) Warnings() []conf.Warning { return c.namespaceWarnings() }
+func (c Config) Warnings() []conf.Warning {
+	return slices.Concat(c.unusedOptions(), c.mountWarnings(), c.namespaceWarnings())
+}
 
 // namespaceWarnings returns the rules of namespaces that do not fit how clients log in.
 func (c Config) namespaceWarnings() []conf.Warning {
@@ -19,7 +22,7 @@ func (c Config) namespaceWarnings() []conf.Warning {
 		logins[m.Connect] = true
 	}
 	var all []conf.Warning
-	for _, n := range c.Namespaces {
+	for _, n := range c.Effective() {
 		w := conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics)}
 		needsClaims := n.Presence.UsesClaims() || strings.Count(n.Topics, "{") > strings.Count(n.Topics, "{sub}")
 		needsUser := n.Bound() || n.Sender != "" && n.Join != namespace.JoinHandler

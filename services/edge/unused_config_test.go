@@ -1,0 +1,37 @@
+package edge
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+)
+
+func TestNoOptionIsIgnoredSilently(t *testing.T) {
+	for args, want := range map[string]string{
+		"--supabase":                                                         "",
+		"--connect-handler=app:1":                                            "connect-handler: has no effect. Set connect to handler",
+		"--connect-handler=app:1|--connect=handler":                          "",
+		"--connect-handler=app:1|--check-origin=Handler":                     "",
+		"--token-audience=chat":                                              "token-audience: has no effect",
+		"--token-jwks=https://auth.test":                                     "token-audience is empty",
+		"--token-jwks=https://auth.test|--token-audience=*":                  "",
+		"--supabase-keys=sb_1":                                               "supabase-keys: has no effect",
+		"--proxy-protocol-from=10.0.0.0/8":                                   "proxy-protocol-from: has no effect",
+		"--engine=portable|--loops=2":                                        "loops: has no effect",
+		"--max-frame-size=4MiB":                                              "Raise both",
+		"--mounts=[{path: '/ws/:id'}, {path: /ws/admin}]":                    `mount "/ws/admin": an earlier mount`,
+		"--mounts=[{path: /ws/admin}, {path: '/ws/:id'}]":                    "",
+		"--mounts=[{path: '/ws/:id'}, {path: '/:tenant/ws'}]":                "mounts: long-poll cannot serve",
+		"--token-keys=a.key|--mounts=[{path: /a, connect: token}]":           "through /socket",
+		"--token-keys=a.key|--connect=token|--supabase|--supabase-keys=sb_1": "need no token",
+	} {
+		cfg := Default()
+		err := conf.Load(&cfg, conf.Source{Name: "test", Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: strings.Split(args, "|")})
+		if got := fmt.Sprint(err, conf.Warnings(&cfg)); !strings.Contains(got, want) || want == "" && got != "<nil> []" {
+			t.Errorf("%s: %s", args, got)
+		}
+	}
+}
