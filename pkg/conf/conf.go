@@ -164,6 +164,9 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
 	}
 	warnings := append(src.unknownVariables(opts), src.ignoredOptions(opts, file.skipped)...)
+	if path != "" && len(file.given)+len(file.skipped) == 0 {
+		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
+	}
 	if l, ok := cfg.(interface{ loaded([]Warning) }); ok {
 		l.loaded(warnings)
 	}

@@ -139,6 +139,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		"--spaces=[{topics: *}]":           "line 1: a value that begins with * needs quotes",
 		"store: [::]:4000\n":               "an IPv6 address needs quotes",
 		"# caf\xe9\n":                      "f:1: is not UTF-8",
+		"```yaml\nratio: 1\n```\n":         "f:1: is the fence of a Markdown block",
 		"connect=token\n":                  "a key needs a colon and a space",
 		"spaces:\n- topics: “admin:*”\n":   "f:2: spaces[0].topics: has a typographic quote",
 		"spaces: [{presence: true}]\n":     `"spaces[0].presence" takes a mapping with the keys key, meta`,
@@ -175,6 +176,13 @@ func TestWarnings(t *testing.T) {
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestEmptyFileCausesAWarning(t *testing.T) {
+	cfg, err := loadTyped(t, "\n")
+	if w := Warnings(cfg); err != nil || len(w) != 1 || !strings.HasSuffix(w[0].Text, "has no options") {
+		t.Errorf("got %v, %v", w, err)
 	}
 }
 

@@ -18,6 +18,7 @@ var typos = []struct { //nolint:gochecknoglobals // a constant table
 	{regexp.MustCompile(`^[^"'#]*[\x{2000}-\x{200f}\x{2060}\x{3000}\x{feff}]`), "contains an invisible character or an unusual space; type the line again"},
 	{regexp.MustCompile(`^[^#]*(: |- |[\[,]) *\*([^\w"']|$)`), `a value that begins with * needs quotes, such as "*"`},
 	{regexp.MustCompile("^[^\"'#]*(: |- ) *([@%`]|\\[[\\da-f:]+\\]:)"), "a value that begins with @, %, ` or an IPv6 address needs quotes"},
+	{regexp.MustCompile("^```"), "is the fence of a Markdown block; remove it"},
 	{regexp.MustCompile(`^[a-z_]+(:\S| *=)`), "a key needs a colon and a space before its value"},
 }
 
