@@ -5,7 +5,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 )
 
 // queues is implemented by the parts of a router that have send queues.
