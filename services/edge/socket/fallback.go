@@ -19,6 +19,11 @@ func (s *Server) fallback() fiber.Handler {
 		g := acceptedConnOf(c)
 		s.served(g) // the request may be a long-poll, which is not a handshake in progress
 		x := &exchange{tls: g.tlsState()}
+		for name, value := range c.Request().Header.AllInOrder() {
+			if string(name) == fiber.HeaderCookie {
+				x.cookies = append(x.cookies, string(value))
+			}
+		}
 		if body := c.Context().RequestBodyStream(); body != nil {
 			x.body, x.length = body, int64(c.Request().Header.ContentLength())
 			c.Request().ResetBody() // otherwise the adaptor reads the whole body into memory
@@ -31,9 +36,10 @@ func (s *Server) fallback() fiber.Handler {
 // exchange contains the parts of a request that the adaptor does not pass to the
 // handler.
 type exchange struct {
-	body   io.Reader // streams from the connection; nil without a body
-	length int64     // from Content-Length; -1 without it
-	tls    *tls.ConnectionState
+	body    io.Reader // streams from the connection; nil without a body
+	length  int64     // from Content-Length; -1 without it
+	tls     *tls.ConnectionState
+	cookies []string // as sent; the adaptor drops values with quotes
 }
 
 type exchangeKey struct{}
@@ -42,7 +48,7 @@ type exchangeKey struct{}
 func withExchange(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if x, ok := r.Context().Value(exchangeKey{}).(*exchange); ok {
-			r.TLS = x.tls
+			r.TLS, r.Header[fiber.HeaderCookie] = x.tls, x.cookies
 			if x.body != nil {
 				r.Body, r.ContentLength = io.NopCloser(x.body), x.length
 			}

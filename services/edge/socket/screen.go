@@ -198,7 +198,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 		params.Set(strings.Clone(name), strings.Clone(value))
 	}
 	all := http.Header{}
-	for name, value := range head.All() {
+	for name, value := range head.AllInOrder() { // All would parse the cookies, and drop some
 		all.Add(string(name), string(value))
 	}
 	header := handshake.VisibleHeader(all)

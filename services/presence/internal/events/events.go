@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -87,8 +88,10 @@ func (s *Sender) Run(ctx context.Context) error {
 // decide gives the census the edges of a router and the time, while it is active.
 func (s *Sender) decide(ctx context.Context) error {
 	router := caller{deps: s.deps, timeout: listTimeout}
+	// A parent that is not sampled keeps these periodic calls out of the traces.
+	untraced := trace.ContextWithSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
 	for await(ctx, s.active) {
-		list, err := meshv1.NewEdgeListServiceClient(&router).ListEdges(ctx, &meshv1.ListEdgesRequest{})
+		list, err := meshv1.NewEdgeListServiceClient(&router).ListEdges(untraced, &meshv1.ListEdgesRequest{})
 		s.Do(func(c *census.Census, now time.Time) {
 			if err == nil {
 				c.Listed(list.GetIds(), now)

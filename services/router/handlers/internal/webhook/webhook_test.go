@@ -1,0 +1,83 @@
+package webhook
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+func TestOpenAPIHasEveryPathAndField(t *testing.T) {
+	var document struct {
+		Paths      map[string]struct{ Post struct{ OperationID string } }
+		Components struct {
+			Schemas map[string]struct{ Properties map[string]any }
+		}
+	}
+	text, _ := os.ReadFile("../../../../../docs/handlers.openapi.json")
+	if err := json.Unmarshal(text, &document); err != nil {
+		t.Fatal(err)
+	}
+	for method, at := range endpoints {
+		if !strings.HasSuffix(method, "/"+document.Paths[at.path].Post.OperationID) {
+			t.Errorf("%s is not described", at.path)
+		}
+	}
+	for _, file := range []protoreflect.FileDescriptor{handlerv1.File_skein_handler_v1_handler_proto, handlerv1.File_skein_handler_v1_events_proto} {
+		for i := range file.Messages().Len() {
+			m := file.Messages().Get(i)
+			var want []string
+			for i := range m.Fields().Len() {
+				if want = append(want, string(m.Fields().Get(i).Name())); isPayload(m.Fields().Get(i)) {
+					want = append(want, binaryMember)
+				}
+			}
+			slices.Sort(want)
+			if got := slices.Sorted(maps.Keys(document.Components.Schemas[string(m.Name())].Properties)); !slices.Equal(got, want) {
+				t.Errorf("%s: got %v, want %v", m.Name(), got, want)
+			}
+		}
+	}
+}
+
+func TestConnectionsAreRenewed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var p pool
+		first := p.current()
+		time.Sleep(renewTime) // virtual time
+		kept := p.current() == first
+		time.Sleep(time.Second) // virtual time
+		if !kept || p.current() == first {
+			t.Error("a transport must serve for exactly its time")
+		}
+	})
+}
+
+// A response that was read can be sent to an edge, and is JSON when it is written again.
+func FuzzReadMessage(f *testing.F) {
+	f.Add([]byte(`{"reply":{"response":[1]},"pushes":[{"name":"\ud800","binary":"YQ=="}],"track":{"key":1,"meta":[]},"stop":true}`))
+	f.Add([]byte(`{"rejection":{"http_status":401},"expires_at":"2030-01-01T00:00:00Z","pushes":[null]}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		if !utf8.ValidString(summary(body)) {
+			t.Error("the summary is not UTF-8")
+		}
+		for _, m := range []proto.Message{&handlerv1.JoinResponse{}, &handlerv1.PushResponse{}} {
+			if !utf8.Valid(body) || readMessage("", body, m.ProtoReflect()) != nil {
+				continue
+			}
+			if _, err := proto.Marshal(m); err != nil || !json.Valid(appendMessage(nil, m.ProtoReflect())) {
+				t.Errorf("%v: %v", m, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package router
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/tlsfiles/tlstest"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+type acceptAll struct {
+	handlerv1.UnimplementedChannelHandlerServer
+}
+
+func (acceptAll) Connect(context.Context, *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
+	return &handlerv1.ConnectResponse{}, nil
+}
+
+func TestHandlersBehindTLS12(t *testing.T) {
+	backend, mux := grpc.NewServer(), http.NewServeMux()
+	handlerv1.RegisterChannelHandlerServer(backend, acceptAll{})
+	mux.Handle("/", backend)
+	mux.HandleFunc("/connect", func(http.ResponseWriter, *http.Request) {})
+	server := httptest.NewUnstartedServer(mux)
+	server.EnableHTTP2, server.TLS = true, &tls.Config{MaxVersion: tls.VersionTLS12, ClientAuth: tls.RequireAnyClientCert}
+	server.StartTLS()
+	defer server.Close()
+	trusted := filepath.Join(t.TempDir(), "ca.crt")
+	os.WriteFile(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600)
+	own := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "router-1"})
+	for _, target := range []string{server.URL, server.Listener.Addr().String()} {
+		for _, ca := range []string{trusted, own.CA} {
+			cfg := Default()
+			cfg.TLS, cfg.HandlerCA, cfg.ConnectHandler, cfg.ConnectTimeout = own, ca, target, time.Minute
+			proxy, err := Deps{Telemetry: telemetry.Nop()}.newProxy(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			if _, err := proxy.Connect(ctx, &handlerv1.ConnectRequest{}); (err == nil) != (ca == trusted) {
+				t.Errorf("%s, trusted %t: got %v", target, ca == trusted, err)
+			}
+			cancel()
+			proxy.Run(ctx) // closes the connections
+		}
+	}
+}
