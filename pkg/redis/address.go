@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -22,10 +23,8 @@ func parse(address string) (rueidis.ClientOption, error) {
 	var options rueidis.ClientOption
 	scheme, rest, _ := strings.Cut(address, "://")
 	at := strings.LastIndex(rest, "@")
-	credentials, rest := rest[:max(at, 0)], rest[at+1:]
-	fail := func(format string, args ...any) (rueidis.ClientOption, error) {
-		return options, fmt.Errorf("redis address %q: %w", scheme+"://"+rest, fmt.Errorf(format, args...))
-	}
+	credentials := rest[:max(at, 0)]
+	rest, query, _ := strings.Cut(rest[at+1:], "?")
 
 	base, mode, _ := strings.Cut(scheme, "+")
 	if (base != "redis" && base != "rediss") || (mode == "") == strings.Contains(scheme, "+") {
@@ -34,48 +33,65 @@ func parse(address string) (rueidis.ClientOption, error) {
 	if base == "rediss" {
 		options.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	if err := setCredentials(&options, credentials); err != nil {
-		return fail("%w", err)
+	if err := errors.Join(setCredentials(&options, credentials), setServers(&options, mode, rest)); err != nil {
+		if strings.Contains(credentials, "?") || strings.ContainsAny(rest, "=; ") || at < 0 && strings.Contains(rest, ":") {
+			// What was taken for the host may be a misplaced password.
+			return options, errors.New("invalid redis address: use redis://USER:PASSWORD@HOST:6379/0, " +
+				"redis+sentinel://HOST:26379,HOST2/MASTER/0 or redis+cluster://HOST:6379,HOST2")
+		}
+		return options, fmt.Errorf("redis address %q: %w", scheme+"://"+rest, err)
 	}
+	if misplacedPassword.MatchString(credentials) {
+		return options, errors.New("invalid redis address: write @ in a parameter as %40, and ? in a password as %3F")
+	}
+	if err := setParameters(&options, query); err != nil {
+		return options, fmt.Errorf("redis address: %w", err)
+	}
+	return options, nil
+}
 
+// misplacedPassword matches a parameter before the last @. The rest of its value would be
+// printed as the host.
+var misplacedPassword = regexp.MustCompile(`[?&](sentinel_|tls_|password)\w*=`)
+
+// setServers sets the hosts and the database.
+func setServers(options *rueidis.ClientOption, mode, rest string) error {
 	hosts, path, _ := strings.Cut(rest, "/")
 	port, database := redisPort, path
 	switch mode {
 	case "":
 		options.ForceSingleClient = true
 		if strings.Contains(hosts, ",") {
-			return fail("it has several hosts: use redis+sentinel:// or redis+cluster://")
+			return errors.New("it has several hosts: use redis+sentinel:// or redis+cluster://")
 		}
 	case "cluster":
 		if path != "" {
-			return fail("a cluster has no database numbers: remove /%s", path)
+			return fmt.Errorf("a cluster has no database numbers: remove /%s", path)
 		}
 	case "sentinel":
 		port = sentinelPort
 		options.Sentinel.MasterSet, database, _ = strings.Cut(path, "/")
 		if options.Sentinel.MasterSet == "" {
-			return fail("the name of the master is missing: use redis+sentinel://HOST:26379/MASTER/0")
+			return errors.New("the name of the master is missing: use redis+sentinel://HOST:26379/MASTER/0")
 		}
-		// Sentinels without a password accept any password of this user.
-		options.Sentinel.Password = options.Password
 		options.Sentinel.TLSConfig = options.TLSConfig
 	default:
-		return fail("unknown scheme: use redis+sentinel:// or redis+cluster://")
+		return errors.New("unknown scheme: use redis+sentinel:// or redis+cluster://")
 	}
 	if database != "" {
 		var err error
 		if options.SelectDB, err = strconv.Atoi(database); err != nil || options.SelectDB < 0 {
-			return fail("invalid database %q: use a number, such as 0", database)
+			return fmt.Errorf("invalid database %q: use a number, such as 0", database)
 		}
 	}
 	for host := range strings.SplitSeq(hosts, ",") {
 		hostPort, ok := withPort(host, port)
 		if !ok {
-			return fail("invalid host %q: use HOST or HOST:PORT", host)
+			return fmt.Errorf("invalid host %q: use HOST or HOST:PORT", host)
 		}
 		options.InitAddress = append(options.InitAddress, hostPort)
 	}
-	return options, nil
+	return nil
 }
 
 // setCredentials sets the user and password of an address.

@@ -17,6 +17,7 @@ const refreshInterval = 2 * time.Second
 
 // Options returns the options for an address, which is one of redis://HOST:6379/0, rediss://
 // for TLS, redis+sentinel://HOST:26379,HOST2/MASTER/0 and redis+cluster://HOST:6379,HOST2.
+// It reads the files that the parameters of the address name; docs/redis.md lists them.
 func Options(address string) (rueidis.ClientOption, error) {
 	options, err := parse(address)
 	options.Dialer.Timeout = CallTimeout
