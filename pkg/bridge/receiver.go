@@ -2,6 +2,9 @@ package bridge
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"strings"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -10,88 +13,108 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
+const (
+	// senderTime is the minimum time for which the number of a quiet sender is known.
+	senderTime = time.Hour
+	// maxRedirects limits the attempts to find the server of a slot that has moved.
+	maxRedirects = 8
+)
+
 // receiver is the subscription of one group.
 type receiver struct {
 	bridge  *Bridge
 	to      Receiver
-	client  rueidis.Client
 	group   int
-	numbers map[string]uint64 // of the last message, by sender
-	again   bool              // the client has subscribed before
+	senders map[sender]latest
 }
 
-// run subscribes until ctx ends or the group is not wanted any more. Messages are lost while
-// the subscription is interrupted.
-func (r *receiver) run(ctx context.Context) {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	r.bridge.mu.Lock()
-	r.bridge.groups[r.group].stop = stop
-	r.bridge.mu.Unlock()
+type sender struct{ site, process string }
+
+// latest describes the last message of a sender.
+type latest struct {
+	number uint64
+	at     time.Time
+}
+
+// run receives until the connection fails. It follows a slot that moves within a cluster.
+func (r *receiver) run(ctx context.Context, client rueidis.Client) error {
+	g := &r.bridge.groups[r.group]
 	ctx = rueidis.WithOnSubscriptionHook(ctx, r.subscribed)
-	for ctx.Err() == nil {
-		err := r.client.Receive(ctx, r.client.B().Ssubscribe().Channel(r.bridge.channel(r.group)).Build(), r.take)
-		r.set(false)
-		r.interrupted()
-		r.again = false
-		if ctx.Err() == nil {
-			r.bridge.config.Log.WarnContext(ctx, "subscription to the other sites interrupted, retrying", "group", r.group, "error", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(heartbeatInterval / 4):
-			}
+	for redirects := 0; ; redirects++ {
+		err := client.Receive(ctx, client.B().Ssubscribe().Channel(r.bridge.channel(r.group)).Build(), r.take)
+		g.receives.Store(false)
+		g.missed.Store(true)
+		switch {
+		case err == nil: // the server has ended the subscription
+			redirects = 0
+		case client.Mode() == rueidis.ClientModeCluster && strings.HasPrefix(err.Error(), "MOVED") && redirects < maxRedirects:
+			sleep(ctx, retryInterval)
+		default:
+			return fmt.Errorf("subscribe: %w", err)
 		}
 	}
-	r.bridge.mu.Lock()
-	r.bridge.groups[r.group].stop = nil
-	r.bridge.mu.Unlock()
 }
 
-// subscribed is called when the subscription begins, and when the client has subscribed again
-// over a new connection. It must not block.
+// subscribed reports an interruption when it is over, and before the next message. An earlier
+// report would not cover what is lost afterwards.
 func (r *receiver) subscribed(s rueidis.PubSubSubscription) {
 	if s.Kind != "ssubscribe" {
 		return
 	}
-	r.set(true)
-	if r.again {
-		time.AfterFunc(0, r.interrupted)
-	} else {
-		time.AfterFunc(0, func() { r.to.Subscribed(r.group) })
+	g := &r.bridge.groups[r.group]
+	if g.missed.Swap(false) {
+		r.interrupted()
 	}
-	r.again = true
+	g.receives.Store(true)
+	r.to.Subscribed(r.group)
+	r.bridge.signal()
 }
 
-// interrupted reports that items may be lost.
 func (r *receiver) interrupted() {
 	r.bridge.counts.interruptions.Add(1)
 	r.to.Interrupted(r.group)
 }
 
-func (r *receiver) set(receives bool) {
-	r.bridge.mu.Lock()
-	defer r.bridge.mu.Unlock()
-	r.bridge.groups[r.group].receives = receives
-}
-
 // take handles one message.
 func (r *receiver) take(raw rueidis.PubSubMessage) {
-	var m meshv1.SiteMessage
-	if err := proto.Unmarshal([]byte(raw.Message), &m); err != nil || m.GetSite() == r.bridge.config.Site {
+	b, m := r.bridge, &meshv1.SiteMessage{}
+	switch err := proto.Unmarshal([]byte(raw.Message), m); {
+	case m.GetFormat() != 0 && m.GetDatabase() != b.database:
+		b.Warn(otherDatabase(m, b.database))
+		return
+	case err != nil || m.GetFormat() > format:
+		b.Warn(unknownFormat(m))
+		r.interrupted()
 		return
 	}
-	counts := &r.bridge.counts
-	counts.receivedMessages.Add(uint64(len(m.GetItems())))
-	counts.receivedBytes.Add(uint64(len(raw.Message)))
-	counts.delayUs.Store(time.Now().UnixMicro() - int64(m.GetSentUs())) //nolint:gosec // a time
-	last, known := r.numbers[m.GetSender()]
-	expected := last
-	if len(m.GetItems()) > 0 {
-		expected++
+	if reporter, ok := r.to.(Reporter); ok && m.GetStatus() != nil && reporter.ReceiveStatus(m) {
+		b.statusDue.Store(true)
+		b.signal()
 	}
-	r.numbers[m.GetSender()] = m.GetNumber()
-	if m.GetLost() || known && m.GetNumber() != expected {
+	if m.GetSite() == b.config.Site {
+		return
+	}
+	now := time.Now()
+	b.counts.receivedMessages.Add(uint64(len(m.GetItems())))
+	b.counts.receivedBytes.Add(uint64(len(raw.Message)))
+	b.counts.delayUs.Store(now.UnixMicro() - int64(m.GetSentUs())) //nolint:gosec // a time
+	if !r.follows(m, now) {
 		r.interrupted()
 	}
-	r.to.Receive(&m)
+	r.to.Receive(m)
+}
+
+// follows reports whether no message of the sender is missing before m.
+func (r *receiver) follows(m *meshv1.SiteMessage, now time.Time) bool {
+	from := sender{m.GetSite(), m.GetSender()}
+	before, known := r.senders[from]
+	r.senders[from] = latest{m.GetNumber(), now}
+	if !known {
+		maps.DeleteFunc(r.senders, func(_ sender, l latest) bool { return now.Sub(l.at) > senderTime })
+		return !m.GetLost() && !m.GetUncertain()
+	}
+	if len(m.GetItems()) > 0 {
+		before.number++
+	}
+	return !m.GetLost() && m.GetNumber() == before.number
 }
