@@ -62,7 +62,7 @@ func Default() Config {
 
 // Validate returns all errors in c.
 func (c Config) Validate() error {
-	_, err := c.openStore(slog.New(slog.DiscardHandler))
+	_, err := c.openStore(slog.New(slog.DiscardHandler), nil)
 	if c.HistoryWait < 0 {
 		err = errors.Join(err, fmt.Errorf("history-wait: must be 0 or more, got %d", c.HistoryWait))
 	}

@@ -51,6 +51,8 @@ type Deps struct {
 	Register   func(grpc.ServiceRegistrar)                    // registers additional services; may be nil
 	Histories  history.Store                                  // keeps the histories; nil keeps them in memory
 	Telemetry  *telemetry.Telemetry
+	// DialRedis connects to the history store and the bridge; nil for TCP.
+	DialRedis func(ctx context.Context, address string) (net.Conn, error)
 }
 
 // Router is one router process.
@@ -157,7 +159,7 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 		d.Register = func(grpc.ServiceRegistrar) {}
 	}
 	if d.Histories == nil {
-		if d.Histories, err = cfg.openStore(d.Telemetry.Log); err != nil {
+		if d.Histories, err = cfg.openStore(d.Telemetry.Log, d.redisDialer()); err != nil {
 			return d, err
 		}
 	}

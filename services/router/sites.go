@@ -7,7 +7,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
-	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -23,10 +22,11 @@ type sites struct {
 }
 
 // newSites returns nil if there is only one site.
-func newSites(o bridge.Options, self cluster.Member, tel *telemetry.Telemetry) (*sites, error) {
+func newSites(o bridge.Options, self cluster.Member, deps Deps) (*sites, error) {
+	tel := deps.Telemetry
 	s := &sites{process: self.ID + "/" + strconv.FormatUint(self.Incarnation, 10)}
 	var err error
-	s.Bridge, err = bridge.New(bridge.Config{Options: o, Service: "site", Process: s.process, Log: tel.Log, Meter: tel.Meter})
+	s.Bridge, err = bridge.New(bridge.Config{Options: o, Service: "site", Process: s.process, Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
 	if err != nil || s.Bridge == nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func newSites(o bridge.Options, self cluster.Member, tel *telemetry.Telemetry) (
 // newExchange returns an exchange, and its connection to other sites.
 func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange, *sites, error) {
 	self, tel := deps.Membership.Self(), deps.Telemetry
-	s, err := newSites(cfg.Options, self, tel)
+	s, err := newSites(cfg.Options, self, deps)
 	if err != nil {
 		return nil, nil, err
 	}

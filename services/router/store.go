@@ -1,12 +1,15 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"net"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/pkg/metrics"
+	"github.com/skein-mesh/skein/pkg/redis"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
@@ -16,15 +19,33 @@ import (
 const MemoryStore = "memory"
 
 // openStore returns nil for [MemoryStore].
-func (c Config) openStore(log *slog.Logger) (history.Store, error) {
+func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store, error) {
 	if c.HistoryStore == MemoryStore || c.HistoryStore == "" {
 		return nil, nil
 	}
-	store, err := redisstore.Open(redisstore.Options{Address: c.HistoryStore, Replicas: c.HistoryWait, Log: log})
+	options := redisstore.Options{Address: c.HistoryStore, Replicas: c.HistoryWait, Log: log, Fleet: c.Fleet, Dialer: dialer}
+	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
+		options.Cluster = c.Cluster
+	}
+	store, err := redisstore.Open(options)
 	if err != nil {
 		return nil, fmt.Errorf("history-store: %w", err)
 	}
 	return store, nil
+}
+
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// DialContext implements [redis.Dialer].
+func (f dialFunc) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	return f(ctx, address)
+}
+
+func (d Deps) redisDialer() redis.Dialer {
+	if d.DialRedis == nil {
+		return nil
+	}
+	return dialFunc(d.DialRedis)
 }
 
 // storeFindings describes the problem of a store for skein doctor.
@@ -36,7 +57,7 @@ func storeFindings(s history.Store) []*adminv1.Finding {
 	return []*adminv1.Finding{{
 		Check: "history-store-down", Subject: "history-store", Text: "the history store is unusable: " + problem,
 		Meaning: "Publishes to topics with a history fail, and clients that resume cannot join them. Other topics are not affected.",
-		Advice:  "Check that the Redis server runs, and has memory left. Routers connect again within seconds.",
+		Advice:  "Check that the Redis server runs, has memory left, and permits the commands in docs/redis.md. Routers connect again within seconds.",
 	}}
 }
 

@@ -1,58 +1,56 @@
--- Appends publishes and returns the head, and the offset of each publish. The offset is
--- negative if the key of the publish is known.
--- ARGV: 7 time in ms for which keys outlive their messages; 8 and following: key and body of
--- each publish
-if seen ~= server then
-  -- The previous server may have had more messages. Only a caller that knows the latest ones
-  -- can continue the history.
-  if has_known() then save() else begin() end
+-- Appends publishes. It responds with the offset of each one, which is negative for a known
+-- idempotency key, and with the idempotency keys of the messages that it removed.
+-- KEYS: 4 and following: one for each publish with an idempotency key
+-- ARGV: 8 size; 9 bytes; 10 time in ms for which keys outlive their messages; then for each
+--       publish: its key, its body, and "<epoch> <offset>" if another site has ordered it
+local size, max_bytes, key_ttl = tonumber(ARGV[8]), tonumber(ARGV[9]), tonumber(ARGV[10])
+local offsets, removed, before, next_key = {}, {}, last, 4
+local time = ('%.0f'):format(math.max(now, at + 1)) -- the clocks of routers differ
+
+-- offset_of returns the offset of a position that this history has issued.
+local function offset_of(position)
+  local e, offset = (position or ''):match('^(%d+) (%d+)$')
+  return e == epoch and tonumber(offset) <= last and tonumber(offset)
 end
 
-local key_ttl, overhead = tonumber(ARGV[7]), 256
-local result, before = {''}, last
-if #ARGV > 7 and redis.call('EXISTS', KEYS[2]) == 0 then bytes = 0 end
-for i = 8, #ARGV, 2 do
-  local key, body, offset = ARGV[i], ARGV[i + 1], last + 1
-  local first = false
-  if key ~= '' then
-    local name, position = KEYS[2] .. ':' .. key, epoch .. ' ' .. offset
-    first = redis.call('SET', name, position, 'NX', 'GET', 'PX', ttl + key_ttl)
-    if first and first:match('^%d+') ~= epoch then
-      redis.call('SET', name, position, 'PX', ttl + key_ttl)
-      first = false
-    end
+local function add(key, name, body)
+  if last == before then
+    if redis.call('XLEN', KEYS[3]) == 0 then bytes = 0 end
+    save() -- Redis undoes nothing, so a forbidden SET must fail before XADD
   end
-  if first then
-    result[#result + 1] = -tonumber(first:match('%d+$'))
-  else
-    redis.call('XADD', KEYS[2], offset .. '-' .. time, 'k', key, 'b', body)
-    last, at, bytes = offset, time, bytes + #body + overhead
-    result[#result + 1] = offset
-  end
-end
-if last == before then
-  result[1] = ('%s %d %s %s %d'):format(epoch, last, at, server, bytes)
-  return result
+  last, at, bytes = last + 1, time, bytes + #body + OVERHEAD
+  redis.call('XADD', KEYS[3], last .. '-' .. time, 'k', key, 'b', body, 'c', cluster)
+  if name then redis.call('SET', name, epoch .. ' ' .. last, 'PX', ttl + key_ttl) end
+  return last
 end
 
--- Remove what exceeds the limits.
-local full = true
-while full do
-  local next
-  local oldest = redis.call('XRANGE', KEYS[2], '-', '+', 'COUNT', last - before + 1)
-  full = #oldest > 0
-  for _, message in ipairs(oldest) do
-    local offset, added = message[1]:match('(%d+)-(%d+)')
-    if last - offset < size and bytes <= max_bytes and now - added < ttl * 1000 then
-      full = false
-      break
+-- trim removes what exceeds the limits. Routers refuse a message that exceeds them alone.
+local function trim()
+  redis.call('PEXPIRE', KEYS[3], ttl)
+  repeat
+    local oldest, keep, done = redis.call('XRANGE', KEYS[3], '-', '+', 'COUNT', last - before + 1), nil, true
+    for _, message in ipairs(oldest) do
+      local offset, added = message[1]:match('(%d+)-(%d+)')
+      done = last - offset < size and (bytes <= max_bytes or last - offset == 0) and now - added < ttl * 1000
+      if done then break end
+      local key, body = message[2][2], message[2][4]
+      if key ~= '' then removed[#removed + 1] = key end
+      bytes, keep = bytes - #body - OVERHEAD, offset + 1
     end
-    local key, body = message[2][2], message[2][4]
-    if key ~= '' then redis.call('PEXPIRE', KEYS[2] .. ':' .. key, key_ttl) end
-    bytes, next = bytes - #body - overhead, offset + 1
-  end
-  if next then redis.call('XTRIM', KEYS[2], 'MINID', next) end
+    if keep then redis.call('XTRIM', KEYS[3], 'MINID', keep) end
+  until done
 end
-redis.call('PEXPIRE', KEYS[2], ttl)
-result[1] = save()
-return result
+
+for i = 11, #ARGV, 3 do
+  local key, name = ARGV[i], nil
+  if key ~= '' then name, next_key = KEYS[next_key], next_key + 1 end
+  local shared = offset_of(ARGV[i + 2])
+  local first = not shared and name and offset_of(redis.call('GET', name))
+  offsets[#offsets + 1] = shared or (first and -first) or add(key, name, ARGV[i + 1])
+end
+if last > before then
+  local trimmed, problem = pcall(trim)
+  save()
+  if not trimmed then error(problem) end
+end
+return respond(offsets, removed)

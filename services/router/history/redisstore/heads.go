@@ -1,29 +1,57 @@
 package redisstore
 
 import (
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// heads has the latest head that the server sent for each topic. They prove after a failover
-// that the new server has the latest messages. They are deleted when they were not used for
-// [history.PositionTTL].
+// known is the result of the latest call for a history.
+type known struct {
+	head  string // proves after a failover that the new server has the latest messages
+	named bool   // the keys contain the name of the cluster
+}
+
+// heads has what is known about topics, until they were not used for [history.PositionTTL].
 type heads struct {
-	recent, older map[string]string
+	mu            sync.Mutex // guards the fields below
+	recent, older map[string]known
 	since         time.Time // when recent began
 }
 
-func (h *heads) get(topic string) string {
-	if head, ok := h.recent[topic]; ok {
-		return head
+func (h *heads) get(topic string) known {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if k, ok := h.recent[topic]; ok {
+		return k
 	}
 	return h.older[topic]
 }
 
-func (h *heads) set(topic, head string) {
-	if h.recent == nil || time.Since(h.since) > history.PositionTTL {
-		h.older, h.recent, h.since = h.recent, map[string]string{}, time.Now()
+// set stores k. With before, it does so only if no other call has changed that value.
+func (h *heads) set(topic string, k known, before *known) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if current, ok := h.recent[topic]; ok && before != nil && current != *before {
+		return
 	}
-	h.recent[topic] = head
+	if h.recent == nil || time.Since(h.since) > history.PositionTTL {
+		h.older, h.recent, h.since = h.recent, map[string]known{}, time.Now()
+	}
+	h.recent[topic] = k
+}
+
+// Forget deletes the latest positions of topics that another router continues. They would be
+// a false proof after a failover.
+func (s *Store) Forget(match func(topic string) bool) {
+	for i := range s.queues {
+		h := &s.queues[i].heads
+		h.mu.Lock()
+		for _, m := range []map[string]known{h.recent, h.older} {
+			maps.DeleteFunc(m, func(topic string, _ known) bool { return match(topic) })
+		}
+		h.mu.Unlock()
+	}
 }

@@ -1,9 +1,11 @@
 package redisstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"strconv"
 	"sync"
 	"time"
 
@@ -16,182 +18,173 @@ import (
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// maxBatch is the maximum number of topics in one batch.
-const maxBatch = 256
+// Limits of one batch.
+const (
+	maxAppends = 256 // topics with publishes
+	maxQueries = 32  // topics without; few, so that they hardly delay publishes
+)
 
-// appendQueue sends the calls for its topics in batches, one batch after the other. While a batch
-// is in flight, the calls for the same topic are combined.
+// appendQueue sends the calls for its topics in batches, one batch after the other. A batch has
+// one call for a topic, because a call that Redis redirects is overtaken by the next ones.
 type appendQueue struct {
 	store *Store
+	heads heads
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards the fields below
 	running bool
-	waiting []*call          // in their order, at most one for each topic
-	byTopic map[string]*call // those of waiting
-	heads   heads
+	waiting map[string][]*call // by topic, in their order
+	appends []string           // topics with publishes
+	queries []string           // topics with a call of Last
 }
 
-// call is one call of the script for one topic.
+// call is one call of Append or Last.
 type call struct {
 	topic     string
 	limits    namespace.History
 	publishes []*meshv1.Publish
-	parts     []part
 	since     time.Time
-	known     string // the head that was received last
-}
-
-// part is one call of Append or Last.
-type part struct {
-	publishes int
-	done      func(at channel.Position, appended []history.Appended, err error)
+	done      func(*scriptCall)
 }
 
 func (s *Store) queueOf(topic string) *appendQueue {
 	return &s.queues[maphash.String(s.seed, topic)%uint64(len(s.queues))]
 }
 
-// Append implements [history.Store].
+// Append implements [history.Store]. A publish of another site keeps its position if this
+// history has issued it.
 func (s *Store) Append(topic string, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error)) {
-	s.queueOf(topic).add(topic, limits, publishes, func(_ channel.Position, appended []history.Appended, err error) { done(appended, err) })
-}
-
-// Last implements [history.Store].
-func (s *Store) Last(topic string, limits namespace.History, done func(channel.Position, error)) {
-	s.queueOf(topic).add(topic, limits, nil, func(at channel.Position, _ []history.Appended, err error) { done(at, err) })
-}
-
-func (l *appendQueue) add(topic string, limits namespace.History, publishes []*meshv1.Publish, done func(channel.Position, []history.Appended, error)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c := l.byTopic[topic]
-	if c == nil {
-		c = &call{topic: topic, since: time.Now()}
-		if l.byTopic == nil {
-			l.byTopic = map[string]*call{}
+	s.queueOf(topic).add(&call{topic, limits, publishes, time.Now(), func(c *scriptCall) {
+		if c.err != nil {
+			done(nil, c.err)
+			return
 		}
-		l.byTopic[topic] = c
-		l.waiting = append(l.waiting, c)
+		appended := make([]history.Appended, len(c.offsets))
+		for i, offset := range c.offsets {
+			at := channel.Position{Epoch: c.at.Epoch, Offset: uint64(max(offset, -offset))} //nolint:gosec // never negative
+			appended[i] = history.Appended{Position: at, Repeated: offset < 0}
+		}
+		done(appended, nil)
+	}})
+}
+
+// Last implements [history.Store]. Publishes to other topics overtake it.
+func (s *Store) Last(topic string, limits namespace.History, done func(channel.Position, error)) {
+	s.queueOf(topic).add(&call{topic, limits, nil, time.Now(), func(c *scriptCall) { done(c.at, c.err) }})
+}
+
+func (q *appendQueue) add(c *call) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting == nil {
+		q.waiting = map[string][]*call{}
 	}
-	c.limits = limits
-	c.publishes = append(c.publishes, publishes...)
-	c.parts = append(c.parts, part{len(publishes), done})
-	if !l.running {
-		l.running = true
-		go l.run()
+	q.waiting[c.topic] = append(q.waiting[c.topic], c)
+	if len(c.publishes) > 0 {
+		q.appends = append(q.appends, c.topic)
+	} else {
+		q.queries = append(q.queries, c.topic)
+	}
+	if !q.running {
+		q.running = true
+		go q.run()
 	}
 }
 
 // run sends batches until no call waits.
-func (l *appendQueue) run() {
-	for batch := l.next(); len(batch) > 0; batch = l.next() {
-		var calls []scriptCall
-		var sent []*call
+func (q *appendQueue) run() {
+	var stalled error // of the last batch, if Redis did not respond
+	for batch := q.next(); batch != nil; batch = q.next() {
+		var calls []*call
 		for _, c := range batch {
-			if time.Since(c.since) > callTimeout {
-				c.finish("", nil, errors.New("the history store does not respond"))
-				continue
+			switch waited := time.Since(c.since); {
+			case stalled != nil && waited > callTimeout/2:
+				c.done(&scriptCall{err: refusedError{stalled}})
+			case len(c.publishes) > 0 && waited > maxWait:
+				c.done(&scriptCall{err: refusedError{q.store.explain(errors.New("too many publishes wait"))}})
+			default:
+				calls = append(calls, c)
 			}
-			sent = append(sent, c)
-			calls = append(calls, scriptCall{c.topic, c.args()})
 		}
-		for i, r := range l.store.append(calls) {
-			head, offsets, err := parseAppended(r)
-			if err == nil {
-				l.learn(sent[i].topic, head)
-			}
-			sent[i].finish(head, offsets, err)
+		if len(calls) > 0 {
+			stalled = q.send(calls)
 		}
 	}
 }
 
-func (l *appendQueue) next() []*call {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := min(len(l.waiting), maxBatch)
-	l.running = n > 0
-	batch := l.waiting[:n:n]
-	if l.waiting = l.waiting[n:]; len(l.waiting) == 0 {
-		l.waiting = nil
+// next returns the first call of some topics, or nil if no call waits.
+func (q *appendQueue) next() map[string]*call {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running = len(q.waiting) > 0; !q.running {
+		q.waiting, q.appends, q.queries = nil, nil, nil
+		return nil
 	}
-	for _, c := range batch {
-		delete(l.byTopic, c.topic)
-		c.known = l.heads.get(c.topic)
+	batch := map[string]*call{}
+	var unfinished []string
+	take := func(topics []string, limit int) []string {
+		n := min(len(topics), limit)
+		for _, topic := range topics[:n] {
+			calls := q.waiting[topic]
+			if len(calls) == 0 || batch[topic] != nil {
+				continue
+			}
+			if batch[topic] = calls[0]; len(calls) == 1 {
+				delete(q.waiting, topic)
+			} else {
+				q.waiting[topic], unfinished = calls[1:], append(unfinished, topic)
+			}
+		}
+		return topics[n:]
 	}
+	q.appends, q.queries = take(q.appends, maxAppends), take(q.queries, maxQueries)
+	q.appends = append(q.appends, unfinished...)
 	return batch
 }
 
-func (l *appendQueue) learn(topic, head string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.heads.set(topic, head)
-}
-
-// args returns the arguments of append.lua.
-func (c *call) args() []string {
-	args := append(openArgs(c.known, c.limits, 2*len(c.publishes)), milliseconds(history.KeyTime))
-	for _, p := range c.publishes {
-		b := p.GetBroadcast()
-		body, err := proto.Marshal(&meshv1.Broadcast{ // read adds the other fields
-			Event: b.GetEvent(), Payload: b.GetPayload(), Encoding: b.GetEncoding(), Except: b.GetExcept(), Trace: b.GetTrace(), PublishedUs: b.GetPublishedUs(),
-		})
-		if err != nil { // the event is not UTF-8; it came in a valid message
-			body = nil
-		}
-		args = append(args, string(p.GetKey()), rueidis.BinaryString(body))
+// send completes calls. It returns an error if Redis has not responded in time.
+func (q *appendQueue) send(calls []*call) (stalled error) {
+	s := q.store
+	scripts := make([]*scriptCall, len(calls))
+	for i, c := range calls {
+		scripts[i] = appendCall(s.root(c.topic), q.heads.get(c.topic), c.limits, c.publishes)
 	}
-	return args
-}
-
-// parseAppended returns the result of append.lua.
-func parseAppended(r rueidis.RedisResult) (head string, offsets []int64, err error) {
-	values, err := r.ToArray()
-	if err != nil {
-		return "", nil, explain(err)
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout) //nolint:forbidigo // a batch has many callers
+	defer cancel()
+	s.send(ctx, s.options.Replicas, scripts...)
+	if end, _ := ctx.Deadline(); time.Until(end) <= 0 {
+		stalled = s.explain(context.DeadlineExceeded)
 	}
-	for i, v := range values {
-		if i == 0 {
-			head, err = v.ToString()
+	for i, c := range calls {
+		if result := scripts[i]; result.err == nil {
+			q.heads.set(c.topic, result.known, nil)
+			s.expiring.add(s.headKey(result), result.texts)
 		} else {
-			var offset int64
-			offset, err = v.ToInt64()
-			offsets = append(offsets, offset)
+			s.failed(c.topic, result.err)
 		}
-		if err != nil {
-			return "", nil, fmt.Errorf("invalid response of the history store: %w", err)
-		}
+		c.done(scripts[i])
 	}
-	return head, offsets, nil
+	return stalled
 }
 
-// finish calls done of each part.
-func (c *call) finish(head string, offsets []int64, err error) {
-	var at channel.Position
-	if err == nil {
-		at, err = position(head)
-	}
-	if err == nil && len(offsets) != len(c.publishes) {
-		err = fmt.Errorf("the history store returned %d offsets for %d publishes", len(offsets), len(c.publishes))
-	}
-	if err != nil {
-		for _, p := range c.parts {
-			p.done(channel.Position{}, nil, err)
+// appendCall returns a call of append.lua.
+func appendCall(root string, k known, limits namespace.History, publishes []*meshv1.Publish) *scriptCall {
+	c := &scriptCall{script: appendScript, root: root, known: k, ttl: limits.TTL}
+	c.args = append(make([]string, 0, 3+3*len(publishes)), strconv.Itoa(limits.Size), strconv.Itoa(int(limits.Bytes)), milliseconds(history.KeyTime))
+	for _, p := range publishes {
+		b, key, position := p.GetBroadcast(), string(p.GetKey()), ""
+		if key != "" {
+			c.keys = append(c.keys, key)
 		}
-		return
-	}
-	appended := make([]history.Appended, len(offsets))
-	for i, offset := range offsets {
-		appended[i] = history.Appended{Position: channel.Position{Epoch: at.Epoch, Offset: uint64(max(offset, -offset))}, Repeated: offset < 0} //nolint:gosec // never negative
-		if offset > 0 {
-			at.Offset-- // to the position before the call
+		if p.GetSite() != "" {
+			position = fmt.Sprint(b.GetEpoch(), b.GetOffset())
 		}
-	}
-	for _, p := range c.parts {
-		own := appended[:p.publishes:p.publishes]
-		appended = appended[p.publishes:]
-		for _, a := range own {
-			at.Offset = max(at.Offset, a.Position.Offset)
+		stored := history.Stamp(b, channel.Position{})
+		stored.Topic = "" // Read adds the topic and the position
+		body, err := proto.Marshal(stored)
+		if err != nil {
+			c.err = refusedError{fmt.Errorf("encode a message: %w", err)}
 		}
-		p.done(at, own, nil)
+		c.args = append(c.args, key, rueidis.BinaryString(body), position)
 	}
+	return c
 }

@@ -1,10 +1,11 @@
 package redisstore
 
 import (
-	"context"
+	"cmp"
 	"crypto/sha1" //nolint:gosec // Redis identifies scripts with it
 	_ "embed"     // for the scripts
 	"encoding/hex"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -12,7 +13,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
@@ -38,65 +38,91 @@ func newScript(text string, retry bool) script {
 	return script{text, hex.EncodeToString(sum[:]), retry}
 }
 
-// scriptCall is one call of a script for one topic.
+// scriptCall is one call of a script for one history.
 type scriptCall struct {
-	topic string
-	args  []string
+	script script
+	root   string // with which all keys of the history begin
+	ttl    time.Duration
+	keys   []string // idempotency keys
+	args   []string // after those of open.lua
+	whole  bool     // the server does not know the script
+	known  known    // the response updates it
+
+	// The response.
+	err     error
+	code    string // of an error reply
+	at      channel.Position
+	server  string // changes with each restart and failover
+	offsets []int64
+	texts   []string
 }
 
-// command returns the command for a call. With whole, it contains the text of the script.
-func (s script) command(client rueidis.CommandClient, c scriptCall, whole bool) rueidis.Completed {
-	// All keys of a topic begin with the same hash tag, which is never empty.
-	head := "{skein:" + c.topic + "}"
-	command := client.B().Evalsha().Sha1(s.sha1).Numkeys(2).Key(head, head+":log").Arg(c.args...).Build
-	if whole {
-		command = client.B().Eval().Script(s.text).Numkeys(2).Key(head, head+":log").Arg(c.args...).Build
+// keyPrefix begins the hash tag of all keys, so that the tag is never empty.
+const keyPrefix = "{skein:"
+
+// root returns the beginning of the keys of a topic.
+func (s *Store) root(topic string) string {
+	if s.options.Fleet == "" {
+		return keyPrefix + topic + "}"
 	}
-	if s.retry {
-		return command().ToRetryable()
-	}
-	return command()
+	return keyPrefix + topic + "}:fleet:" + s.options.Fleet
 }
 
-// do runs calls for different topics. A server that does not know the script receives it.
-func (s script) do(ctx context.Context, client rueidis.CommandClient, calls []scriptCall) []rueidis.RedisResult {
-	commands := make(rueidis.Commands, len(calls))
-	for i, c := range calls {
-		commands[i] = s.command(client, c, false)
+func (s *Store) headKey(c *scriptCall) string {
+	if c.known.named {
+		return c.root + ":cluster:" + s.options.Cluster
 	}
-	results := client.DoMulti(ctx, commands...)
-	var unknown []int
-	var again rueidis.Commands
-	for i, r := range results {
-		if err, ok := rueidis.IsRedisErr(r.Error()); ok && err.IsNoScript() {
-			unknown = append(unknown, i)
-			again = append(again, s.command(client, calls[i], true)) //nolint:gosec // each call has one result
-		}
-	}
-	if len(unknown) > 0 {
-		for i, r := range client.DoMulti(ctx, again...) {
-			results[unknown[i]] = r
-		}
-	}
-	return results
+	return c.root
 }
 
-// openArgs returns the arguments of open.lua, with room for more.
-func openArgs(known string, limits namespace.History, more int) []string {
-	return append(make([]string, 0, 10+more), known, strconv.FormatUint(history.NewEpoch(), 10), strconv.Itoa(limits.Size),
-		milliseconds(limits.TTL), strconv.Itoa(int(limits.Bytes)), milliseconds(history.PositionTTL))
+func (s *Store) command(client rueidis.CommandClient, c *scriptCall) rueidis.Completed {
+	head := s.headKey(c)
+	keys := append(make([]string, 0, 3+len(c.keys)), c.root+":meta", head, head+":log")
+	for _, key := range c.keys {
+		keys = append(keys, head+":log:"+key)
+	}
+	info := "INFO"
+	if s.noInfo.Load() {
+		info = ""
+	}
+	open := []string{
+		c.known.head, strconv.FormatUint(history.NewEpoch(), 10), strconv.FormatInt(time.Now().UnixMicro(), 10),
+		milliseconds(c.ttl), milliseconds(c.ttl + history.PositionTTL), s.options.Cluster, info,
+	}
+	var command rueidis.Completed
+	if n := int64(len(keys)); c.whole {
+		command = client.B().Eval().Script(c.script.text).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Build()
+	} else {
+		command = client.B().Evalsha().Sha1(c.script.sha1).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Build()
+	}
+	if c.script.retry {
+		return command.ToRetryable()
+	}
+	return command
 }
 
 func milliseconds(d time.Duration) string { return strconv.FormatInt(max(d.Milliseconds(), 1), 10) }
 
-// position returns the position of a head.
-func position(head string) (channel.Position, error) {
-	epoch, rest, _ := strings.Cut(head, " ")
-	offset, _, _ := strings.Cut(rest, " ")
-	e, err := strconv.ParseUint(epoch, 10, 64)
+// parse reads the result of respond in open.lua.
+func (c *scriptCall) parse(r rueidis.RedisResult) error {
+	values, err := r.ToArray()
 	if err != nil {
-		return channel.Position{}, err
+		return err
 	}
-	o, err := strconv.ParseUint(offset, 10, 64)
-	return channel.Position{Epoch: e, Offset: o}, err
+	if len(values) != 4 {
+		return fmt.Errorf("invalid response with %d values", len(values))
+	}
+	var errs [6]error
+	c.known.head, errs[0] = values[0].ToString()
+	c.server, errs[1] = values[1].ToString()
+	c.offsets, errs[2] = values[2].AsIntSlice()
+	c.texts, errs[3] = values[3].AsStrSlice()
+	epoch, rest, _ := strings.Cut(c.known.head, " ")
+	offset, _, _ := strings.Cut(rest, " ")
+	c.at.Epoch, errs[4] = strconv.ParseUint(epoch, 10, 64)
+	c.at.Offset, errs[5] = strconv.ParseUint(offset, 10, 64)
+	if err := cmp.Or(errs[:]...); err != nil {
+		return fmt.Errorf("invalid response: %w", err)
+	}
+	return nil
 }

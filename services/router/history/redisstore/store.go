@@ -1,19 +1,18 @@
 // Package redisstore keeps the histories of topics in Redis or Valkey.
 //
-// A history has two keys: its head, which is the latest position, and a stream with the
-// messages. Each publish with an idempotency key has another one. The scripts in this
-// folder are the only code that writes them. docs/decisions/0021-histories-in-redis.md
-// explains why.
+// The scripts in this folder are the only code that writes a history. docs/redis.md describes
+// its keys, and docs/decisions/0021-histories-in-redis.md has the reasons.
 package redisstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
-	"strconv"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -24,10 +23,15 @@ import (
 )
 
 const (
-	// callTimeout is also the maximum time for which a call waits until it is sent.
 	callTimeout = redis.CallTimeout
-	// checkInterval is the time between two checks of the store.
-	checkInterval = time.Second
+	// maxWait is the maximum time for which a publish waits behind others while Redis responds.
+	maxWait = 3 * callTimeout
+	// checkInterval is the time between two checks of a store that works.
+	checkInterval = 5 * time.Second
+	// retryInterval is the time between two checks while calls fail.
+	retryInterval = 500 * time.Millisecond
+	// defaultCluster is also the default of the option cluster.
+	defaultCluster = "skein"
 )
 
 // Options configure a store.
@@ -38,25 +42,33 @@ type Options struct {
 	// TLS is used with rediss://. By default, the certificates of the system are trusted.
 	TLS *tls.Config
 	Log *slog.Logger
+	// Stores share their histories only if Fleet and Cluster are equal. A Fleet is part of all
+	// keys. A Cluster is only part of them if another cluster has used the topic first, so
+	// that it continues the histories of releases that had no names.
+	Fleet, Cluster string
+	Dialer         redis.Dialer // nil for TCP
 }
 
 // Store implements [history.Store].
 type Store struct {
-	options  rueidis.ClientOption
-	replicas int
-	log      *slog.Logger
-
-	queues  [8]appendQueue
+	options Options
+	hosts   string
 	seed    maphash.Seed
-	conn    atomic.Pointer[conn] // nil until Run has connected
-	problem atomic.Pointer[string]
+
+	queues   [8]appendQueue
+	expiring expiring
+	failure  atomic.Pointer[error] // of a call since the last check
+
+	// Only Run changes these.
+	conn       atomic.Pointer[conn] // nil until Run has connected
+	problem    atomic.Pointer[string]
+	identity   atomic.Pointer[string]
+	generation atomic.Uint64
+	noInfo     atomic.Bool            // scripts must not call INFO
+	probes     map[string]*scriptCall // of the last check, by root
 }
 
-// conn is a client that works until the context of Run ends.
-type conn struct {
-	ctx    context.Context
-	client rueidis.Client
-}
+type conn struct{ client rueidis.Client }
 
 // Open returns a store. It connects when Run is called.
 func Open(o Options) (*Store, error) {
@@ -64,27 +76,26 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if options.TLSConfig != nil && o.TLS != nil {
-		options.TLSConfig = o.TLS
-		options.Sentinel.TLSConfig = o.TLS
-	}
-	s := &Store{options: options, replicas: o.Replicas, log: o.Log, seed: maphash.MakeSeed()}
+	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
+	s := &Store{options: o, hosts: strings.Join(options.InitAddress, ","), seed: maphash.MakeSeed(), probes: map[string]*scriptCall{}}
 	for i := range s.queues {
 		s.queues[i].store = s
 	}
-	s.setProblem(errors.New("not connected yet"))
+	s.problem.Store(new(s.explain(errors.New("not connected yet")).Error()))
+	s.identity.Store(new(""))
 	return s, nil
 }
 
 // Problem implements [history.Store].
 func (s *Store) Problem() string { return *s.problem.Load() }
 
-func (s *Store) setProblem(err error) {
-	text := ""
-	if err != nil {
-		text = fmt.Sprintf("redis at %s: %v", strings.Join(s.options.InitAddress, ","), err)
-	}
-	s.problem.Store(&text)
+// Generation changes when histories may have changed without a call: after an outage, a
+// restart, a failover or a loss of all data.
+func (s *Store) Generation() uint64 { return s.generation.Load() }
+
+// failed requests a check.
+func (s *Store) failed(topic string, err error) {
+	s.failure.Store(new(fmt.Errorf("topic %q: %w", topic, err)))
 }
 
 // Run implements [history.Store].
@@ -94,21 +105,23 @@ func (s *Store) Run(ctx context.Context) error {
 			c.client.Close()
 		}
 	}()
-	ticker := time.NewTicker(checkInterval)
+	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
+	var checked time.Time
+	var replicas int // checks wait for them from the first failed call on: they can start after the router
 	for {
-		before := s.Problem()
-		err := s.check(ctx)
-		if ctx.Err() != nil {
-			return nil
+		failure := s.failure.Swap(nil)
+		if failure != nil {
+			replicas = s.options.Replicas
 		}
-		s.setProblem(err)
-		switch {
-		case err == nil && before != "":
-			s.log.InfoContext(ctx, "connected to the history store", "address", s.options.InitAddress)
-			s.warnOfEviction(ctx)
-		case err != nil && before != s.Problem():
-			s.log.WarnContext(ctx, "history store unusable, publishes to topics with a history fail", "address", s.options.InitAddress, "err", err)
+		if failure != nil || s.Problem() != "" || time.Since(checked) >= checkInterval {
+			checked = time.Now()
+			s.report(ctx, s.check(ctx, replicas), failure)
+		}
+		if c := s.conn.Load(); c != nil {
+			if err := s.expiring.flush(ctx, c.client); err != nil {
+				s.failure.Store(new(s.explain(err)))
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -118,56 +131,41 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// check connects if necessary, and writes to the servers.
-func (s *Store) check(ctx context.Context) error {
-	if s.conn.Load() == nil {
-		client, err := rueidis.NewClient(s.options)
-		if err != nil {
-			if client != nil {
-				client.Close()
-			}
-			return err
+// report publishes the result of a check.
+func (s *Store) report(ctx context.Context, err error, failure *error) {
+	switch log, before := s.options.Log, s.Problem(); {
+	case ctx.Err() != nil:
+	case err != nil:
+		if s.problem.Store(new(err.Error())); before != err.Error() {
+			log.WarnContext(ctx, "history store unusable, publishes to topics with a history fail", "address", s.hosts, "err", err)
 		}
-		s.conn.Store(&conn{ctx, client})
+	case before != "":
+		s.problem.Store(new(""))
+		s.generation.Add(1)
+		log.InfoContext(ctx, "connected to the history store", "address", s.hosts, "info_allowed", !s.noInfo.Load())
+		s.warnOfEviction(ctx)
+	case failure != nil:
+		log.WarnContext(ctx, "call of the history store failed", "err", *failure)
 	}
-	client := s.conn.Load().client
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	writes := make(rueidis.Commands, 16) // the keys belong to different servers of a cluster
-	for i := range writes {
-		writes[i] = client.B().Set().Key("skein-check:" + strconv.Itoa(i)).Value("").Px(time.Minute).Build()
+}
+
+// connect replaces the client. The address can lead to another server now, and the files
+// with the password and the certificates can have changed.
+func (s *Store) connect(ctx context.Context) error {
+	options, err := redis.Options(s.options.Address)
+	if err != nil {
+		return err
 	}
-	for _, r := range client.DoMulti(ctx, writes...) {
-		if err := r.Error(); err != nil {
-			return explain(err)
-		}
+	if options.TLSConfig != nil && s.options.TLS != nil {
+		options.TLSConfig, options.Sentinel.TLSConfig = s.options.TLS, s.options.TLS
 	}
+	client, err := redis.Connect(ctx, options, s.options.Dialer)
+	if err != nil {
+		return err
+	}
+	if previous := s.conn.Swap(&conn{client}); previous != nil {
+		previous.client.Close()
+	}
+	s.noInfo.Store(false)
 	return nil
-}
-
-// explain adds the solution to errors of a wrong configuration.
-func explain(err error) error {
-	if e, ok := rueidis.IsRedisErr(err); ok {
-		if _, moved := e.IsMoved(); moved {
-			return errors.New("the server belongs to a cluster: use redis+cluster://")
-		}
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no response within %v", callTimeout)
-	}
-	return err
-}
-
-// warnOfEviction warns if a server can remove histories when its memory is full.
-func (s *Store) warnOfEviction(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	for address, node := range s.conn.Load().client.Nodes() {
-		info, err := node.Do(ctx, node.B().Info().Section("memory").Build()).ToString()
-		_, policy, _ := strings.Cut(info, "maxmemory_policy:")
-		policy, _, _ = strings.Cut(policy, "\r\n")
-		if err == nil && policy != "noeviction" {
-			s.log.WarnContext(ctx, "redis can remove histories when its memory is full, set maxmemory-policy to noeviction", "address", address, "policy", policy)
-		}
-	}
 }

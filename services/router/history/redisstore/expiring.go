@@ -1,0 +1,45 @@
+package redisstore
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/redis/rueidis"
+
+	"github.com/skein-mesh/skein/pkg/redis"
+	"github.com/skein-mesh/skein/services/router/history"
+)
+
+// expiring has the idempotency keys of messages that were removed before their time. The
+// script cannot shorten their lives, because it may only use keys that its caller names.
+type expiring struct {
+	mu   sync.Mutex
+	keys []string
+}
+
+func (e *expiring) add(head string, keys []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, key := range keys {
+		e.keys = append(e.keys, head+":log:"+key)
+	}
+}
+
+// flush lets the keys expire after [history.KeyTime]. After an error, they keep their ttl.
+func (e *expiring) flush(ctx context.Context, client rueidis.Client) error {
+	e.mu.Lock()
+	all := e.keys
+	e.keys = nil
+	e.mu.Unlock()
+	for keys := range slices.Chunk(all, 1024) {
+		commands := make(rueidis.Commands, len(keys))
+		for i, key := range keys {
+			commands[i] = client.B().Pexpire().Key(key).Milliseconds(history.KeyTime.Milliseconds()).Build()
+		}
+		if err := redis.DoAll(ctx, client, commands); err != nil {
+			return err
+		}
+	}
+	return nil
+}
