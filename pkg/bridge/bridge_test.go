@@ -1,6 +1,7 @@
 package bridge_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -22,6 +23,8 @@ const group = 7
 // site receives one group.
 type site struct {
 	*bridge.Bridge
+
+	stop func()
 
 	mu            sync.Mutex // guards the fields below
 	topics        []string
@@ -56,19 +59,24 @@ func (s *site) send(topic string) {
 	s.Send(group, &meshv1.SiteItem{Item: &meshv1.SiteItem_Presences{Presences: &meshv1.SitePresences{Topic: topic}}})
 }
 
-func newSite(t *testing.T, name, address string) *site {
+func newSite(t *testing.T, name, address string, changes ...func(*bridge.Config)) *site {
 	t.Helper()
-	b, err := bridge.New(bridge.Config{
+	config := bridge.Config{
 		Options: bridge.Options{Site: name, Bridge: address}, Service: "test", Process: name + "/1",
 		Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{},
-	})
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	b, err := bridge.New(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{Bridge: b}
+	ctx, stop := context.WithCancel(t.Context())
+	s := &site{Bridge: b, stop: stop}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
-	running.Go(func() { b.Run(t.Context(), s) })
+	running.Go(func() { b.Run(ctx, s) })
 	eventually(t, name+" receives", func() bool { return b.Problem() == "" && b.Receives(group) })
 	return s
 }
@@ -120,6 +128,7 @@ func TestLostItemsAreReported(t *testing.T) {
 
 func TestInvalidOptions(t *testing.T) {
 	for want, o := range map[string]bridge.Options{
+		"invalid name":   {Fleet: "a:b"},
 		"set both":       {Site: "eu"},
 		"unknown scheme": {Site: "eu", Bridge: "tcp://host"},
 	} {

@@ -25,6 +25,7 @@ type Server struct {
 	Host, folder string
 	Args         []string
 	Process      *os.Process
+	exited       chan struct{}
 }
 
 var hosts atomic.Int64 //nolint:gochecknoglobals // all tests of a process share its addresses
@@ -65,6 +66,7 @@ func (s *Server) Run(tb testing.TB) {
 	}
 	s.Process = cmd.Process
 	exited := make(chan struct{})
+	s.exited = exited
 	tb.Cleanup(func() {
 		_ = cmd.Process.Kill() // it may have ended
 		<-exited
@@ -74,7 +76,10 @@ func (s *Server) Run(tb testing.TB) {
 		defer close(exited)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			if strings.Contains(lines.Text(), "Ready to accept connections") || strings.Contains(lines.Text(), "Sentinel ID is") {
-				ready <- true
+				select { // Redis 7.2 prints it for each port
+				case ready <- true:
+				default:
+				}
 			}
 			tb.Log(s.Host, lines.Text())
 		}
@@ -87,6 +92,14 @@ func (s *Server) Run(tb testing.TB) {
 	case <-time.After(startTime):
 		tb.Fatal("redis-server does not accept connections")
 	}
+}
+
+// Restart kills the process, and starts it with what it has saved.
+func (s *Server) Restart(tb testing.TB) {
+	tb.Helper()
+	s.Signal(tb, syscall.SIGKILL)
+	<-s.exited
+	s.Run(tb)
 }
 
 // Signal sends a signal to the process, such as SIGSTOP.

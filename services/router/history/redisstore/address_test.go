@@ -47,14 +47,7 @@ func TestInvalidAddresses(t *testing.T) {
 
 func TestCluster(t *testing.T) {
 	t.Parallel()
-	a, b := redistest.Start(t, "--cluster-enabled", "yes"), redistest.Start(t, "--cluster-enabled", "yes")
-	a.Do(t, "CLUSTER ADDSLOTSRANGE 0 8191")
-	b.Do(t, "CLUSTER ADDSLOTSRANGE 8192 16383")
-	b.Do(t, "CLUSTER SET-CONFIG-EPOCH 2")
-	a.Do(t, "CLUSTER MEET "+b.Host+" 6379")
-	for _, s := range []*redistest.Server{a, b} {
-		eventually(t, "the cluster is complete", func() bool { return strings.Contains(s.Do(t, "CLUSTER INFO"), "cluster_state:ok") })
-	}
+	a, b := redistest.Cluster(t)
 	store := open(t, redisstore.Options{Address: "redis+cluster://" + a.Host + "," + b.Host + ":6379"})
 	const topics = 500
 	results := make(chan error)
