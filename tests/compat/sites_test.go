@@ -1,0 +1,114 @@
+//go:build e2e
+
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/tests/redistest"
+	"github.com/skein-mesh/skein/tests/wsclient"
+)
+
+const rooms = 8
+
+// TestUpgradeOfSitesLosesNoMessage upgrades two sites with different cluster names, while a
+// client of each one counts in several rooms.
+func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
+	t.Parallel()
+	for _, store := range []string{"memory", "redis"} {
+		t.Run(store, func(t *testing.T) {
+			address := "redis://" + redistest.Start(t).Host + "/3"
+			var fleets []*fleet
+			for _, site := range []string{"eu", "us"} {
+				f := startFleet(t, released(t), fmt.Sprintf("%ssite: %s\ncluster: %[2]s\nbridge: %s\nhistory_store: %s\n",
+					withHistory, site, address, strings.Replace(store, "redis", address, 1)))
+				fleets = append(fleets, f)
+				// Without a subscription to all topics, a released router misses messages when it takes one over.
+				response, err := http.Post("http://"+f.http[1]+"/v1/subscribe", "application/json", strings.NewReader(`{"pattern":"none:*"}`))
+				if err != nil || response.StatusCode != http.StatusOK {
+					t.Fatal(response, err)
+				}
+				defer response.Body.Close() //nolint:revive // it lasts as long as the test
+			}
+			clients := []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
+			var running sync.WaitGroup
+			defer running.Wait()
+			upgraded := make(chan struct{})
+			defer close(upgraded)
+			for site, c := range clients {
+				running.Go(func() { count(t, c, site, upgraded) })
+				running.Go(func() { checkCounts(t, c, len(clients)) })
+			}
+			for _, f := range fleets {
+				for _, p := range f.processes[:3] { // edges know nothing of sites
+					<-time.After(time.Second) // for messages through this mix of versions
+					p.Replace(current(t))
+					p.Restart(t)
+				}
+			}
+			fleets[0].processes[0].Restart(t)
+			<-time.After(6 * time.Second) // a router that ended without its last status would be noticed
+		})
+	}
+}
+
+func enterRooms(t *testing.T, f *fleet) *wsclient.Conn {
+	t.Helper()
+	c := connect(t, f, "")
+	_ = c.SetDeadline(time.Now().Add(3 * time.Minute))
+	for room := range rooms {
+		exchange(t, c, fmt.Sprintf(`["1","1","room:%d","phx_join",{"_skein":{"since":null}}]`, room), 1)
+	}
+	return c
+}
+
+func count(t *testing.T, c *wsclient.Conn, site int, stop <-chan struct{}) {
+	for n, last := 0, false; !last; n++ {
+		select {
+		case <-stop:
+			last = true
+		default:
+		}
+		for room := range rooms {
+			<-time.After(15 * time.Millisecond)
+			if err := c.Text(fmt.Sprintf(`["1","2","room:%d","count",{"site":%d,"n":%d,"last":%t}]`, room, site, n, last)); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	}
+}
+
+// checkCounts expects every number of every site once and in order, and no error.
+func checkCounts(t *testing.T, c *wsclient.Conn, sites int) {
+	next := map[string]int{}
+	for open := sites * rooms; open > 0; {
+		var topic, event string
+		var payload struct {
+			Status  string
+			Site, N int
+			Last    bool
+		}
+		_, frame, err := c.Read()
+		if err == nil {
+			err = json.Unmarshal(frame, &[]any{nil, nil, &topic, &event, &payload})
+		}
+		if payload.Status == "ok" {
+			continue
+		}
+		key := fmt.Sprint(topic, " of site ", payload.Site)
+		if err != nil || event != "count" || payload.N != next[key] {
+			t.Errorf("got %s, want number %d: %v", frame, next[key], err)
+			return
+		}
+		if next[key]++; payload.Last {
+			open--
+		}
+	}
+}
