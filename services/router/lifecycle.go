@@ -27,7 +27,7 @@ const (
 func (r *Router) runLifecycle(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
-	if !r.await(ctx, JoinTime, func() bool { return r.deps.Joined() && r.mesh.Prepared() }) && ctx.Err() == nil {
+	if !r.await(ctx, JoinTime, func() bool { return r.deps.Joined() && r.mesh.Prepared() && r.sites.ready() }) && ctx.Err() == nil {
 		log.WarnContext(ctx, "join timeout reached, serving without some edges or routers", "waited", time.Since(began), "unreachable", r.exchange.Suspects())
 	}
 	if ctx.Err() == nil {

@@ -65,7 +65,7 @@ type Router struct {
 	backends *api.Server
 	presence *presence.Server
 	handlers *handlers.Proxy
-	sites    *sites // nil if there is only one
+	sites    *otherSites // nil if there is only one
 	server   *grpc.Server
 	http     *httpapi.Server // nil without a listener
 	health   *health.Server
@@ -116,7 +116,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(proxy.Findings)
 	if sites != nil {
-		process.AddFindings(sites.Findings)
+		process.AddFindings(sites.bridge.Findings)
 	}
 	if deps.Histories != nil {
 		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
@@ -200,7 +200,7 @@ func (r *Router) Run(ctx context.Context) error {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
 	}
 	if r.sites != nil {
-		components = append(components, lifecycle.Func(func(ctx context.Context) error { return r.sites.Run(ctx, r.sites) }))
+		components = append(components, r.sites)
 	}
 	if r.http != nil {
 		components = append(components, r.http)

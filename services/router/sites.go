@@ -1,74 +1,75 @@
 package router
 
 import (
-	"strconv"
-	"sync/atomic"
+	"context"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/bridge"
-	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/sites"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
-// sites connects the exchange with the bridge to other sites. It implements
-// [exchange.Bridge] and [bridge.Receiver].
-type sites struct {
-	*bridge.Bridge
-	*exchange.Exchange // set before Run
+// The bridge and the exchange look for these methods at run time.
+var (
+	_ bridge.Reporter = (*sites.Sites)(nil)
+	_ topiclog.Sites  = (*sites.Sites)(nil)
+)
 
-	process string        // id and incarnation
-	number  atomic.Uint64 // of publishes without a key
+// otherSites connects the exchange with the bridge. It implements [sites.Router].
+type otherSites struct {
+	*exchange.Exchange
+
+	bridge *bridge.Bridge
+	state  *sites.Sites
 }
 
-// newSites returns nil if there is only one site.
-func newSites(o bridge.Options, self cluster.Member, deps Deps) (*sites, error) {
-	tel := deps.Telemetry
-	s := &sites{process: self.ID + "/" + strconv.FormatUint(self.Incarnation, 10)}
-	var err error
-	s.Bridge, err = bridge.New(bridge.Config{Options: o, Service: "site", Process: s.process, Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
-	if err != nil || s.Bridge == nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// newExchange returns an exchange, and its connection to other sites.
-func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange, *sites, error) {
+// newExchange returns an exchange, and its connection to other sites if there are any.
+func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange, *otherSites, error) {
 	self, tel := deps.Membership.Self(), deps.Telemetry
-	s, err := newSites(cfg.Options, self, deps)
+	o.ID, o.Now, o.BufferBytes, o.Suspended, o.Trace, o.Store = self.ID, time.Now, int(cfg.BufferBytes), suspended, spans{tel.Tracer}, deps.Histories
+	b, err := bridge.New(bridge.Config{Options: cfg.Options, Service: "site", Process: sites.Process(self), Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
 	if err != nil {
 		return nil, nil, err
 	}
-	o.ID, o.Now, o.BufferBytes, o.Suspended, o.Trace, o.Store = self.ID, time.Now, int(cfg.BufferBytes), suspended, spans{tel.Tracer}, deps.Histories
-	if s == nil {
+	if b == nil {
 		return exchange.New(o), nil, nil
 	}
-	o.Bridge = s
+	s := &otherSites{bridge: b}
+	store, _ := deps.Histories.(sites.Store) // a store without these methods must be shared by all sites
+	s.state = sites.New(sites.Config{
+		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: store, Log: tel.Log,
+		HasHistory: func(topic string) bool { return o.History != nil && o.History(topic) != nil },
+	})
+	o.Bridge = s.state
 	s.Exchange = exchange.New(o)
 	return s.Exchange, s, nil
 }
 
-// Send implements [exchange.Bridge].
-func (s *sites) Send(group int, p *meshv1.Publish) {
-	if len(p.GetKey()) == 0 {
-		p.Key = []byte(s.process + "/" + strconv.FormatUint(s.number.Add(1), 10))
-	}
-	s.Bridge.Send(group, &meshv1.SiteItem{Item: &meshv1.SiteItem_Publish{Publish: p}})
+// Run implements [lifecycle.Component]. The bridge ends last, because it sends the last status.
+func (s *otherSites) Run(ctx context.Context) error {
+	return lifecycle.Run(ctx, lifecycle.Func(func(ctx context.Context) error { return s.bridge.Run(ctx, s.state) }), s.state)
 }
 
-// Receive implements [bridge.Receiver].
-func (s *sites) Receive(m *meshv1.SiteMessage) {
-	for _, item := range m.GetItems() {
-		if p := item.GetPublish(); p != nil {
-			p.Site = m.GetSite()
-			s.PublishFromSite(p)
-		}
-	}
+func (s *otherSites) ready() bool { return s == nil || s.state.Ready() }
+
+// Order implements [sites.Router].
+func (s *otherSites) Order(p *meshv1.Publish) {
+	s.Publish(exchange.FromSite, siteOrigin{s.state, ring.Group(p.GetBroadcast().GetTopic())}, p)
 }
 
-// Subscribed implements [bridge.Receiver].
-func (*sites) Subscribed(int) {}
+// siteOrigin receives the outcome of a publish that another site has already acknowledged.
+type siteOrigin struct {
+	state *sites.Sites
+	group int
+}
 
-// Interrupted implements [bridge.Receiver].
-func (s *sites) Interrupted(group int) { s.SiteInterrupted(group) }
+// Done implements [exchange.Origin].
+func (o siteOrigin) Done(_ uint64, outcome exchange.Outcome) {
+	if outcome.Error != meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED {
+		o.state.Refused(o.group)
+	}
+}

@@ -122,6 +122,7 @@ test("a site that is cut off works alone, and comes back", async () => {
   await bob.push("say", { text: "local" });
   await ben.sees(1);
   await eventually("the other site disappears", () => ada.online() === "ada" && bob.online() === "ben,bob");
+  bob.gaps = ben.gaps = 0; // only a notice after the outage covers all of it
   await link.connect();
   await eventually("all are online again", () => ada.online() === "ada,ben,bob" && ben.online() === "ada,ben,bob");
   await eventually("clients are notified of lost messages", () => bob.gaps > 0 && ben.gaps > 0);

@@ -29,6 +29,7 @@ func (s *Server) Replica(tb testing.TB) *Server {
 	replica := Start(tb, "--replicaof", s.Host, "6379")
 	replica.Await(tb, "INFO replication", "master_link_status:up")
 	s.Await(tb, "INFO replication", "state=online")
+	s.Await(tb, "INFO persistence", "rdb_bgsave_in_progress:0")
 	return replica
 }
 

@@ -48,12 +48,13 @@ func (s *Store) send(ctx context.Context, replicas int, calls ...*scriptCall) {
 				c.known = known{named: !c.known.named}
 			case cluster && (code == "TRYAGAIN" || code == "ASK" || code == "MOVED"):
 				pause = moveInterval
+			case c.err != nil && c.script.retry && s.conn.Load() != conn: // Run has replaced the client
 			default:
 				continue
 			}
 			again = append(again, c)
 		}
-		if open = again; pause > 0 {
+		if open, conn = again, s.conn.Load(); pause > 0 {
 			<-time.After(pause)
 		}
 	}

@@ -27,7 +27,7 @@ const (
 	// maxWait is the maximum time for which a publish waits behind others while Redis responds.
 	maxWait = 3 * callTimeout
 	// checkInterval is the time between two checks of a store that works.
-	checkInterval = 5 * time.Second
+	checkInterval = 3 * time.Second
 	// retryInterval is the time between two checks while calls fail.
 	retryInterval = 500 * time.Millisecond
 	// defaultCluster is also the default of the option cluster.

@@ -1,0 +1,176 @@
+// Package sites passes publishes between a router and other sites, and decides when the
+// histories of this site may lack one of them.
+//
+// A router receives all topics from before it is ready until it stops. A gap is the only way
+// in which it misses a publish, and [Sites.Interrupted] handles each one: a broken subscription
+// or a missing number (package bridge), a sender that ends without a last status (senders.go),
+// and a publish that this site refuses. handover.go extends this to histories that move, and
+// store.go to histories in Redis. docs/decisions/0022-sites.md has the reasons.
+package sites
+
+import (
+	"context"
+	"log/slog"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/ring"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+const tickInterval = 250 * time.Millisecond
+
+// Bridge carries messages to the other sites.
+type Bridge interface {
+	Send(group int, item *meshv1.SiteItem)
+	SendLoss(group int)
+	Problem() string
+	Warn(f *adminv1.Finding)
+}
+
+// Router orders and delivers publishes.
+type Router interface {
+	// OwnedLately reports whether the router owns a topic, or did so some seconds ago.
+	OwnedLately(topic string) bool
+	// Order handles a publish of another site. After a failure, it calls [Sites.Refused].
+	Order(p *meshv1.Publish)
+	// SiteInterrupted ends the histories of a group in memory, reads their positions from a
+	// store, and ends the subscriptions of backends that have no history to read.
+	SiteInterrupted(group int)
+}
+
+// Members lists the processes of this site.
+type Members interface {
+	Self() cluster.Member
+	Members() []cluster.Member
+}
+
+// Config has the dependencies of [Sites].
+type Config struct {
+	Site    string
+	Members Members
+	Bridge  Bridge
+	Router  Router
+	Store   Store // nil for histories in memory
+	Log     *slog.Logger
+
+	HasHistory func(topic string) bool
+}
+
+// Sites is the state of one router. All methods may be called concurrently.
+type Sites struct {
+	c      Config
+	self   name
+	keys   atomic.Uint64
+	groups [ring.Groups]group
+	stored stored
+
+	mu         sync.Mutex // guards the fields below; never held during a call of the router
+	senders    senders
+	subscribed [ring.Groups]time.Time
+	reached    time.Time // when this router sent the latest status that has returned to it
+}
+
+// Process returns the name of a process in messages between sites.
+func Process(m cluster.Member) string { return m.ID + "/" + strconv.FormatUint(m.Incarnation, 10) }
+
+// New returns the state of a router that has not received anything yet.
+func New(c Config) *Sites {
+	s := &Sites{c: c, self: name{c.Site, Process(c.Members.Self())}, senders: senders{}, stored: stored{others: map[string]struct{}{}}}
+	bytes := &atomic.Int64{}
+	for i := range s.groups {
+		s.groups[i].bytes = bytes
+	}
+	return s
+}
+
+// Send sends a publish of this site. Receivers recognize a repetition by its key, but the key of
+// a publisher only counts in a history.
+func (s *Sites) Send(group int, p *meshv1.Publish) {
+	if len(p.GetKey()) == 0 || p.GetBroadcast().GetEpoch() == 0 {
+		p.Key = []byte(s.self.site + "/" + s.self.process + "/" + strconv.FormatUint(s.keys.Add(1), 10))
+	}
+	s.c.Bridge.Send(group, &meshv1.SiteItem{Item: &meshv1.SiteItem_Publish{Publish: p}})
+}
+
+// Missed reports to the other sites that a history may have a message that was not sent.
+func (s *Sites) Missed(topic string) { s.c.Bridge.SendLoss(ring.Group(topic)) }
+
+// Receives is always true: a history never waits for the bridge, a gap ends it.
+func (*Sites) Receives(int) bool { return true }
+
+// Interests returns all groups. The topics of a router are spread over all of them.
+func (*Sites) Interests() (all [ring.Groups]bool) {
+	for i := range all {
+		all[i] = true
+	}
+	return all
+}
+
+// Subscribed records the beginning of a subscription.
+func (s *Sites) Subscribed(group int) {
+	now := time.Now()
+	s.mu.Lock()
+	first := s.subscribed[group].IsZero()
+	if s.subscribed[group] = now; group == 0 {
+		s.senders.restart(now)
+	}
+	s.mu.Unlock()
+	if first && s.c.Members.Self().State != cluster.StateJoining {
+		s.Interrupted(group)
+	}
+}
+
+// Receive handles the publishes of another site.
+func (s *Sites) Receive(m *meshv1.SiteMessage) {
+	for _, item := range m.GetItems() {
+		if p := item.GetPublish(); p != nil {
+			p.Site = m.GetSite()
+			s.receive(p)
+		}
+	}
+}
+
+// Refused records a gap. It does not call the router, which may hold its locks.
+func (s *Sites) Refused(group int) {
+	s.groups[group].interrupt(time.Now())
+	s.groups[group].refused.Store(true)
+}
+
+// Interrupted handles a gap, after the publishes were lost.
+func (s *Sites) Interrupted(group int) {
+	s.groups[group].interrupt(time.Now())
+	s.stored.doubtful[group].Store(true)
+	s.c.Router.SiteInterrupted(group)
+}
+
+// Run handles timeouts until ctx ends.
+func (s *Sites) Run(ctx context.Context) error {
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		now := time.Now()
+		s.mu.Lock()
+		silent := s.senders.expire(now)
+		s.mu.Unlock()
+		s.lostSenders(silent...)
+		for i := range s.groups {
+			g := &s.groups[i]
+			if g.refused.Swap(false) {
+				s.Interrupted(i)
+			}
+			s.orderSkipped(g)
+			g.expire(now)
+		}
+		s.invalidate(ctx)
+	}
+}

@@ -1,0 +1,80 @@
+package sites
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/ring"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// Status returns the status of this router.
+func (s *Sites) Status(last bool) *meshv1.SiteStatus {
+	status := &meshv1.SiteStatus{
+		Routers: s.routers(), Ended: last && !s.stored.pending(), Store: s.storeIdentity(), Invalidations: s.stored.invalidations.Load(),
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status.Senders = s.senders.open()
+	return status
+}
+
+func (s *Sites) routers() (processes []string) {
+	for _, m := range s.c.Members.Members() {
+		if m.Role == cluster.RoleRouter {
+			processes = append(processes, Process(m))
+		}
+	}
+	return processes
+}
+
+// ReceiveStatus handles the status of a router of any site. It returns true for a new router,
+// which waits for a response.
+func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
+	from, status, now := name{m.GetSite(), m.GetSender()}, m.GetStatus(), time.Now()
+	stranger := from.site == s.self.site && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
+	s.mu.Lock()
+	before := s.senders.status(from)
+	gap := s.senders.receive(from, status, now)
+	known := now.Sub(s.senders[from].first)
+	if from == s.self {
+		s.reached = time.UnixMicro(int64(m.GetSentUs())) //nolint:gosec // a time
+	} else if from.site != s.self.site {
+		s.stored.compare(from.site, status.GetStore(), s.storeIdentity())
+	}
+	s.mu.Unlock()
+	if gap {
+		s.lostSenders(from.site)
+	}
+	switch {
+	case stranger && known > meetTime:
+		s.c.Bridge.Warn(&adminv1.Finding{
+			Check: "site-name-reused", Subject: from.site,
+			Text:    fmt.Sprintf("router %s has the same site name %q, but is not a member of this site", from.process, from.site),
+			Meaning: "Routers with the same site name ignore each other's messages on the bridge.",
+			Advice:  "Give each site its own name in the option site. If the routers belong to one site, check the option join and the network between them.",
+		})
+	case from.site == s.self.site && from != s.self && before != nil && status.GetInvalidations() != before.GetInvalidations():
+		for group := range ring.Groups {
+			s.c.Router.SiteInterrupted(group)
+		}
+	}
+	return before == nil && from != s.self
+}
+
+// lostSenders handles the gap that routers of these sites may have caused. One of this site
+// loses nothing that it sent to this router, but it may have failed to store what it received.
+func (s *Sites) lostSenders(sites ...string) {
+	if slices.Contains(sites, s.self.site) {
+		s.stored.doubtAll()
+	}
+	if i := slices.IndexFunc(sites, func(site string) bool { return site != s.self.site }); i >= 0 {
+		s.c.Log.Warn("router of another site was silent, its messages may be lost", "site", sites[i])
+		for group := range ring.Groups {
+			s.Interrupted(group)
+		}
+	}
+}

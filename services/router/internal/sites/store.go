@@ -1,0 +1,91 @@
+package sites
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+)
+
+// retryTime is the time between two attempts to invalidate histories.
+const retryTime = 2 * time.Second
+
+// Store keeps histories outside of the routers.
+type Store interface {
+	// Identity is equal for stores with the same histories, or "" while it is unknown.
+	Identity() string
+	// Invalidate ends the recovery of all existing cursors of some topics.
+	Invalidate(ctx context.Context, match func(topic string) bool) error
+}
+
+// stored tracks gaps in the histories of a store. A store that all sites share has no gaps,
+// because each site appends its own publishes. Any other store outlives the router that
+// notices a gap, so the router must write the gap into it.
+type stored struct {
+	others        map[string]struct{} // sites with another store, or with none
+	separate      atomic.Bool         // others is not empty
+	doubtful      [ring.Groups]atomic.Bool
+	invalidations atomic.Uint64
+	failed        time.Time // only Run uses it
+}
+
+// memory is the identity of histories in the memory of routers.
+const memory = "memory"
+
+func (s *Sites) storeIdentity() string {
+	if s.c.Store == nil {
+		return memory
+	}
+	return s.c.Store.Identity()
+}
+
+func (s *stored) doubtAll() {
+	for i := range s.doubtful {
+		s.doubtful[i].Store(true)
+	}
+}
+
+func (s *stored) pending() (found bool) {
+	for i := range s.doubtful {
+		found = found || s.doubtful[i].Load()
+	}
+	return found && s.separate.Load()
+}
+
+// compare records the store of another site. The caller holds the mutex of [Sites].
+func (s *stored) compare(site, other, own string) {
+	if own == memory || own == "" || other == "" {
+		return
+	}
+	if delete(s.others, site); other != own {
+		s.others[site] = struct{}{}
+	}
+	s.separate.Store(len(s.others) > 0)
+}
+
+// invalidate writes the gaps into the store, also for the topics of other routers: this
+// router may have owned them during the gap. Its status makes them read their positions.
+func (s *Sites) invalidate(ctx context.Context) {
+	if !s.stored.pending() || time.Since(s.stored.failed) < retryTime {
+		return
+	}
+	var groups [ring.Groups]bool
+	for i := range groups {
+		groups[i] = s.stored.doubtful[i].Swap(false)
+	}
+	err := s.c.Store.Invalidate(ctx, func(topic string) bool { return groups[ring.Group(topic)] })
+	for i, doubtful := range groups {
+		if doubtful && err != nil {
+			s.stored.doubtful[i].Store(true)
+		} else if doubtful {
+			s.c.Router.SiteInterrupted(i)
+		}
+	}
+	if err != nil {
+		s.stored.failed = time.Now()
+		s.c.Log.WarnContext(ctx, "cannot invalidate histories that may lack messages of other sites, retrying", "err", err)
+		return
+	}
+	s.stored.invalidations.Add(1)
+}
