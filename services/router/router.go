@@ -82,7 +82,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	self, tel := deps.Membership.Self(), deps.Telemetry
-	topics, err := namespace.NewSet(cfg.Namespaces)
+	topics, err := namespace.NewSet(cfg.Effective())
 	if err != nil {
 		return nil, err
 	}
