@@ -30,6 +30,7 @@ const (
 	PausedRebalancing   Check = "paused-rebalancing"
 	ClockSkew           Check = "clock-skew"
 	MixedVersions       Check = "mixed-versions"
+	MixedOptions        Check = "mixed-options"
 	GossipWithoutKey    Check = "gossip-without-key"
 	SingleRouter        Check = "single-router"
 	SingleEdge          Check = "single-edge"
@@ -46,7 +47,8 @@ type Fleet struct {
 	Status   *fleetv1.Status // of the planner; nil if no instance returned it
 	Reports  []Report
 	Refusals []Refusals
-	Local    bool // the whole fleet is one process, such as skein dev
+	Options  map[string]map[string]string // that must be equal, by name and process
+	Local    bool                         // the whole fleet is one process, such as skein dev
 }
 
 // Report is a finding of a process about itself or about a service that it uses. A
@@ -113,7 +115,7 @@ func Examine(f Fleet) []Finding {
 	var all []Finding
 	for _, check := range []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
-		gossip,
+		options, gossip,
 	} {
 		all = append(all, check(f)...)
 	}

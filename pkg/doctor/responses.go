@@ -119,6 +119,15 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 	if node.GetService() == "router" && node.GetGossip() == nil {
 		f.Local = true // a router without gossip has no other processes
 	}
+	for name, value := range node.GetSharedOptions() {
+		if f.Options == nil {
+			f.Options = map[string]map[string]string{}
+		}
+		if f.Options[name] == nil {
+			f.Options[name] = map[string]string{}
+		}
+		f.Options[name][id] = value
+	}
 	for _, r := range node.GetRefusals() {
 		f.Refusals = append(f.Refusals, Refusals{Node: id, Reason: r.GetReason(), Count: r.GetCount(), Example: r.GetExample()})
 	}

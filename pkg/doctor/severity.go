@@ -44,6 +44,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	PlannerWarning:        {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	ClockSkew:             {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	GossipWithoutKey:      {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
+	MixedOptions:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	MixedVersions:         {fleetv1.Level_LEVEL_NOTICE, 10 * time.Minute, otherProblems}, // the duration of a usual upgrade
 }
 

@@ -35,6 +35,7 @@ type Node struct {
 	startTime            time.Time
 	telemetry            *telemetry.Telemetry
 	gossip               func() cluster.Gossip // nil for a process that does not gossip
+	shared               map[string]string
 	entered              bool
 	findings             []func() []*adminv1.Finding
 	refusals             func() []refusal.Count // nil for none
@@ -63,7 +64,7 @@ type Options struct {
 func New(o Options) *Node {
 	n := &Node{
 		id: o.ID, service: o.Service, version: o.Version, incarnation: o.Incarnation, startTime: time.Now(),
-		telemetry: o.Telemetry, entered: o.StartsTraces, refusals: o.Refusals,
+		telemetry: o.Telemetry, entered: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
 	}
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
@@ -82,6 +83,10 @@ func New(o Options) *Node {
 // block. Call AddFindings before the process serves.
 func (n *Node) AddFindings(find func() []*adminv1.Finding) { n.findings = append(n.findings, find) }
 
+// Share reports an option that must be equal in all processes that report it; skein doctor
+// compares them. Call Share before the process serves.
+func (n *Node) Share(name, value string) { n.shared[name] = strings.ToValidUTF8(value, "?") }
+
 // ID of the process.
 func (n *Node) ID() string { return n.id }
 
@@ -90,7 +95,7 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 	now := time.Now()
 	info := &adminv1.NodeInfo{
 		Id: n.id, Incarnation: n.incarnation, Service: n.service, Version: n.version,
-		Clock: timestamppb.New(now), Uptime: durationpb.New(now.Sub(n.startTime)), LogLevel: n.LogLevel(),
+		Clock: timestamppb.New(now), Uptime: durationpb.New(now.Sub(n.startTime)), LogLevel: n.LogLevel(), SharedOptions: n.shared,
 	}
 	if n.entered {
 		info.Sampling = n.Sampling()

@@ -35,6 +35,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	e.node.Share("topics with a history", names.HistoryTopics())
 	var mounts []socket.Mount
 	for _, m := range e.cfg.mounts() {
 		p, err := e.newMountServer(m, names)
