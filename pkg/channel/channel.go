@@ -75,6 +75,8 @@ var (
 	// ErrOverloaded means that the request was rejected, because too many requests are
 	// pending.
 	ErrOverloaded = errors.New("overloaded")
+	// ErrHistoryBytes means that a broadcast does not fit into the history of its topic.
+	ErrHistoryBytes = errors.New("message is larger than history.bytes")
 	// ErrTimeout means that a handler did not respond in time. It may have processed the
 	// request.
 	ErrTimeout = errors.New("timeout")

@@ -283,7 +283,7 @@ func reason(err error) string {
 		return rule.Error()
 	}
 	for _, e := range []error{
-		channel.ErrOverloaded, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
+		channel.ErrOverloaded, channel.ErrHistoryBytes, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
 	} {
 		if errors.Is(err, e) {
 			return e.Error()

@@ -21,7 +21,7 @@ type Mesh interface {
 	// before Publish returns. The caller of done must not hold a lock that
 	// [hub.Interest] needs. The error is nil when the owner of the topic has ordered b,
 	// and all earlier deliveries of the owner to this edge are in the hub. Otherwise it
-	// is [channel.ErrUnavailable] or [channel.ErrOverloaded].
+	// is [channel.ErrUnavailable], [channel.ErrOverloaded] or [channel.ErrHistoryBytes].
 	Publish(b channel.Broadcast, done func(error))
 }
 

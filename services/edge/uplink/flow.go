@@ -133,6 +133,8 @@ func publishError(e meshv1.PublishError) error {
 		return nil
 	case meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
 		return channel.ErrOverloaded
+	case meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
+		return channel.ErrHistoryBytes
 	case meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE:
 		return channel.ErrUnavailable
 	default: // a later version may have new errors
