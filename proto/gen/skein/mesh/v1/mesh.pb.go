@@ -1145,9 +1145,7 @@ type HistoryPart struct {
 	// Entries of this part, in order.
 	Entries []*HistoryEntry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	// Last is set in the last part.
-	Last bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
-	// Mark describes which messages of other sites the history has; set in the last part.
-	Mark          []byte `protobuf:"bytes,6,opt,name=mark,proto3" json:"mark,omitempty"`
+	Last          bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1215,13 +1213,6 @@ func (x *HistoryPart) GetLast() bool {
 		return x.Last
 	}
 	return false
-}
-
-func (x *HistoryPart) GetMark() []byte {
-	if x != nil {
-		return x.Mark
-	}
-	return nil
 }
 
 // HistoryEntry is one broadcast in a history.
@@ -2649,14 +2640,13 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06absent\x18\x03 \x01(\x04H\x00R\x06absent\x12\x1e\n" +
 	"\treceiving\x18\x04 \x01(\bH\x00R\treceiving\x12\x1c\n" +
 	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassedB\x06\n" +
-	"\x04note\"\xb0\x01\n" +
+	"\x04note\"\x9c\x01\n" +
 	"\vHistoryPart\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x125\n" +
 	"\aentries\x18\x04 \x03(\v2\x1b.skein.mesh.v1.HistoryEntryR\aentries\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\x12\x12\n" +
-	"\x04mark\x18\x06 \x01(\fR\x04mark\"\x87\x01\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\x87\x01\n" +
 	"\fHistoryEntry\x126\n" +
 	"\tbroadcast\x18\x01 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
