@@ -34,7 +34,9 @@ var layers = []struct {
 	{"services/edge/report/", []string{"pkg/", "proto/gen/"}},
 	{"services/edge/", []string{"pkg/", "proto/gen/", "web/"}},
 
-	{"services/router/exchange/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
+	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},
+	{"services/router/internal/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}}, // not the exchange
+	{"services/router/exchange/", []string{"services/router/internal/", "services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
 	{"services/router/history/redisstore/", []string{"services/router/history/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/router/history/", []string{"pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
 	{"services/router/", []string{"pkg/", "proto/gen/"}},
@@ -110,6 +112,8 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 var pure = []string{
 	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
+	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/peers/", "services/router/internal/publish/",
+	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
 	"internal/occupancy/", "services/presence/internal/events/census/",
 }
