@@ -42,6 +42,7 @@ type Limits struct {
 	PeerBytes       conf.Size `conf:"peer-bytes" usage:"maximum size of the queue of messages for each other router; further publishes are rejected, and further messages for its backends are dropped"`
 	SubscriberBytes conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes     conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
+	HistoryMemory   conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
 	HandlerCalls    int       `conf:"handler-calls" usage:"maximum number of concurrent calls to each handler; further calls are rejected"`
 }
 
@@ -107,6 +108,9 @@ func (l Limits) Validate() error {
 	check("peer-bytes", l.PeerBytes)
 	check("subscriber-bytes", l.SubscriberBytes)
 	check("buffer-bytes", l.BufferBytes)
+	if l.HistoryMemory != 0 {
+		check("history-memory", l.HistoryMemory)
+	}
 	if l.HandlerCalls < 1 {
 		errs = append(errs, fmt.Errorf("handler-calls: must be at least 1, got %d", l.HandlerCalls))
 	}

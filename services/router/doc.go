@@ -32,7 +32,8 @@
 //   - Two per link to another router.
 //   - One per call of a backend. A PublishStream has a second one that receives, and a
 //     Disconnect has one more per edge.
-//   - One each for the membership, for the clock of the exchange, and for the lifecycle.
+//   - One each for the membership, for the clock of the exchange, for the log of lost
+//     histories, and for the lifecycle.
 //
 // # Overload
 //

@@ -92,6 +92,7 @@ func (r *Router) leave(ctx context.Context) error {
 	}
 	r.await(ctx, knowTime, func() bool { return r.stateInView() == meshv1.State_STATE_LEAVING && r.edges.Idle() })
 	r.exchange.HandOver()
+	r.awaitHistories(ctx)
 	if r.await(ctx, LeaveTime, r.exchange.CanLeave) {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {

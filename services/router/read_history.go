@@ -12,7 +12,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/mesh"
 )
 
@@ -24,7 +23,6 @@ type historyReader struct {
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
 	limits   func(topic string) *namespace.History
-	store    history.Store // nil if the routers keep the histories
 }
 
 // Has implements [api.Histories].

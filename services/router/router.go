@@ -86,11 +86,12 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	x, sites, err := newExchange(cfg, deps, exchange.Options{History: topics.HistoryLimits()})
+	options := cfg.exchangeOptions(topics, deps.Histories != nil)
+	x, sites, err := newExchange(cfg, deps, options)
 	if err != nil {
 		return nil, err
 	}
-	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version}
+	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log})
 	proxy, err := deps.newProxy(cfg)
 	if err != nil {
@@ -104,7 +105,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), rpc.Audited(tel.Log, audited)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
-	histories := &historyReader{x, m, topics.History, deps.Histories}
+	histories := &historyReader{x, m, topics.History}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Namespaces: topics})
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
@@ -113,6 +114,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: tel, StartsTraces: true, Membership: deps.Membership,
 		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
 	})
+	process.Share("topics with a history", topics.HistoryTopics())
+	process.Share("history-store", cfg.storeName())
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(proxy.Findings)
 	if sites != nil {
@@ -195,7 +198,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error { return 
 // Run serves until ctx ends, and then leaves the fleet. The membership must run until Run
 // returns.
 func (r *Router) Run(ctx context.Context) error {
-	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), r.handlers, lifecycle.Func(r.serve)}
+	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), r.handlers, lifecycle.Func(r.serve)}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
 	}

@@ -1,0 +1,65 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/resources"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/exchange"
+)
+
+// exchangeOptions returns the options of the exchange that follow from the namespaces.
+func (c Config) exchangeOptions(topics *namespace.Set, stored bool) exchange.Options {
+	return exchange.Options{
+		Parallel:     true,
+		History:      topics.HistoryLimits(),
+		HistoryBytes: cmp.Or(int64(c.HistoryMemory), int64(resources.MemoryLimit()/2)), //nolint:gosec // half of it fits
+		HistoryRules: &meshv1.HistoryRules{Topics: xxhash.Sum64String(topics.HistoryTopics()), Stored: stored},
+	}
+}
+
+// storeName returns history-store without credentials and parameters, which may differ between
+// the routers of a fleet.
+func (c Config) storeName() string {
+	_, address, _ := strings.Cut(conf.Redact(c.HistoryStore), "://")
+	address, _, _ = strings.Cut(address[strings.LastIndex(address, "@")+1:], "?")
+	return cmp.Or(strings.TrimSuffix(address, "/0"), MemoryStore)
+}
+
+// lossInterval is the time between two log messages about lost histories.
+const lossInterval = 10 * time.Second
+
+// logLosses logs what the histories in memory have lost, for the last time when ctx ends.
+func (r *Router) logLosses(ctx context.Context) error {
+	log := r.deps.Telemetry.Log
+	var logged exchange.Stats
+	for running := true; running; {
+		running = sleep(ctx, lossInterval)
+		s := r.exchange.Stats()
+		if n := s.LostHistories - logged.LostHistories; n > 0 {
+			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
+		}
+		if n := s.Evicted - logged.Evicted; n > 0 {
+			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers", "messages", n, "bytes", s.HistoryBytes)
+		}
+		logged = s
+	}
+	return nil
+}
+
+// awaitHistories waits until this leaving router has handed over its histories. It needs no
+// timeout, because the exchange deletes them when the transfer stalls.
+func (r *Router) awaitHistories(ctx context.Context) {
+	for r.stateInView() == meshv1.State_STATE_LEAVING {
+		if s := r.exchange.Stats(); s.Histories == 0 || s.Routers == 0 || !sleep(ctx, step) {
+			return
+		}
+	}
+}
