@@ -134,7 +134,7 @@ func (s *Session) push(c *Channel, event string, m phx.Message) {
 	}
 	switch do := state.decide(event, m); do.step {
 	case pushRelay:
-		s.relay(c, do.broadcast, m, c.silent(event))
+		s.relay(c, do.broadcast, m, c.noReply(event))
 	case pushCall:
 		s.callHandler(c, event, m, do.presence)
 	case pushTrack:
@@ -145,7 +145,7 @@ func (s *Session) push(c *Channel, event string, m phx.Message) {
 		})
 	case pushDeny:
 		s.shared.counts.add(pushDenied)
-		if !c.silent(event) {
+		if !c.noReply(event) {
 			c.send(c.version().Refusal(c.ref, m.Ref, m.Topic, do.reason))
 		}
 	case pushCrash:
@@ -155,7 +155,7 @@ func (s *Session) push(c *Channel, event string, m phx.Message) {
 
 // relay publishes a push. The mesh acknowledges it after it has delivered the broadcast
 // to this client.
-func (s *Session) relay(c *Channel, b channel.Broadcast, m phx.Message, silent bool) {
+func (s *Session) relay(c *Channel, b channel.Broadcast, m phx.Message, noReply bool) {
 	if b.Payload == nil {
 		b.Payload = bytes.Clone(m.Payload)
 	}
@@ -170,7 +170,7 @@ func (s *Session) relay(c *Channel, b channel.Broadcast, m phx.Message, silent b
 			reply = c.version().Refusal(c.ref, ref, topic, reason(err))
 			c.session.shared.counts.add(pushFailed)
 		}
-		if !silent {
+		if !noReply {
 			c.reply(reply)
 		}
 		c.session.answered(0)

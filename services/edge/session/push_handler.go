@@ -13,7 +13,7 @@ import (
 
 // pendingPush is a push that waits for a handler.
 type pendingPush struct {
-	silent     bool // the client wants no reply
+	noReply    bool // the client wants no reply
 	ref, topic phx.Term
 	payload    Payload
 	size       int32 // bytes that count as waiting
@@ -24,7 +24,7 @@ type pendingPush struct {
 // callHandler calls the handler when it has responded to the earlier pushes of the
 // channel.
 func (s *Session) callHandler(c *Channel, event string, m phx.Message, presence presenceChange) {
-	p := &pendingPush{silent: c.silent(event), ref: m.Ref, topic: m.Topic, payload: Payload{bytes.Clone(m.Payload), m.Binary}, presence: presence}
+	p := &pendingPush{noReply: c.noReply(event), ref: m.Ref, topic: m.Topic, payload: Payload{bytes.Clone(m.Payload), m.Binary}, presence: presence}
 	if c.format.Supabase {
 		event = eventOf(event, m)
 	}
@@ -130,7 +130,7 @@ func (c *Channel) respond(p *pendingPush, do responseEffects) {
 	})
 	reply, stop, why, err := do.reply, do.stop, do.stopReason, do.err
 	s.publish(do.broadcasts, func() {
-		if reply.Len() > 0 && !p.silent {
+		if reply.Len() > 0 && !p.noReply {
 			c.reply(reply)
 		}
 		if stop && c.end(LeftStopped, c.closeFrames(p.topic, why)...) {

@@ -96,7 +96,7 @@ func supabaseReply(p Payload) (Payload, error) {
 }
 
 // supabaseOwnerWait is the maximum time for which a join waits for the owner of its topic.
-// The Flutter client repeats a join after 2 s, and then leaves the channel for good.
+// The Flutter client repeats a join after 2 s, and then leaves the channel permanently.
 const supabaseOwnerWait = 1500 * time.Millisecond
 
 // limitOwnerWait fails the join of a Supabase client if the hub does not confirm it soon.

@@ -52,9 +52,9 @@ func eventName(ns *namespace.Namespace, b channel.Broadcast) string {
 	return b.Event
 }
 
-// silent reports whether a push gets no reply: a broadcast without the option ack. The
+// noReply reports whether a push gets no reply: a broadcast without the option ack. The
 // Kotlin client joins again after every error.
-func (c *Channel) silent(event string) bool {
+func (c *Channel) noReply(event string) bool {
 	return c.format.Supabase && event == eventBroadcast && !c.extra.realtime.ack
 }
 
