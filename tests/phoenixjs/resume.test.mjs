@@ -164,6 +164,62 @@ test("clients without resume receive the latest message with replay: 1", async (
   }
 });
 
+/** tamper replaces each frame that a client receives by the list that change returns. */
+function tamper({ socket }, change) {
+  const { decode } = socket;
+  socket.decode = (data, deliver) => decode(data, (frame) => change(frame).forEach(deliver));
+}
+
+for (const [version, phoenix] of Object.entries(versions)) {
+  test(`${version} repairs a skipped offset, drops a repeated one, and loads once`, async () => {
+    const [client, topic] = [connect(phoenix, 0), `room:offsets:${version}`];
+    let loads = 0;
+    const alice = await follow(client, topic, ["e"], { onLoad: () => loads++ });
+    tamper(client, (frame) => (frame.event !== "e" ? [frame] : frame.payload.n === 2 && alice.joins === 1 ? [] : [frame, frame]));
+    const sender = await bob.join(topic);
+    for (const n of range(1, 4)) await sender.push("e", { n });
+    await alice.sees(4);
+    assert.deepEqual([numbers(alice), alice.joins, loads], [range(1, 4), 2, 1]);
+  });
+
+  test(`${version} ignores the messages of a join that timed out`, async () => {
+    const [client, topic] = [connect(phoenix, 0), `latest:late:${version}`];
+    await (await bob.join(topic)).push("e", { n: 1 });
+    const alice = new Member(client.socket.channel(topic), ["e"]);
+    let [gaps, frames] = [0, 0];
+    resume(alice.channel, { since: "s:1:1", onGap: () => gaps++ });
+    tamper(client, (frame) => {
+      if (frames++ > 0) return [frame];
+      const { channel, channel: { timeout } } = alice;
+      channel.timeout = 0; // phoenix.js ignores the reply to the leave that follows, and would wait beyond the test
+      channel.joinPush.trigger("timeout", {});
+      channel.timeout = timeout;
+      return [frame];
+    });
+    alice.channel.join();
+    await alice.push("e", { n: 2 });
+    assert.deepEqual([numbers(alice), gaps], [[1, 2], 1]);
+  });
+
+  test(`${version} does not receive its own message although it missed the position`, async () => {
+    const [client, topic] = [connect(phoenix, 0), `others:stalled:${version}`];
+    const alice = await follow(client, topic, ["e"]);
+    tamper(client, (frame) => (frame.event === "skein:cursor" && alice.joins === 1 ? [] : [frame]));
+    await alice.push("e", { n: 1 });
+    client.socket.conn.terminate();
+    await (await bob.join(topic)).push("e", { n: 2 });
+    await alice.sees(1);
+    assert.deepEqual(numbers(alice), [2]);
+  });
+
+  test(`${version} joins again when its long-poll session is gone`, async () => {
+    const client = connect(phoenix, 0, { transport: phoenix.LongPoll });
+    const alice = await follow(client, `room:gone:${version}`, ["e"]);
+    client.socket.conn.send("not a message"); // ends the session with 410
+    await eventually("the second join", () => alice.joins > 1);
+  });
+}
+
 test("resume after join is an error", async () => {
   const member = await connect(versions["1.8.16"], 0).join("room:late");
   assert.throws(() => resume(member.channel), /before join/);

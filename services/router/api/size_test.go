@@ -1,0 +1,22 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/pkg/pump"
+	"github.com/skein-mesh/skein/pkg/rpc"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+)
+
+func TestAcceptedPayloadsFitIntoLaterStreams(t *testing.T) {
+	data := make([]byte, rpc.MaxMessageSize-history.MaxRead-pump.MaxBatchBytes) // too large to travel with a page or batch
+	for size, want := range map[int]int{limits.Payload: 0, limits.Payload + 1: 1, len(data): 1} {
+		payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: data[:size]}}
+		if _, bad := validate(&routerv1.PublishRequest{Topic: "t", Event: "e", Payload: payload}); len(bad) != want {
+			t.Errorf("%d bytes: %v", size, bad)
+		}
+	}
+}
