@@ -1,6 +1,7 @@
 package session
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -28,6 +29,7 @@ const (
 type position struct {
 	last       channel.Position // everything up to it was sent, or is not for this client
 	replay     *replay          // nil while the channel receives broadcasts as they arrive
+	reserved   atomic.Int32     // bytes that replay may keep; the other channels of the socket read it
 	form       cursorForm
 	announcing bool // a skein:cursor event follows soon
 	lost       bool // a broadcast is missing, and the channel ends

@@ -13,6 +13,9 @@ const (
 	// maxReplayQueue is the size from which live broadcasts do not wait behind a replay. The
 	// channel reads them from the history later.
 	maxReplayQueue = 4 << 20
+	// maxSocketReplays is the size of the replays of a socket from which further channels keep
+	// nothing, and read the history when it is their turn.
+	maxSocketReplays = 8 << 20
 	// replayTimeout ends a channel whose client reads nothing of its replay, to free the memory.
 	replayTimeout = 30 * time.Second
 	// A replay checks a full outbox again after a time between these two. A signal from the
@@ -110,20 +113,40 @@ func (c *Channel) catchUp() {
 	for len(r.queue) > 0 && (!limited || outbox.HasRoom()) {
 		c.advance(r.pop())
 	}
-	switch idle := time.Since(r.progress); {
-	case p.last.Offset == r.head:
+	p.reserved.Store(0)
+	if p.last.Offset == r.head {
 		p.replay = nil
 		c.announce()
-	case idle >= replayTimeout:
+		return
+	}
+	idle, crowded := time.Since(r.progress), c.session.replayBytes() >= maxSocketReplays
+	switch {
+	case idle >= replayTimeout, crowded && c.format.Supabase: // only its join marks frames as replayed
 		p.replay = nil
 		c.lose()
-	case len(r.queue) > 0:
-		time.AfterFunc(min(max(idle/2, minReplayWait), maxReplayWait), func() {
-			c.session.shared.Hub.BetweenDeliveries(c.topic, c, c.catchUp)
-		})
-	default:
+		return
+	case crowded:
+		r.queue, r.bytes, r.queued = nil, 0, p.last.Offset
+	case len(r.queue) == 0:
+		p.reserved.Store(maxReplayQueue)
 		c.readNextPage(r, p.last)
+		return
 	}
+	p.reserved.Store(int32(r.bytes)) //nolint:gosec // of one page
+	time.AfterFunc(min(max(idle/2, minReplayWait), maxReplayWait), func() {
+		c.session.shared.Hub.BetweenDeliveries(c.topic, c, c.catchUp)
+	})
+}
+
+func (s *Session) replayBytes() (total int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.channels {
+		if c.state.Load() == joined && c.extra != nil && c.extra.position != nil {
+			total += int(c.extra.position.reserved.Load())
+		}
+	}
+	return total
 }
 
 func (c *Channel) readNextPage(r *replay, after channel.Position) {

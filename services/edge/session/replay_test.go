@@ -115,6 +115,28 @@ func TestReplayThatCannotContinueEndsTheChannel(t *testing.T) {
 	}
 }
 
+func TestReplaysOfASocketShareOneLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m, l := recorded(t, namespace.Namespace{})
+		l.all[2].Payload = []byte(`{"a":"` + strings.Repeat("x", 3<<20) + `"}`)
+		a := m.narrowClient()
+		for i := range 5 {
+			a.text(fmt.Sprintf(`["1","1","room:%d","phx_join",{"_skein":{"since":"s:1:0"}}]`, i))
+		}
+		m.settle(a)
+		l.answer()
+		frames, reads := 0, 0
+		for range 20 {
+			frames, reads = frames+len(a.take()), reads+len(l.waiting)
+			l.answer()
+			elapse(time.Second)
+		}
+		if frames != 5*4 || reads != 2 {
+			t.Errorf("%d frames, and %d channels read again", frames, reads)
+		}
+	})
+}
+
 func TestCursorFollowsABinaryReplay(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m, l := recorded(t, namespace.Namespace{})

@@ -3,6 +3,7 @@ package session_test
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,8 +21,9 @@ import (
 type log struct {
 	epoch   uint64
 	all     []channel.Broadcast
-	expired int // number of messages that are removed
-	page    int // maximum number of messages of a read; 0 for no limit
+	expired int        // number of messages that are removed
+	page    int        // maximum number of messages of a read; 0 for no limit
+	mu      sync.Mutex // for reads by timers
 	waiting []func()
 }
 
@@ -30,6 +32,8 @@ func (l *log) last() channel.Position {
 }
 
 func (l *log) Read(_ string, after channel.Position, done func(*hub.Page, error)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	from := len(l.all)
 	if after.Epoch == l.epoch {
 		from = max(int(after.Offset), l.expired)
