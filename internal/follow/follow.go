@@ -122,7 +122,7 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 		f.restart(entries, head)
 	}
 	for _, e := range entries {
-		f.settle(e, head)
+		f.resolve(e, head)
 	}
 }
 
@@ -140,9 +140,9 @@ func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) {
 	f.sink.Lost(missed || start.Offset > 0)
 }
 
-// settle handles an entry that is left after a read. An entry that the read has disproved
+// resolve handles an entry that is left after a read. An entry that the read has disproved
 // causes no further read, because that read would have the same result.
-func (f *Follower[M]) settle(e Entry[M], head channel.Position) {
+func (f *Follower[M]) resolve(e Entry[M], head channel.Position) {
 	foreign := e.At.Epoch != head.Epoch
 	unreachable := f.last.Offset >= head.Offset && e.start().Offset > f.last.Offset
 	switch {

@@ -1,3 +1,4 @@
+//nolint:dupword // scripts repeat their steps
 package follow
 
 import (

@@ -191,7 +191,7 @@ func (c *Channel) reconnect(why LeaveReason) {
 // eventClosed has the reason of the phx_close that follows it.
 const eventClosed = "skein:closed"
 
-// closeFrames returns the frames that end the channel for good. The reason may be empty.
+// closeFrames returns the frames that end the channel without a rejoin. The reason may be empty.
 func (c *Channel) closeFrames(topic phx.Term, why string) []wsframe.Frame {
 	if why == "" || !c.session.shared.CloseReasonEvent {
 		return []wsframe.Frame{c.version().Close(c.joinRef(), topic, why)}
