@@ -23,7 +23,9 @@ type Dialer interface {
 // Connect returns a client of a server that has passed [Verify]. dialer may be nil.
 func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (rueidis.Client, error) {
 	if dialer != nil {
-		options.DialCtxFn = func(ctx context.Context, address string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
+		options.DialCtxFn = func(ctx context.Context, address string, usual *net.Dialer, _ *tls.Config) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, usual.Timeout)
+			defer cancel()
 			return dialer.DialContext(ctx, "tcp", address)
 		}
 	}
