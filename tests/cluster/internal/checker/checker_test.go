@@ -1,0 +1,98 @@
+package checker
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+// observe records a script with one subscriber, and returns the checker.
+func observe(t *testing.T, script string) *Checker {
+	t.Helper()
+	c := &Checker{}
+	s := c.Subscriber("client", "room")
+	for line := range strings.SplitSeq(script, ",") {
+		words := append(strings.Fields(line), "", "")
+		n, _ := strconv.Atoi(words[1])
+		switch words[0] {
+		case "publish", "binary":
+			c.Publish(Message{Topic: "room", Source: words[1], Binary: words[0] == "binary"})
+		case "elsewhere":
+			c.Publish(Message{Topic: "hall"})
+		case "ack":
+			c.Acknowledge(n, words[2])
+		case "load":
+			s.Load(words[1])
+		case "receive":
+			s.Receive(n, words[2])
+		case "witness":
+			other := c.Subscriber("witness", "room")
+			other.Load("")
+			other.Receive(n, words[2])
+		case "interrupt":
+			s.Interrupt()
+		case "wait":
+			time.Sleep(time.Second) // virtual time
+		case "idle":
+			c.Idle("a connection", n, 2*time.Second)
+		default:
+			t.Fatalf("unknown step %q", line)
+		}
+	}
+	return c
+}
+
+func TestDecisions(t *testing.T) {
+	for _, c := range []struct{ name, script, want string }{
+		{"delivery", "load s:1:0, publish, ack 0 s:1:1, receive 0 s:1:1", ""},
+		{"subscription that never begins", "publish", "no subscription"},
+		{"message before the subscription", "publish, ack 0 s:1:1, load s:1:1", ""},
+		{"failed publish", "load, publish", ""},
+		{"failed publish that another client received", "load, publish, witness 0", "silent loss"},
+		{"last message lost", "load, publish, ack 0", "silent loss"},
+		{"earlier message lost", "load, publish, ack 0, publish, ack 1, receive 1", "silent loss"},
+		{"notice after the loss", "load, publish, ack 0, load", ""},
+		{"notice before the loss", "load, load, publish, ack 0", "silent loss"},
+		{"notice overtakes the acknowledgement", "load, publish, load s:2:0, ack 0 s:1:1", ""},
+		{"notice overtakes the publish", "load, publish, load s:2:0, ack 0 s:2:1", "silent loss"},
+		{"reconnect instead of a notice", "load, publish, ack 0, interrupt", "silent loss"},
+		{"duplicate", "load, publish, receive 0, interrupt, receive 0", "duplicate"},
+		{"repetition after a notice", "load, publish, receive 0 s:1:1, load, receive 0 s:2:1", ""},
+		{"binary message that lost its cursor", "load, binary, receive 0, interrupt, wait, interrupt, receive 0", ""},
+		{"binary message three times", "load, binary, receive 0, interrupt, receive 0, receive 0", "duplicate"},
+		{"binary message long before a reconnect", "load, binary, receive 0, wait, interrupt, receive 0", "duplicate"},
+		{"binary message with a cursor", "load, binary, receive 0 s:1:1, interrupt, receive 0 s:1:1", "duplicate"},
+		{"swapped messages", "load, publish, ack 0, publish, receive 1, receive 0", "wrong order"},
+		{"concurrent publishes", "load, publish, publish, ack 0, receive 1, receive 0", ""},
+		{"different sources", "load, publish a, ack 0, publish b, receive 1, receive 0", ""},
+		{"falling offsets", "load, publish, publish, receive 1 s:1:2, receive 0 s:1:1", "wrong position"},
+		{"new epoch without a notice", "load s:1:0, publish, receive 0 s:2:1", "wrong position"},
+		{"cursor of two messages", "publish, ack 0 s:1:1, load, publish, receive 1 s:1:1", "ambiguous cursor"},
+		{"same cursor in two topics", "publish, ack 0 s:1:1, load, elsewhere, ack 1 s:1:1", ""},
+		{"invalid cursor", "load 7", "invalid cursor"},
+		{"message of another topic", "load, elsewhere, receive 0", "unexpected message"},
+		{"message that was not published", "load, receive 0", "unexpected message"},
+		{"message before the first reply", "publish, receive 0, load", "unexpected message"},
+		{"heartbeats", "load, idle 20", ""},
+		{"loop", "load, idle 21", "busy while idle"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				checker := observe(t, c.script)
+				found := append(checker.Violations(), checker.Missing()...)
+				if kind, _, _ := strings.Cut(strings.Join(found, ""), ":"); kind != c.want || len(found) > 1 {
+					t.Errorf("got %q, want %q", found, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestFirstLoadIsNoNotice(t *testing.T) {
+	if n := observe(t, "load, interrupt, load, load").Notices(); n != 2 {
+		t.Errorf("%d notices, want 2", n)
+	}
+}
