@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,7 @@ type conn struct {
 	once          sync.Once
 	aborted       chan struct{} // by abort
 	onceAborted   sync.Once
+	writes        atomic.Int64
 }
 
 // chunk is the data of one Write.
@@ -44,6 +46,7 @@ func newConn(n *network, c net.Conn, hosts [2]string, addrs [2]addr) *conn {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	c.writes.Add(1)
 	due := time.Now().Add(c.latency + c.network.jitter())
 	select {
 	case <-c.closed:

@@ -21,7 +21,7 @@ func (c *fleet) directory(port string) seeds.Strategy {
 	}
 	return seeds.Func(func(context.Context) ([]string, error) {
 		var list []string
-		for _, address := range c.network.named() {
+		for _, address := range c.network.named(c.seedName()) {
 			host, _, err := net.SplitHostPort(address)
 			if err != nil {
 				return nil, err
@@ -35,11 +35,11 @@ func (c *fleet) directory(port string) seeds.Strategy {
 	})
 }
 
-// named returns the addresses of the running routers.
-func (n *network) named() []string {
+// named returns the addresses of a DNS name.
+func (n *network) named(name string) []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.names)
+	return slices.Clone(n.names[name])
 }
 
 // Every router is killed and replaced by one with another id and address. Members and
@@ -47,7 +47,7 @@ func (n *network) named() []string {
 func TestAllRoutersGetNewAddresses(t *testing.T) {
 	run(t, size{edges: 2, routers: 3, presence: 1, directory: true}, func(c *fleet) {
 		clients := c.joined(topic)
-		before := c.network.named()
+		before := c.network.named(c.seedName())
 		for _, r := range slices.Clone(c.routers) {
 			c.kill(r)
 		}
@@ -55,7 +55,7 @@ func TestAllRoutersGetNewAddresses(t *testing.T) {
 		for i := range 3 {
 			c.addRouter(fmt.Sprint("again", i+1))
 		}
-		for _, address := range c.network.named() {
+		for _, address := range c.network.named(c.seedName()) {
 			if slices.Contains(before, address) {
 				t.Errorf("%s has the same address as before", address)
 			}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge"
 )
 
@@ -17,11 +16,11 @@ func (c *fleet) addEdge(id string) *edgeNode {
 func (c *fleet) startEdge(id, host string) *edgeNode {
 	c.t.Helper()
 	cfg := edge.Default()
-	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{seedName}
+	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{c.seedName()}
 	cfg.Namespaces = c.size.namespaces()
 	address, agent := host+":4000", host+":4002"
 	e, err := edge.New(cfg, edge.Deps{
-		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: telemetry.Nop(),
+		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -335,7 +335,7 @@ func (n *network) reset(a, b string) {
 	n.mu.Lock()
 	var ends []func()
 	for c := range n.conns {
-		if pair(c.from, c.to) == pair(a, b) {
+		if pair(c.from, c.to) == pair(a, b) || b == everyHost && (c.from == a || c.to == a) {
 			ends = append(ends, c.abort)
 		}
 	}

@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -28,51 +28,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// TestMain first opens and closes a socket outside of any bubble, because the web server
-// starts a clock for the whole process at its first connection.
-func TestMain(m *testing.M) {
-	if err := warmUp(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	os.Exit(m.Run())
-}
-
-func warmUp() error {
-	n := newNetwork(0)
-	cfg := edge.Default()
-	cfg.Delay, cfg.Routers = 0, []string{"127.0.0.1:1"}
-	e, err := edge.New(cfg, edge.Deps{
-		Clients: n.listen("10.0.0.1:4000"), Dial: n.dialer("10.0.0.1"), Usage: noUsage, Telemetry: telemetry.Nop(),
-	})
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	done := make(chan error, 1)
-	go func() { done <- e.Run(ctx) }()
-	c, err := n.dial(ctx, "10.9.9.9", "10.0.0.1:4000")
-	if err != nil {
-		return err
-	}
-	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-	if _, err := c.Read(make([]byte, 1)); err != nil {
-		return err
-	}
-	c.Close()
-	cancel()
-	return <-done
-}
-
 func noUsage() (time.Duration, uint64, error) { return 0, 0, nil }
 
 // dialer returns the Dial function for processes on a host.
 func (n *network) dialer(host string) func(string) (*grpc.ClientConn, error) {
 	return func(address string) (*grpc.ClientConn, error) {
-		return rpc.Dial("passthrough:///"+address, grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return n.dial(ctx, host, address)
-		}))
+		return rpc.Dial("passthrough:///"+address, grpc.WithContextDialer(n.from(host)))
 	}
 }
 
@@ -136,12 +97,17 @@ type size struct {
 	history                  int    // number of messages that routers keep for each topic "room:*"
 	stored                   bool   // these histories are in a store outside of the routers
 
+	ttl     time.Duration // of the messages in these histories; 0 for the default
+	redis   string        // host of the Redis server that keeps them
+	site    string
+	bridged bool // there is another site
+
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
 }
 
 func (s size) namespaces() []namespace.Namespace {
-	rooms := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: s.history}}
+	rooms := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: s.history, TTL: s.ttl}}
 	rooms.SetDefaults()
 	return append(namespace.Default(), rooms)
 }
@@ -151,35 +117,54 @@ func (s size) namespaces() []namespace.Namespace {
 func run(t *testing.T, s size, f func(*fleet)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
-		c := &fleet{
-			t: t, network: newNetwork(s.seed), size: s,
-			planning: balance.Default(),
-			gossip:   clustertest.NewNetwork(clustertest.Options{Loss: 0.02, Delay: time.Millisecond, Seed: s.seed}),
-		}
-		if s.stored {
-			c.store = &store{logs: map[string]*history.Log{}}
-		}
-		if c.delay = s.delay; s.planning != nil {
-			c.planning = *s.planning
-		}
+		c := newFleet(t, s, newNetwork(s.seed), newGossip(s.seed))
 		defer time.Sleep(time.Minute) // virtual time: serf does not wait for its goroutines
 		defer c.network.end()
 		defer c.stop()
-		for i := range s.routers {
-			c.addRouter(fmt.Sprint("r", i+1))
-		}
-		for range s.presence {
-			c.addPresence()
-		}
-		c.converged(s.routers)
-		for i := range s.edges {
-			c.addEdge(fmt.Sprint("e", i+1))
-		}
-		for _, e := range c.edges {
-			e.awaitReady(t)
-		}
+		c.launch()
 		f(c)
 	})
+}
+
+func newGossip(seed uint64) *clustertest.Network {
+	return clustertest.NewNetwork(clustertest.Options{Loss: 0.02, Delay: time.Millisecond, Seed: seed})
+}
+
+func newFleet(t *testing.T, s size, n *network, gossip *clustertest.Network) *fleet {
+	c := &fleet{t: t, network: n, gossip: gossip, size: s, delay: s.delay, planning: balance.Default()}
+	if s.stored {
+		c.store = &store{logs: map[string]*history.Log{}}
+	}
+	if s.planning != nil {
+		c.planning = *s.planning
+	}
+	return c
+}
+
+// launch starts the processes, and waits until they are ready.
+func (c *fleet) launch() {
+	for i := range c.size.routers {
+		c.addRouter(fmt.Sprint("r", i+1))
+	}
+	for range c.size.presence {
+		c.addPresence()
+	}
+	c.converged(c.size.routers)
+	for i := range c.size.edges {
+		c.addEdge(fmt.Sprint("e", i+1))
+	}
+	for _, e := range c.edges {
+		e.awaitReady(c.t)
+	}
+}
+
+// telemetry returns the telemetry for a process.
+func (c *fleet) telemetry(id string) *telemetry.Telemetry {
+	tel := telemetry.Nop()
+	if *traced {
+		tel.Log = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("process", c.size.site+"/"+id)
+	}
+	return tel
 }
 
 // start runs components as one process.
@@ -252,8 +237,15 @@ func (c *fleet) addRouter(id string) *routerNode {
 	m, host, address := c.membership(id, cluster.RoleRouter, 5000)
 	cfg := router.Default()
 	cfg.Namespaces = c.size.namespaces()
+	if c.size.redis != inMemory {
+		cfg.HistoryStore = "redis://" + c.size.redis
+	}
+	if c.size.bridged {
+		cfg.Site, cfg.Bridge = c.size.site, "redis://"+firstRedis
+	}
 	deps := router.Deps{
-		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: telemetry.Nop(),
+		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: c.telemetry(id),
+		DialRedis: c.network.from(host.Host()),
 	}
 	if c.store != nil {
 		deps.Histories = c.store
@@ -333,6 +325,7 @@ func (c *fleet) kill(r *routerNode) {
 	c.t.Helper()
 	c.gossip.Isolate(r.gossip)
 	c.network.kill(r.host)
+	c.network.unplug(r.host, true)
 	for _, other := range c.routers {
 		if other != r {
 			c.network.cut(r.host, other.host, true)
@@ -354,8 +347,11 @@ func (c *fleet) name() {
 	for _, r := range c.routers {
 		addresses = append(addresses, r.grpc)
 	}
-	c.network.name(addresses)
+	c.network.name(c.seedName(), addresses)
 }
+
+// seedName returns a DNS name that resolves to one of the routers.
+func (c *fleet) seedName() string { return "routers" + c.size.site + ".test:5000" }
 
 // restart stops a router, and starts it again on another host.
 func (c *fleet) restart(r *routerNode) *routerNode {

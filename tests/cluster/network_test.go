@@ -28,17 +28,19 @@ type network struct {
 	cuts      map[[2]string]bool
 	changed   chan struct{} // closed when cuts change, and replaced
 	ports     int
-	names     []string // the addresses that seedName resolves to
+	names     map[string][]string // the addresses of DNS names
+	unplugged map[string]bool
 }
 
-// seedName is a DNS name that resolves to one of the routers.
-const seedName = "routers.test:5000"
+// everyHost can be the second host of a cut or reset.
+const everyHost = "*"
 
 func newNetwork(seed uint64) *network {
 	return &network{
 		ended: make(chan struct{}), random: rand.New(rand.NewPCG(seed, 1)),
 		listeners: map[string]*listener{}, conns: map[*conn]struct{}{},
 		cuts: map[[2]string]bool{}, changed: make(chan struct{}), ports: 40000,
+		names: map[string][]string{}, unplugged: map[string]bool{},
 	}
 }
 
@@ -92,9 +94,7 @@ var errRefused = errors.New("connection refused")
 // dial opens a stream from a host to an address. If the hosts are cut, it waits, like a
 // TCP handshake whose packets are lost.
 func (n *network) dial(ctx context.Context, from, address string) (net.Conn, error) {
-	if address == seedName {
-		address = n.seed()
-	}
+	address = n.resolve(address)
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
@@ -103,9 +103,9 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 		return nil, ctx.Err()
 	}
 	n.mu.Lock()
-	l := n.listeners[address]
+	l, unplugged := n.listeners[address], n.unplugged[from] || n.unplugged[host]
 	n.mu.Unlock()
-	if l == nil {
+	if l == nil || unplugged {
 		return nil, errRefused
 	}
 	near, far, err := n.pipe(ctx, from, l)
@@ -125,22 +125,27 @@ func (n *network) dial(ctx context.Context, from, address string) (net.Conn, err
 	return nil, err
 }
 
-// seed returns the next address of seedName.
-func (n *network) seed() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if len(n.names) == 0 {
-		return ""
-	}
-	n.ports++
-	return n.names[n.ports%len(n.names)]
+// from returns a function that opens streams from a host.
+func (n *network) from(host string) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, address string) (net.Conn, error) { return n.dial(ctx, host, address) }
 }
 
-// name sets the addresses of seedName.
-func (n *network) name(addresses []string) {
+// resolve returns any address of a DNS name. Other addresses stay as they are.
+func (n *network) resolve(address string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.names = addresses
+	all := n.names[address]
+	if len(all) == 0 {
+		return address
+	}
+	return all[n.random.IntN(len(all))]
+}
+
+// name sets the addresses of a DNS name.
+func (n *network) name(name string, addresses []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.names[name] = addresses
 }
 
 // pipe returns the two ends of a stream.
@@ -191,7 +196,7 @@ func (n *network) end() { close(n.ended) }
 func (n *network) flows(given <-chan struct{}, a, b string) bool {
 	for {
 		n.mu.Lock()
-		cut, changed := n.cuts[pair(a, b)], n.changed
+		cut, changed := n.cuts[pair(a, b)] || n.cuts[pair(a, everyHost)] || n.cuts[pair(b, everyHost)], n.changed
 		n.mu.Unlock()
 		if !cut {
 			return true
@@ -214,6 +219,27 @@ func (n *network) cut(a, b string, yes bool) {
 	n.cuts[pair(a, b)] = yes
 	close(n.changed)
 	n.changed = make(chan struct{})
+}
+
+// unplug breaks the streams of a host and refuses new ones, or accepts them again.
+func (n *network) unplug(host string, yes bool) {
+	n.mu.Lock()
+	n.unplugged[host] = yes
+	n.mu.Unlock()
+	if yes {
+		n.reset(host, everyHost)
+	}
+}
+
+// writes returns the number of writes to each open stream.
+func (n *network) writes() map[string]int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := map[string]int{}
+	for c := range n.conns {
+		all[string(c.local+" to "+c.remote)] = int(c.writes.Load())
+	}
+	return all
 }
 
 // kill ends every stream and listener of a host.

@@ -1,0 +1,211 @@
+package cluster
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+// TestContinuityUnderFaults draws a world and its applications, and lets them go through two
+// episodes. In each, applications have trouble, something is out of order for a while, and
+// processes change in the middle of that outage.
+func TestContinuityUnderFaults(t *testing.T) {
+	p := startPrograms(t)
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		l := drawLayout(seed)
+		t.Logf("stores %q, %d routers, %d edges, %d messages for %s", l.stores, l.routers, l.edges, l.history, l.ttl)
+		p.run(t, l, func(w *world) {
+			for range 2 + w.random.IntN(3) {
+				pick(w.random, w.sites...).openAny()
+			}
+			w.verify()
+			for range 2 {
+				e := &episode{world: w, site: pick(w.random, w.sites...)}
+				e.run()
+				w.verify()
+			}
+		})
+	})
+}
+
+func pick[T any](random *rand.Rand, from ...T) T { return from[random.IntN(len(from))] }
+
+func drawLayout(seed uint64) layout {
+	r := rand.New(rand.NewPCG(seed, 7))
+	stores := pick(r, oneSite, withRedis, withRedis, twoSites, twoSites, twoSites,
+		[]string{firstRedis, firstRedis}, []string{secondRedis, secondRedis}, []string{firstRedis, secondRedis}, []string{inMemory, secondRedis})
+	return layout{stores: stores, size: size{
+		seed: seed, routers: 1 + r.IntN(4-len(stores)), edges: 1 + r.IntN(3-len(stores)),
+		history: pick(r, 3, 100, 100), ttl: pick(r, 30*time.Second, time.Hour),
+	}}
+}
+
+func (s *site) openAny() {
+	topics := pick(s.random, rooms, rooms[:1], rooms[1:])
+	switch s.random.IntN(10) {
+	case 0:
+		s.openPrefix()
+	case 1, 2:
+		s.openStream(topics...)
+	case 3, 4:
+		s.openReader(topics...)
+	default:
+		s.openPage(pick(s.random, "websocket", "longpoll"), topics...)
+	}
+}
+
+// episode is one combination of faults.
+type episode struct {
+	*world
+	site      *site // that has the faults
+	publishes sync.WaitGroup
+}
+
+// choices are the things that can happen, by their names.
+type choices map[string]func()
+
+func (e *episode) choose(c choices) {
+	name := pick(e.random, slices.Sorted(maps.Keys(c))...)
+	e.log(e.site.size.site+":", name)
+	c[name]()
+}
+
+func (e *episode) run() {
+	defer e.publishes.Wait()
+	e.traffic()
+	for _, a := range e.applications {
+		e.trouble(a)
+	}
+	e.outage(func() {
+		e.traffic()
+		e.wait()
+		e.traffic()
+		if e.random.IntN(3) > 0 {
+			e.change()
+			e.traffic()
+		}
+	})
+	for _, a := range e.applications {
+		if e.random.IntN(2) == 0 {
+			a.connect()
+		}
+	}
+	e.traffic()
+	e.site.converged(len(e.site.routers))
+}
+
+// traffic starts up to four events. Some are still in flight during the next step.
+func (e *episode) traffic() {
+	for range e.random.IntN(5) {
+		s, binary := pick(e.random, e.sites...), e.random.IntN(4) == 0
+		key := pick(e.random, "", fmt.Sprint(e.random.Uint64()))
+		delay := e.site.between(0, pick(e.random, time.Millisecond, 100*time.Millisecond, 2*time.Second))
+		for _, topic := range pick(e.random, rooms, rooms[:1], rooms[1:]) {
+			if p, ok := pick(e.random, e.applications...).(*page); ok && p.topics[topic] != nil && key == "" {
+				p.push(topic)
+				continue
+			}
+			e.publishes.Go(func() {
+				time.Sleep(delay) // virtual time
+				s.publish(topic, key, binary)
+			})
+		}
+		time.Sleep(e.site.between(0, 150*time.Millisecond)) // virtual time
+	}
+}
+
+// wait usually waits for about as long as the timeouts of calls and connections. Sometimes it
+// outlasts sessions, subscriptions, messages and their keys.
+func (e *episode) wait() {
+	d := e.site.between(0, pick(e.random, time.Second, 4*time.Second, 14*time.Second))
+	if e.random.IntN(16) == 0 {
+		d = e.site.between(65*time.Second, 130*time.Second)
+	}
+	e.log("wait for", d)
+	time.Sleep(d) // virtual time
+}
+
+func (e *episode) trouble(a application) {
+	c := choices{"an application stays": a.connect, "an application is away": a.disconnect}
+	if p, ok := a.(*page); ok {
+		c["a page loses a response"] = p.loseResponse
+		c["a page moves"] = func() { p.move(pick(e.random, e.sites...)) }
+		c["a page will join late"] = func() {
+			p.disconnect()
+			p.stallJoin(e.site.between(10*time.Second, pick(e.random, 11*time.Second, 14*time.Second)))
+		}
+	}
+	e.choose(c)
+}
+
+// outage causes a fault, calls meanwhile, and repairs the fault.
+func (e *episode) outage(meanwhile func()) {
+	s := e.site
+	r, edge := pick(e.random, s.routers...), pick(e.random, s.edges...)
+	during := func(set func(bool)) func() {
+		return func() { set(true); meanwhile(); set(false) }
+	}
+	c := choices{
+		"no outage": meanwhile,
+		"no packets between an edge and a router": during(func(yes bool) { e.network.cut(edge.host, r.host, yes) }),
+	}
+	if len(s.routers) > 1 {
+		c["a router has no history"] = func() { s.reconfigure(func(s *size) { s.history = 0 }); meanwhile(); s.roll() }
+		c["a router has another store"] = func() {
+			other := map[string]string{inMemory: secondRedis, firstRedis: secondRedis, secondRedis: inMemory}
+			s.reconfigure(func(s *size) { s.redis = other[s.redis] })
+			meanwhile()
+			s.roll()
+		}
+	}
+	if host := e.drawRedis(); host != inMemory {
+		server, restart := e.redis[host], func() { e.restartRedis(host) }
+		c["no packets between the site and "+host] = during(func(yes bool) { s.cutRedis(host, yes) })
+		c["no packets between a router and "+host] = during(func(yes bool) { e.network.cut(r.host, host, yes) })
+		c[host+" pauses"] = during(func(yes bool) { e.network.cut(host, everyHost, yes) })
+		c[host+" fails over"] = func() { e.network.unplug(host, true); server.Save(); meanwhile(); restart() }
+		c[host+" returns with older data"] = func() { server.Save(); meanwhile(); restart() }
+		c[host+" and the routers return with older data"] = func() { server.Save(); meanwhile(); s.crashAll(restart) }
+	}
+	e.choose(c)
+	e.log("the outage is over")
+}
+
+// drawRedis returns a server that the site uses, if there is one.
+func (e *episode) drawRedis() string {
+	if s := e.site.size; !s.bridged || s.redis != inMemory && e.random.IntN(2) == 0 {
+		return s.redis
+	}
+	return firstRedis
+}
+
+func (e *episode) change() {
+	s := e.site
+	r, edge := pick(e.random, s.routers...), pick(e.random, s.edges...)
+	e.choose(choices{
+		"restart of all routers": s.roll,
+		"restart of " + r.id:     func() { s.restart(r) },
+		"crash of " + r.id:       func() { s.crash(r) },
+		"replacement of " + r.id: func() {
+			s.names++
+			s.addRouter(fmt.Sprint("r", s.names))
+			s.converged(len(s.routers))
+			e.traffic()
+			r.end(e.t)
+			s.forget(r)
+		},
+		"isolation of " + r.id: func() {
+			s.isolate(r, true)
+			e.traffic()
+			time.Sleep(s.between(0, 10*time.Second)) // virtual time
+			e.traffic()
+			s.isolate(r, false)
+		},
+		"reset connections of " + r.id: func() { e.network.reset(r.host, everyHost) },
+		"crash of " + edge.id:          func() { s.killEdge(edge); s.addEdge(edge.id) },
+	})
+}

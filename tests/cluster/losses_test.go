@@ -1,0 +1,158 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+)
+
+// send publishes n messages to each topic. The checker decides what a failure means.
+func (s *site) send(n int) {
+	for range n {
+		for _, topic := range rooms {
+			s.publish(topic, "", false)
+		}
+	}
+}
+
+var (
+	oneSite   = []string{inMemory}
+	withRedis = []string{firstRedis}
+	twoSites  = []string{inMemory, inMemory}
+)
+
+// losses are short ways to lose a message without a notice. Applications are in the site here.
+// The site there is the same one if the world has no other.
+var losses = []struct {
+	name   string
+	stores []string
+	run    func(w *world, here, there *site)
+}{
+	{"a site cannot reach the bridge", twoSites, func(w *world, here, there *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		here.cutRedis(firstRedis, true)
+		time.Sleep(12 * time.Second) // virtual time: a notice at the beginning is too early
+		there.send(2)
+		here.cutRedis(firstRedis, false)
+	}},
+	{"one key in several topics", twoSites, func(w *world, here, there *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		for _, topic := range rooms {
+			there.publish(topic, "order-7", false)
+		}
+	}},
+	{"routers restart while the only client is away", twoSites, func(w *world, here, there *site) {
+		p := here.openPage("websocket", rooms...)
+		w.verify()
+		p.disconnect()
+		time.Sleep(10 * time.Second) // virtual time: the edge unsubscribes
+		here.roll()
+		there.send(2)
+		time.Sleep(time.Second) // virtual time
+	}},
+	{"a cursor of a topic without clients", twoSites, func(w *world, here, there *site) {
+		here.openReader(rooms...)
+		w.verify()
+		time.Sleep(70 * time.Second) // virtual time
+		w.verify()
+		there.send(2)
+	}},
+	{"sites with a Redis each", []string{firstRedis, secondRedis}, onlyFollow},
+	{"sites with memory and Redis", []string{inMemory, secondRedis}, onlyFollow},
+	{"routers restart while their site is cut off", twoSites, func(w *world, here, there *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		there.send(1)
+		w.verify()
+		there.cutRedis(firstRedis, true)
+		time.Sleep(5 * time.Second) // virtual time
+		there.send(2)
+		there.roll()
+	}},
+	{"a long-poll request is repeated", oneSite, func(w *world, here, _ *site) {
+		p := here.openPage("longpoll", rooms...)
+		w.verify()
+		p.loseResponse()
+		here.send(1)
+	}},
+	{"a late reply reports a gap", oneSite, func(w *world, here, _ *site) { joinLate(w, here, 25, 10400*time.Millisecond) }},
+	{"a late reply has a replay", oneSite, func(w *world, here, _ *site) { joinLate(w, here, 2, 13*time.Second) }},
+	{"Redis and the routers return with older data", withRedis, func(w *world, here, _ *site) {
+		p, r := here.openPage("websocket", rooms...), here.openReader(rooms...)
+		w.verify()
+		here.send(2)
+		w.redis[firstRedis].Save()
+		here.send(2)
+		w.verify()
+		p.disconnect()
+		time.Sleep(10 * time.Second) // virtual time: the edge unsubscribes
+		here.crashAll(func() { w.restartRedis(firstRedis) })
+		r.connect()
+		here.send(3)
+	}},
+	{"a router has no history in its configuration", withRedis, func(w *world, here, _ *site) {
+		p := here.openPage("websocket", rooms...)
+		w.verify()
+		p.disconnect()
+		here.reconfigure(func(s *size) { s.history = 0 })
+		here.send(2)
+		here.roll()
+	}},
+	{"Redis pauses during the last publish", withRedis, func(w *world, here, _ *site) {
+		here.openStream(rooms...)
+		here.openPrefix()
+		here.send(1)
+		w.verify()
+		here.cutRedis(firstRedis, true)
+		w.running.Go(func() { here.publish(rooms[0], "order-7", false) })
+		time.Sleep(1500 * time.Millisecond) // virtual time
+		here.cutRedis(firstRedis, false)
+		time.Sleep(5 * time.Second) // virtual time
+	}},
+	{"routers change from memory to Redis", oneSite, func(w *world, here, _ *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		here.send(1)
+		here.size.redis = firstRedis
+		here.roll()
+	}},
+	{"a replay ends with a binary message", oneSite, func(w *world, here, _ *site) {
+		p := here.openPage("websocket", rooms...)
+		w.verify()
+		p.disconnect()
+		here.publish(rooms[0], "", true)
+		w.verify()
+		time.Sleep(time.Second) // virtual time
+		p.disconnect()
+	}},
+}
+
+func onlyFollow(w *world, _, _ *site) {
+	for _, s := range w.sites {
+		s.openPage("websocket", rooms...)
+	}
+}
+
+// joinLate lets a page miss messages, and delays the reply to its next join.
+func joinLate(w *world, s *site, missed int, delay time.Duration) {
+	p := s.openPage("websocket", rooms...)
+	w.verify()
+	p.disconnect()
+	s.send(missed)
+	p.stallJoin(delay)
+	p.connect()
+	time.Sleep(2 * time.Second) // virtual time
+	s.send(1)
+}
+
+func TestNoLossIsSilent(t *testing.T) {
+	p := startPrograms(t)
+	for _, c := range losses {
+		t.Run(c.name, func(t *testing.T) {
+			p.run(t, layout{size{edges: 1, routers: 2, history: 20, seed: *firstSeed}, c.stores}, func(w *world) {
+				c.run(w, w.sites[0], w.sites[len(w.sites)-1])
+			})
+		})
+	}
+}
