@@ -112,6 +112,16 @@ func (o *occupancies) announce(p port) {
 	}
 }
 
+// connected reports whether the owner of every key is connected.
+func (o *occupancies) connected() bool {
+	for key := range o.keys {
+		if o.owner(key.Name) == nil {
+			return false
+		}
+	}
+	return true
+}
+
 func (o *occupancies) describe(key occupancy.Key) *meshv1.Occupancy {
 	k := o.keys[key]
 	m := occupancy.Encode(key, k.last)

@@ -61,6 +61,7 @@ type Deps struct {
 const (
 	checkInterval = 250 * time.Millisecond // time between two updates of the instances
 	goodbyeTime   = time.Second            // maximum time to send the last changes at a stop
+	handOverTime  = 5 * time.Second        // the same with stored events, whose owner may be restarting
 )
 
 // Tracker implements [session.PresenceTracker]. All methods may be called concurrently.
@@ -142,7 +143,7 @@ func (t *Tracker) do(change func(*core)) {
 }
 
 // Run sends presence events until ctx ends. Then it sends the last changes to the
-// presence instances, for at most a second, and closes the streams.
+// presence instances, for a limited time, and closes the streams.
 func (t *Tracker) Run(ctx context.Context) error {
 	defer t.unregister()
 	defer t.running.Wait()
@@ -156,7 +157,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			t.flush()
+			t.flush(runCtx, check.C)
 			return nil
 		case <-check.C:
 			t.reconcile(runCtx)
@@ -233,14 +234,20 @@ func (t *Tracker) reconcile(ctx context.Context) {
 	}
 }
 
-// flush waits until all connected instances have acknowledged all changes.
-func (t *Tracker) flush() {
+// flush waits until all connected instances have acknowledged all changes, and the stored events
+// have reached their owners. This edge may have the only copy of them.
+func (t *Tracker) flush(ctx context.Context, check <-chan time.Time) {
 	late := time.NewTimer(goodbyeTime)
+	if t.deps.Events.EventsHandler != "" {
+		late.Reset(handOverTime)
+	}
 	defer late.Stop()
 	for !t.acknowledged() {
 		select {
 		case <-late.C:
 			return
+		case <-check:
+			t.reconcile(ctx)
 		case <-t.taken:
 		}
 	}
@@ -254,7 +261,7 @@ func (t *Tracker) acknowledged() bool {
 			return false
 		}
 	}
-	return true
+	return t.core.occupancies.connected()
 }
 
 // handle processes one message of an instance.
