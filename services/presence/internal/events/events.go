@@ -28,6 +28,7 @@ const (
 	tickInterval = 200 * time.Millisecond
 	listTimeout  = time.Second
 	sendTimeout  = 12 * time.Second // longer than the timeout of the router, whose error says more
+	lingerTime   = time.Second
 	maxBackoff   = 5 * time.Second
 )
 
@@ -82,7 +83,18 @@ func signal(c chan<- struct{}) {
 // Run creates and sends events until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
-	return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send))
+	return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send), lifecycle.Func(s.linger))
+}
+
+// linger delays the stop until the edges have changed to other instances. An edge that stops at
+// the same time may still leave its events here, and the request in flight can complete.
+func (s *Sender) linger(ctx context.Context) error {
+	<-ctx.Done()
+	var active bool
+	if s.Do(func(c *census.Census, _ time.Time) { active = c.Active() }); active {
+		<-time.After(lingerTime)
+	}
+	return nil
 }
 
 // decide gives the census the edges of a router and the time, while it is active.

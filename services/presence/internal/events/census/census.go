@@ -140,7 +140,9 @@ func (c *Census) report(e *edge, m *meshv1.Occupancy, now time.Time) {
 	s := k.shareOf(e)
 	s.round, s.present, s.stored = e.round, m.GetPresent(), last
 	k.visited = k.visited || s.present
-	if !s.present && e.registered {
+	if s.present {
+		k.store(s, k.last) // not only at the next tick, because the previous edge of the client may be stopping
+	} else if e.registered {
 		s.stored = occupancy.Last{Time: -1} // unknown: a request to delete the event may have crossed this report
 	}
 }
