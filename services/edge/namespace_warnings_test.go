@@ -28,7 +28,7 @@ func TestRulesThatDoNotFitTheLogin(t *testing.T) {
 		c.ns.SetDefaults()
 		cfg.Connect, cfg.Namespaces = c.connect, []namespace.Namespace{c.ns}
 		if c.connect == admit.ConnectToken {
-			cfg.Sockets.Keys = []string{"secret.key"}
+			cfg.Keys = []string{"secret.key"}
 		}
 		got := fmt.Sprint(conf.Warnings(&cfg))
 		if !strings.Contains(got, c.want) || strings.Contains(got, `namespace "`) != (c.want != "") {
