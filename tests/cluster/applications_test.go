@@ -143,18 +143,27 @@ func (b *stream) subscribe(s backend.Subscription) {
 	w, client := b.site.world, b.site.dialBackend(b.host)
 	s.OnInterrupted = func(err error) { w.trace(b.name, err) }
 	w.running.Go(func() {
-		for m, err := range client.Subscribe(w.ctx, s) {
-			if err != nil {
-				w.t.Errorf("%s: %v", b.name, err)
-				return
-			}
-			w.trace(b.name, "receives", numberOf(m), m.Topic, m.Cursor)
-			if s.Since == nil {
-				m.Cursor = "" // it may continue in another epoch if it has missed nothing
-			}
-			b.topics[m.Topic].Receive(numberOf(m), m.Cursor)
+		for w.ctx.Err() == nil {
+			b.receive(client, s)
+			time.Sleep(time.Second) // virtual time
 		}
 	})
+}
+
+// receive returns when a router without a history rejects the cursors. It updates them in s.
+func (b *stream) receive(client *backend.Client, s backend.Subscription) {
+	w := b.site.world
+	for m, err := range client.Subscribe(w.ctx, s) {
+		w.trace(b.name, "receives", numberOf(m), m.Topic, m.Cursor, err)
+		switch {
+		case err != nil:
+		case s.Since == nil: // it may continue in another epoch if it has missed nothing
+			b.topics[m.Topic].Receive(numberOf(m), "")
+		default:
+			b.topics[m.Topic].Receive(numberOf(m), m.Cursor)
+			s.Since[m.Topic] = m.Cursor
+		}
+	}
 }
 
 func (b *stream) connect()    { b.site.network.unplug(b.host, false) }

@@ -98,7 +98,7 @@ func (b *browser) send(e event) {
 		return
 	}
 	e.Now = time.Now().UnixMilli()
-	b.world.trace("to the browser", e)
+	b.trace(e)
 	var effects []event
 	err := b.script.events.Encode(e)
 	if err == nil {
@@ -108,8 +108,17 @@ func (b *browser) send(e event) {
 		b.world.t.Errorf("script failed at %+v: %v", e, err)
 	}
 	for _, effect := range effects {
-		b.world.trace("from the browser", effect)
+		b.trace(effect)
 		b.execute(effect)
+	}
+}
+
+func (b *browser) trace(e event) {
+	switch {
+	case e.Text != "":
+		b.world.trace("connection", e.ID, e.Page, e.Kind, e.Text)
+	case e.Page != "" && e.ID == 0:
+		b.world.trace(e.Page, e.Kind, e.N, e.Topic, e.Cursor)
 	}
 }
 
