@@ -102,6 +102,8 @@ type size struct {
 	site    string
 	bridged bool // there is another site
 
+	events namespace.BackendEvents
+
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
 }
@@ -236,7 +238,7 @@ func (c *fleet) addRouter(id string) *routerNode {
 	c.t.Helper()
 	m, host, address := c.membership(id, cluster.RoleRouter, 5000)
 	cfg := router.Default()
-	cfg.Namespaces = c.size.namespaces()
+	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
 	if c.size.redis != inMemory {
 		cfg.HistoryStore = "redis://" + c.size.redis
 	}
@@ -247,6 +249,7 @@ func (c *fleet) addRouter(id string) *routerNode {
 		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: c.telemetry(id),
 		DialRedis: c.network.from(host.Host()),
 	}
+	deps.Handlers = deps.Dial
 	if c.store != nil {
 		deps.Histories = c.store
 	}

@@ -19,6 +19,7 @@ import (
 // random delay.
 type users struct {
 	balancer *balancer
+	topic    string
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 
@@ -36,7 +37,7 @@ const lobbyTopic = "presence:lobby"
 // gather starts n clients, and waits until all have joined.
 func (b *balancer) gather(n int) *users {
 	ctx, stop := context.WithCancel(context.Background())
-	c := &users{balancer: b, stop: stop, at: map[int]string{}, codes: map[wsframe.Code]int{}}
+	c := &users{balancer: b, topic: lobbyTopic, stop: stop, at: map[int]string{}, codes: map[wsframe.Code]int{}}
 	for i := range n {
 		c.running.Go(func() { c.roam(ctx, i) })
 	}
@@ -134,7 +135,7 @@ func (c *users) stay(conn net.Conn, read *bufio.Reader, i int, edge string) {
 	write := func(op wsframe.Opcode, payload []byte) {
 		conn.Write(wsframe.AppendClient(nil, op, true, [4]byte{1, 2, 3, 4}, payload))
 	}
-	write(wsframe.Text, fmt.Appendf(nil, `["1","1",%q,"phx_join",{"user_id":"u%d"}]`, lobbyTopic, i))
+	write(wsframe.Text, fmt.Appendf(nil, `["1","1",%q,"phx_join",{"user_id":"u%d"}]`, c.topic, i))
 	heartbeat := time.NewTicker(30 * time.Second)
 	defer heartbeat.Stop()
 	over := make(chan struct{})
