@@ -110,21 +110,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
-	process := node.New(node.Options{
-		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: tel, StartsTraces: true, Membership: deps.Membership,
-		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
-	})
-	process.Share("topics with a history", topics.HistoryTopics())
-	process.Share("history-store", cfg.storeName())
-	process.Warn(conf.Warnings(&cfg))
-	process.AddFindings(proxy.Findings)
-	if sites != nil {
-		process.AddFindings(sites.bridge.Findings)
-	}
-	if deps.Histories != nil {
-		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
-	}
-	adminv1.RegisterAdminServiceServer(r.server, admin.New(process, x, edges, m))
+	adminv1.RegisterAdminServiceServer(r.server, admin.New(r.newNode(cfg, topics), x, edges, m))
 	r.registerProxy()
 	meshv1.RegisterMeshServiceServer(r.server, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
 	if deps.HTTP != nil {
@@ -134,6 +120,26 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	deps.Register(r.server)
 	return r, nil
+}
+
+// newNode returns what this router reports about itself to operators.
+func (r *Router) newNode(cfg Config, topics *namespace.Set) *node.Node {
+	deps, self := r.deps, r.deps.Membership.Self()
+	process := node.New(node.Options{
+		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: deps.Telemetry, StartsTraces: true, Membership: deps.Membership,
+		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
+	})
+	process.Share("topics with a history", topics.HistoryTopics())
+	process.Share("history-store", cfg.storeName())
+	process.Warn(conf.Warnings(&cfg))
+	process.AddFindings(r.handlers.Findings)
+	if r.sites != nil {
+		process.AddFindings(r.sites.bridge.Findings)
+	}
+	if deps.Histories != nil {
+		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
+	}
+	return process
 }
 
 // audited reports whether calls of a method are logged with their caller. These are the

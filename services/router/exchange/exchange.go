@@ -36,7 +36,6 @@ type Exchange struct {
 	routes   *route.Table
 	logs     *topiclog.Logs
 	audience fanout.Audience
-	siteKeys siteKeys
 	left     bool // this router is leaving and has handed over its interest entries
 
 	// These need no lock.
@@ -80,7 +79,7 @@ func New(opts Options) *Exchange {
 	x.logs = topiclog.New(logs)
 	x.routes = route.New(route.Config{
 		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Now: opts.Now, Wake: x.wake,
-		HasHistory: x.logs.Has, LogReady: x.logs.Ready, Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
+		HasHistory: x.logs.Has, LogReady: x.logs.Ready, Trace: x.opts.traceForward, Order: x.logs.Append, Done: x.acknowledge,
 	})
 	return x
 }
@@ -94,11 +93,11 @@ func (x *Exchange) inGroup(group int, do func()) {
 		x.commit()
 		x.mu.RLock()
 	}
+	defer x.mu.RUnlock()
 	g := x.groups[group]
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	do()
-	g.mu.Unlock()
-	x.mu.RUnlock()
 }
 
 // begin begins a change that can affect all topics. The caller ends it with commit.
@@ -120,7 +119,7 @@ func (x *Exchange) commit() (waits bool) {
 	x.fences.Complete(now)
 	x.audience.Edges.Sync()
 	x.audience.Backends.Establish()
-	x.logs.Transfer.Settle(now)
+	x.logs.Transfer.Converge(now)
 	x.routes.Drain()
 	if waits = rejoining || !x.owners.Converged() || x.fences.Open() || x.routes.Waits(); waits {
 		x.wake()
@@ -146,7 +145,6 @@ func (x *Exchange) Tick() bool {
 	x.begin()
 	now := x.opts.Now()
 	x.traffic.Advance(now)
-	x.siteKeys.expire(now)
 	x.flood(x.routes.Expire(now))
 	edges, logs := x.audience.Edges.Tick(now), x.logs.Tick(now)
 	waits := x.commit()

@@ -44,7 +44,7 @@ func (x *Exchange) linkDown(id string) {
 	if x.peers[id].Link == nil {
 		return
 	}
-	if x.owners.Orders(id) { // it forgets the subscriptions of this router's backends
+	if x.owners.Active(id) { // it forgets the subscriptions of this router's backends
 		x.audience.Backends.Interrupt()
 	}
 	x.peers.SetLink(id, nil, time.Time{})
@@ -83,7 +83,7 @@ func (x *Exchange) Dismiss(in *Inbound) {
 }
 
 func (x *Exchange) inboundDown(id string) {
-	if x.inbound[id] != nil && x.owners.Orders(id) { // it may have sent deliveries that were lost
+	if x.inbound[id] != nil && x.owners.Active(id) { // it may have sent deliveries that were lost
 		x.audience.Backends.Interrupt()
 	}
 	delete(x.inbound, id)

@@ -29,16 +29,7 @@ func (x *Exchange) Forward(in *Inbound, m *meshv1.Publish) {
 	x.Publish(FromPeer, in.origin, m)
 }
 
-// order appends a publish whose turn has come at this router.
-func (x *Exchange) order(r publish.Request) {
-	if r.GetSite() != "" && x.siteKeys.repeated(r) {
-		x.acknowledge(r, publish.Outcome{Owner: x.opts.ID})
-		return
-	}
-	x.logs.Append(r)
-}
-
-// deliver sends r as b, which has its position.
+// deliver continues after route and append. b is the broadcast of r with its position.
 func (x *Exchange) deliver(r publish.Request, b *meshv1.Broadcast) {
 	x.fanOut(r, b, false)
 	x.acknowledge(r, publish.Outcome{Owner: x.opts.ID, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}})

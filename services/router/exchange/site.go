@@ -1,12 +1,8 @@
 package exchange
 
 import (
-	"time"
-
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // A site is a set of routers that reach each other. Bridges connect sites. The owner of a
@@ -22,41 +18,6 @@ type Bridge interface {
 	// Receives reports whether this router receives the publishes of a group. If it does
 	// not, it will soon. While the other sites are unreachable, the result is true.
 	Receives(group int) bool
-}
-
-const (
-	// ownerOverlap is the time for which a previous owner still passes on publishes of other
-	// sites, because the next owner may not receive them yet.
-	ownerOverlap = ownership.Lately
-	// siteKeyTime is the minimum time for which the key of a publish is known.
-	siteKeyTime = 2 * ownerOverlap
-)
-
-// siteKeys has the keys of the latest publishes of other sites, because two routers can pass on
-// the same one.
-type siteKeys struct {
-	recent, earlier [ring.Groups]map[siteKey]bool
-	since           time.Time // time when recent was empty
-}
-
-type siteKey struct{ topic, key string }
-
-// expire forgets keys after siteKeyTime to twice that time.
-func (s *siteKeys) expire(now time.Time) {
-	if now.Sub(s.since) >= siteKeyTime {
-		*s = siteKeys{earlier: s.recent, since: now}
-	}
-}
-
-// repeated records the key of r, and reports whether it was known.
-func (s *siteKeys) repeated(r publish.Request) bool {
-	key := siteKey{r.Topic(), string(r.GetKey())}
-	known := s.recent[r.Group][key] || s.earlier[r.Group][key]
-	if s.recent[r.Group] == nil {
-		s.recent[r.Group] = map[siteKey]bool{}
-	}
-	s.recent[r.Group][key] = true
-	return known
 }
 
 // PublishFromSite handles a publish of another site, which needs a key. Several routers

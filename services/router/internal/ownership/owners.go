@@ -140,9 +140,9 @@ func (o *Owners) Released(id string, view uint64) { o.releases[id] = release{vie
 // InboundDown forgets the release of a peer whose stream has ended.
 func (o *Owners) InboundDown(id string) { delete(o.releases, id) }
 
-// Orders reports whether a peer may order messages. A router that is joining or has left as
+// Active reports whether a peer may order messages. A router that is joining or has left as
 // planned does not.
-func (o *Owners) Orders(id string) bool {
+func (o *Owners) Active(id string) bool {
 	return o.Ring.Has(id) || o.releases[id] != release{view: o.Ring.Hash()} && o.ownedEarlier(id)
 }
 

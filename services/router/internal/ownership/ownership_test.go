@@ -37,11 +37,11 @@ func TestReleaseCountsOnlyForOneAdoptionOfAView(t *testing.T) {
 	for range 2 {
 		o.Adopt(only("b"), start)
 		o.Adopt(only("a"), start)
-		if o.Converge(start); o.MayOrder("t") || !o.Orders("b") {
+		if o.Converge(start); o.MayOrder("t") || !o.Active("b") {
 			t.Fatal("does not wait for the previous owner")
 		}
 		o.Released("b", only("a").Hash())
-		if o.Converge(start); !o.MayOrder("t") || !o.Converged() || o.Orders("b") {
+		if o.Converge(start); !o.MayOrder("t") || !o.Converged() || o.Active("b") {
 			t.Fatal("waits after the release")
 		}
 	}

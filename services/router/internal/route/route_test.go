@@ -68,14 +68,14 @@ func (r *rig) play(step string) {
 
 func TestPublishesKeepTheirOrderAndGetOneOutcome(t *testing.T) {
 	for script, want := range map[string]string{
-		"owner:a block edge:x edge:y ready":        "order:x order:y",
-		"owner:a block peer:x edge:y wait":         "failed:x failed:y",
-		"owner:b edge:x owner:a edge:y ack:1":      "forward:x ok:x order:y",
-		"owner:b edge:x edge:y cut edge:z owner:a": "forward:x forward:y order:x order:y order:z",
-		"owner:b edge:x moved:1 ack:2":             "forward:x forward:x ok:x",
-		"owner:b edge:x refuse:1":                  "forward:x failed:x(OOM)",
-		"owner:b peer:x owner:a":                   "order:x",
-		"owner:b peer:x wait":                      "failed:x",
+		"owner:a block edge:x edge:y ready":                 "order:x order:y",
+		"owner:a block peer:x edge:y wait":                  "failed:x failed:y",
+		"owner:b edge:x owner:a edge:y ack:1":               "forward:x ok:x order:y",
+		"owner:b edge:x edge:y cut edge:z owner:a":          "forward:x forward:y order:x order:y order:z",
+		"owner:b edge:x edge:y moved:1 moved:2 ack:3 ack:4": "forward:x forward:y forward:x forward:y ok:x ok:y",
+		"owner:b edge:x refuse:1":                           "forward:x failed:x(OOM)",
+		"owner:b peer:x owner:a":                            "order:x",
+		"owner:b peer:x wait":                               "failed:x",
 
 		"owner:b edge:x edge:y owner:a edge:z moved:1 moved:2": "forward:x forward:y order:x order:y order:z",
 	} {

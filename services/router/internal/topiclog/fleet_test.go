@@ -120,7 +120,7 @@ func (f *fleet) run(d time.Duration) {
 		}
 		for _, r := range f.routers {
 			r.Tick(f.now)
-			r.Transfer.Settle(f.now)
+			r.Transfer.Converge(f.now)
 			for r.Logs.Announce() {
 			}
 			if s, ok := r.c.Store.(*store); ok {

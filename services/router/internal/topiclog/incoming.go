@@ -64,9 +64,9 @@ func (in *incoming) query(id string) {
 	}
 }
 
-// silent returns the routers that have not responded. A disconnected router counts for as long
+// unresponsive returns the routers that have not responded. A disconnected router counts for as long
 // as gossip lists it, because it may still order messages.
-func (in *incoming) silent() (ids []string) {
+func (in *incoming) unresponsive() (ids []string) {
 	for id, state := range in.c.Members.Others() {
 		if s := in.from[id]; state != meshv1.State_STATE_JOINING && (s == nil || s.responded != in.round) {
 			ids = append(ids, id)
@@ -76,7 +76,7 @@ func (in *incoming) silent() (ids []string) {
 }
 
 func (in *incoming) collect(now time.Time) {
-	if !in.converged && (len(in.silent()) == 0 || now.Sub(in.progress) >= WaitTime) {
+	if !in.converged && (len(in.unresponsive()) == 0 || now.Sub(in.progress) >= WaitTime) {
 		in.converged = true
 		clear(in.wanted[:])
 	}
@@ -93,14 +93,14 @@ func (in *incoming) absent(topic string) bool {
 		w = &want{}
 		set(wanted, topic, w)
 	}
-	silent := slices.DeleteFunc(in.silent(), func(id string) bool { return slices.Contains(w.absent, id) })
+	unresponsive := slices.DeleteFunc(in.unresponsive(), func(id string) bool { return slices.Contains(w.absent, id) })
 	if now := in.c.Now(); now.Sub(w.sent) >= wantInterval {
 		w.sent = now
-		for _, id := range silent {
+		for _, id := range unresponsive {
 			in.c.note(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.current()}})
 		}
 	}
-	return len(silent) == 0
+	return len(unresponsive) == 0
 }
 
 func (in *incoming) handle(from string, m *meshv1.PeerRequest) {

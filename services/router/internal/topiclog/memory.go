@@ -38,7 +38,7 @@ type memory struct {
 
 type group struct {
 	logs  map[string]*kept
-	byAge list.List // of *kept, sorted by written
+	byAge list.List // of *kept that may have something to evict, sorted by written
 }
 
 // kept is a log in memory.
@@ -46,10 +46,24 @@ type kept struct {
 	*history.Log
 
 	topic   string
-	element *list.Element
-	bytes   int       // that are counted in the total
-	written time.Time // time of the last append or eviction
-	needed  time.Time // time when a subscriber last received its position
+	element *list.Element // nil if it is not in byAge
+	bytes   int           // that are counted in the total
+	written time.Time     // when it became the last one of byAge
+	needed  time.Time     // time when a subscriber last received its position
+}
+
+func (g *group) touch(k *kept, now time.Time) {
+	if k.written = now; k.element == nil {
+		k.element = g.byAge.PushBack(k)
+	}
+	g.byAge.MoveToBack(k.element)
+}
+
+func (g *group) exempt(k *kept) {
+	if k.element != nil {
+		g.byAge.Remove(k.element)
+		k.element = nil
+	}
 }
 
 func (m *memory) get(topic string) *kept { return m.groups[ring.Group(topic)].logs[topic] }
@@ -62,8 +76,8 @@ func (m *memory) len() (n int) {
 }
 
 func (m *memory) put(topic string, log *history.Log) *kept {
-	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic, written: m.c.Now()}
-	k.element = g.byAge.PushBack(k)
+	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic}
+	g.touch(k, m.c.Now())
 	set(&g.logs, topic, k)
 	m.count(k)
 	return k
@@ -71,7 +85,7 @@ func (m *memory) put(topic string, log *history.Log) *kept {
 
 func (m *memory) remove(k *kept) {
 	g := &m.groups[ring.Group(k.topic)]
-	g.byAge.Remove(k.element)
+	g.exempt(k)
 	delete(g.logs, k.topic)
 	m.bytes.Add(int64(-k.bytes))
 }
@@ -123,8 +137,7 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		return
 	}
 	k := m.open(r.Topic(), limits)
-	k.written = m.c.Now()
-	m.groups[r.Group].byAge.MoveToBack(k.element)
+	m.groups[r.Group].touch(k, m.c.Now())
 	b, at := k.Append(r.GetBroadcast(), string(r.GetKey()), k.written)
 	m.count(k)
 	if b == nil {
@@ -176,29 +189,33 @@ func (m *memory) Tick(now time.Time) {
 			used := k.Trim(now)
 			if m.count(k); !used && now.Sub(k.needed) >= history.PositionTTL {
 				m.remove(k)
+			} else if k.element == nil && m.dispensable(k) {
+				m.groups[m.trimming].touch(k, now)
 			}
 		}
 		m.trimming, m.trimmed = (m.trimming+1)%ring.Groups, now
 	}
-	if m.excess() > 0 {
-		m.evict(now)
-	}
+	m.evict(now)
 }
 
+// dispensable reports whether k has only a position, and no subscribers.
+func (m *memory) dispensable(k *kept) bool { return k.Memory() == 0 && !m.c.Subscribers.Has(k.topic) }
+
 // evict frees memory, beginning with the logs that were not written for the longest time. A log
-// first loses its messages, oldest first. It loses its position when it is its turn again, unless
-// subscribers or repeated publishes need it.
+// first loses its messages, oldest first. When it has become dispensable, it waits for another
+// turn, in which it loses its position.
 func (m *memory) evict(now time.Time) {
-	for n := min(m.len(), maxEvictions); n > 0 && m.excess() > 0; n-- {
-		g, k := m.oldest()
-		if k.Memory() == 0 && !m.c.Subscribers.Has(k.topic) {
+	for n := 0; n < maxEvictions && m.excess() > 0; n++ {
+		switch g, k := m.oldest(); {
+		case k == nil:
+			return
+		case m.dispensable(k):
 			m.remove(k)
-			continue
-		}
-		m.evicted += k.Evict(m.excess(), now)
-		if m.count(k); k.Bytes() == 0 {
-			k.written = now.Add(1) // behind the logs that were written at this moment
-			g.byAge.MoveToBack(k.element)
+		default:
+			m.evicted += k.Evict(m.excess(), now)
+			if m.count(k); k.Bytes() == 0 {
+				g.exempt(k)
+			}
 		}
 	}
 }

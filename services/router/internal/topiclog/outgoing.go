@@ -17,7 +17,7 @@ type outgoing struct {
 	c        *Config
 	returned func(topic string, log *history.Log) // takes a log whose topic this router owns again
 	groups   [ring.Groups]map[string]*moving
-	to       map[string]*lane                // by new owner
+	to       map[string]*queue               // by new owner
 	refused  []*moving                       // they are offered again in the next tick
 	queries  map[string]*meshv1.HistoryQuery // without a response, by peer
 	progress time.Time                       // when a peer last confirmed something
@@ -34,16 +34,16 @@ type moving struct {
 	sentTo  string    // router that has not responded yet; "" for none
 }
 
-type lane struct {
+type queue struct {
 	unsent   []*moving
 	inFlight int // bytes
 }
 
 func (o *outgoing) get(topic string) *moving { return o.groups[ring.Group(topic)][topic] }
 
-func (o *outgoing) lane(id string) *lane {
+func (o *outgoing) queue(id string) *queue {
 	if o.to[id] == nil {
-		o.to[id] = &lane{}
+		o.to[id] = &queue{}
 	}
 	return o.to[id]
 }
@@ -64,7 +64,7 @@ func (o *outgoing) remove(l *moving) {
 // landed frees the room of l in its window.
 func (o *outgoing) landed(l *moving) {
 	if l.sentTo != "" {
-		o.lane(l.sentTo).inFlight -= l.bytes
+		o.queue(l.sentTo).inFlight -= l.bytes
 		l.sentTo = ""
 	}
 }
@@ -94,8 +94,8 @@ func (o *outgoing) clear(group int) {
 
 // reassign sorts the logs by their owners in a new view.
 func (o *outgoing) reassign() {
-	for _, lane := range o.to {
-		lane.unsent = nil
+	for _, queue := range o.to {
+		queue.unsent = nil
 	}
 	for _, logs := range &o.groups {
 		for _, l := range logs {
@@ -107,15 +107,15 @@ func (o *outgoing) reassign() {
 func (o *outgoing) unsent(l *moving) bool { return o.get(l.topic) == l && l.sentTo == "" }
 
 func (o *outgoing) offer(l *moving) {
-	lane := o.lane(o.c.Owners.Ring.Owner(l.topic))
-	lane.unsent = append(lane.unsent, l)
+	queue := o.queue(o.c.Owners.Ring.Owner(l.topic))
+	queue.unsent = append(queue.unsent, l)
 }
 
 // fill sends the logs for which the window of their owner has room.
-func (o *outgoing) fill(owner string, lane *lane) {
-	for len(lane.unsent) > 0 && lane.inFlight < window && (o.c.Peers[owner].Link != nil || owner == o.c.Owners.Self) {
-		l := lane.unsent[0]
-		lane.unsent[0], lane.unsent = nil, lane.unsent[1:]
+func (o *outgoing) fill(owner string, queue *queue) {
+	for len(queue.unsent) > 0 && queue.inFlight < window && (o.c.Peers[owner].Link != nil || owner == o.c.Owners.Self) {
+		l := queue.unsent[0]
+		queue.unsent[0], queue.unsent = nil, queue.unsent[1:]
 		o.send(l, owner)
 	}
 }
@@ -130,7 +130,7 @@ func (o *outgoing) send(l *moving, owner string) {
 		o.returned(l.topic, l.Log)
 	default:
 		l.sentTo = owner
-		o.lane(owner).inFlight += l.bytes
+		o.queue(owner).inFlight += l.bytes
 		for _, part := range l.Parts(l.topic, o.c.Now()) {
 			o.c.Peers.Send(owner, &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{part}})
 		}
@@ -144,7 +144,7 @@ func (o *outgoing) handle(from string, m *meshv1.PeerRequest) {
 		case r.GetAccepted():
 			o.remove(l)
 			o.progress = o.c.Now()
-			o.fill(from, o.lane(from))
+			o.fill(from, o.queue(from))
 		default:
 			o.landed(l)
 			o.refused = append(o.refused, l)
@@ -191,7 +191,7 @@ func (o *outgoing) tick(now time.Time) {
 		o.offer(l)
 	}
 	o.refused = nil
-	for owner, lane := range o.to {
-		o.fill(owner, lane)
+	for owner, queue := range o.to {
+		o.fill(owner, queue)
 	}
 }

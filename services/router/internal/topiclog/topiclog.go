@@ -101,11 +101,12 @@ func (c *Config) limits(topic string) *namespace.History {
 type Logs struct {
 	Transfer *Transfer
 
-	c      *Config
-	log    Log
-	memory *memory // empty with a store
-	heads  *heads
-	bypass bypass
+	c        *Config
+	log      Log
+	memory   *memory // empty with a store
+	heads    *heads
+	bypass   bypass
+	siteKeys siteKeys
 }
 
 // New returns logs without topics.
@@ -131,6 +132,8 @@ func (l *Logs) Append(r publish.Request) {
 	b, limits := r.GetBroadcast(), l.c.limits(r.Topic())
 	l.bypass.report(r, limits != nil)
 	switch {
+	case r.GetSite() != "" && l.siteKeys.repeated(r):
+		l.c.Done(r, publish.Outcome{Owner: l.c.Owners.Self})
 	case limits == nil && b.GetEpoch() != 0: // the position belongs to the log of another site
 		l.c.Deliver(r, history.Stamp(b, channel.Position{}))
 	case limits == nil:
@@ -195,7 +198,7 @@ func (l *Logs) Reassign() {
 }
 
 // Interrupt reports that others may have published to the topics of a group unnoticed. Logs in
-// memory end. A store has these messages, or [Log.Break] is called.
+// memory end. The heads of a store are read again.
 func (l *Logs) Interrupt(group int) {
 	l.memory.clear(group)
 	l.Transfer.out.clear(group)
@@ -207,9 +210,11 @@ func (l *Logs) Tick(now time.Time) (busy bool) {
 	if now.Sub(l.bypass.since) >= time.Second {
 		l.bypass.forget(now)
 	}
+	l.siteKeys.expire(now)
+	full := l.memory.excess() > 0 // otherwise each further append would request a tick
 	l.log.Tick(now)
 	l.heads.renew(now)
-	return l.Transfer.tick(now) || l.heads.pending()
+	return l.Transfer.tick(now) || l.heads.pending() || full
 }
 
 // Announce announces the heads of the next group that needs it. It reports whether the caller

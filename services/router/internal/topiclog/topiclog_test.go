@@ -67,7 +67,8 @@ func TestStalledHandOverLeavesOneLog(t *testing.T) {
 	next := owner.publish("t", "b", 0)
 	f.rate = 10
 	f.run(time.Second)
-	equal(t, "after the logs met", owner.after("t", at)+" "+owner.after("t", next), "lost lost")
+	equal(t, "the first log after both met", owner.after("t", at), "lost")
+	equal(t, "the second log", owner.after("t", next), "lost")
 }
 
 func TestNoCursorSurvivesAnOwnerWithOtherRules(t *testing.T) {

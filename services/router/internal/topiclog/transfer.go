@@ -42,7 +42,7 @@ type Transfer struct {
 
 func newTransfer(c *Config, m *memory, h *heads) *Transfer {
 	t := &Transfer{c: c, memory: m, heads: h, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
-	t.out = &outgoing{c: c, returned: t.adopt, to: map[string]*lane{}, queries: map[string]*meshv1.HistoryQuery{}}
+	t.out = &outgoing{c: c, returned: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
 	return t
 }
 
@@ -143,8 +143,8 @@ func (t *Transfer) InboundDown(id string) {
 	delete(t.out.queries, id)
 }
 
-// Settle sends and collects the responses to queries. The caller calls it after every change.
-func (t *Transfer) Settle(now time.Time) {
+// Converge sends and collects the responses to queries. The caller calls it after every change.
+func (t *Transfer) Converge(now time.Time) {
 	t.out.respond()
 	t.in.collect(now)
 }

@@ -1,0 +1,39 @@
+package topiclog
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+)
+
+// siteKeyTime is the minimum time for which the key of a publish of another site is known.
+const siteKeyTime = 2 * ownership.Lately
+
+// siteKeys has the keys of the latest publishes of other sites, because the owner and a
+// previous owner can both pass on the same one.
+type siteKeys struct {
+	recent, earlier [ring.Groups]map[siteKey]bool
+	since           time.Time // time when recent was empty
+}
+
+type siteKey struct{ topic, key string }
+
+// expire forgets keys after siteKeyTime to twice that time.
+func (s *siteKeys) expire(now time.Time) {
+	if now.Sub(s.since) >= siteKeyTime {
+		*s = siteKeys{earlier: s.recent, since: now}
+	}
+}
+
+// repeated records the key of r, and reports whether it was known.
+func (s *siteKeys) repeated(r publish.Request) bool {
+	key := siteKey{r.Topic(), string(r.GetKey())}
+	known := s.recent[r.Group][key] || s.earlier[r.Group][key]
+	if s.recent[r.Group] == nil {
+		s.recent[r.Group] = map[siteKey]bool{}
+	}
+	s.recent[r.Group][key] = true
+	return known
+}
