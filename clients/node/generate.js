@@ -22,7 +22,7 @@ process.chdir(fileURLToPath(new URL(".", import.meta.url)));
 mkdirSync("dist", { recursive: true });
 
 const root = new protobuf.Root();
-root.resolvePath = (_, file) => `../../proto/${file}`;
+root.resolvePath = (/** @type {string} */ _, /** @type {string} */ file) => `../../proto/${file}`;
 root.loadSync(["router", "presence", "handler"].map((name) => `skein/${name}/v1/${name}.proto`));
 write("dist/descriptors.js", `export default ${JSON.stringify(root)};\n`);
 

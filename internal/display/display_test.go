@@ -21,7 +21,10 @@ func TestText(t *testing.T) {
 
 func TestJSONKeepsItsValue(t *testing.T) {
 	for _, name := range names {
-		text, _ := json.Marshal(name)
+		text, err := json.Marshal(name)
+		if err != nil {
+			t.Fatal(err)
+		}
 		shown, got := JSON(string(text)), ""
 		if err := json.Unmarshal([]byte(shown), &got); err != nil || got != name || strings.ContainsFunc(shown, hidden) {
 			t.Errorf("%q became %q, %v", name, shown, err)

@@ -90,6 +90,7 @@ test("the types work with module node16", async () => {
 
 test("a handler needs only the package", async () => {
   await assert.rejects(browser.join("asked:1"), /closed today/);
+  browser.socket.channels[0].leave(); // it would join again
   const file = require.resolve("@skein-mesh/server/proto/skein/handler/v1/handler.proto");
   const loaded = require("@grpc/proto-loader").loadSync(file, { includeDirs: [path.join(file, "../../../..")] });
   assert.deepEqual(Object.keys(loaded["skein.handler.v1.ChannelHandler"]), Object.keys(require("@skein-mesh/server").handlerService));

@@ -57,14 +57,14 @@ iresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":
 "Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"\
 string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","un\
 track"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"\
-repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"track":{"type":"Presence","id":6},"untrack":{"type":"U\
-ntrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcas\
-t":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3}}},"LeaveRequest":{"fields":{"caller":{"typ\
-e":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,
-"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveRespo\
-nse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"re\
-jection":{"type":"Rejection","id":1}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"byt\
-es","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
+repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"\
+Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.p\
+ayload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3}}},"L\
+eaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_\
+REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIR\
+ED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},
+"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"\
+string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\

@@ -47,7 +47,7 @@ func TestTypedArguments(t *testing.T) {
 		`"room:1","room:2","room:3"]`:       {"token", "make", "-o", "json", "--key", key, "--ttl", "7d", "--topics", "room:1, room:2,\nroom:3"},
 		`["publish", "inspect"]`:            {"keys", "api", "a", "--scopes", "publish, inspect"},
 		"was removed; use skein bench join": {"bench", "connect"},
-		`--?\u202e`:                      {"topic", "--\x1b\u202e"},
+		`--?\u202e`:                         {"topic", "--\x1b\u202e"},
 		"redis://:(secret)@a":               {"version", "redis://:hunter2@a"},
 	} {
 		var out strings.Builder
@@ -61,7 +61,7 @@ func TestTypedArguments(t *testing.T) {
 func TestUserNamesAreTakenAsTheyAre(t *testing.T) {
 	names := []string{`a"b`, "Doe, Jane", "a\nb", "cn=a,ou=b"}
 	got := splitUsers(append(names, "ada,bob"), []string{"cn=a,ou=b"})
-	if want := append(names, "ada", "bob"); !slices.Equal(got, want) {
+	if want := slices.Concat(names, []string{"ada", "bob"}); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }
