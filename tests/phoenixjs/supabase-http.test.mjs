@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { json } from "node:stream/consumers";
-import { after, before, test } from "node:test";
+import { after, before, mock, test } from "node:test";
 import { createClient } from "@supabase/supabase-js";
 import WebSocket from "ws";
 import { Fleet, host } from "./fleet.mjs";
@@ -54,9 +54,11 @@ namespaces:
 `,
 });
 const clients = [];
+const timers = mock.method(globalThis, "setTimeout"); // supabase-js keeps one for each push without a reply
 before(() => Promise.all([plain.start(), fleet.start()]));
 after(async () => {
   await Promise.all(clients.map((client) => client.removeAllChannels()));
+  for (const { result } of timers.mock.calls) clearTimeout(result);
   await Promise.all([plain.stop(), fleet.stop()]);
   backend.close().closeAllConnections();
   rmSync(folder, { recursive: true });
@@ -114,8 +116,7 @@ test("one option is sufficient for broadcasts over sockets and HTTP, and for pre
 
 test("only listed keys and origins are accepted", async () => {
   const stranger = await connect({ key: "sb_publishable_other" });
-  await assert.rejects(subscribe(stranger, "lobby"));
-  await stranger.removeAllChannels();
+  await assert.rejects(once(new WebSocket(stranger.realtime.endpointURL()), "open"), /403/);
   await assert.rejects(stranger.channel("lobby").httpSend("e", {}), /API key invalid/);
   const message = [{ topic: "lobby", event: "e" }];
   assert.match(await post(message, { apikey: "", "x-api-key": keys.anon, origin: "https://app.example.com" }), /^202/);
