@@ -23,7 +23,7 @@ const maxBytes = 4 << 20
 // hidden replaces a value that may be a secret.
 const hidden = "(secret)"
 
-var usualName = regexp.MustCompile(`^(/[a-z_.-]+){2,}$|(?i)^[^\n=]{1,200}\.(pem|keys?|pub|crt|ce?rt?|der|json|jwks?|txt|env|secret)$`)
+var usualName = regexp.MustCompile(`^(/[a-z_.-]+)+$|(?i)^[^\n=]{1,200}\.(pem|keys?|pub|crt|ce?rt?|der|json|jwks?|txt|env|secret)$`)
 
 // Name returns the printable form of an option that should name a file. It hides the value
 // unless that begins with an existing file or folder, or looks like a usual name.
@@ -75,7 +75,7 @@ func Secret(path string) (string, error) {
 	switch {
 	case secret == "":
 		return "", fmt.Errorf("%s: is empty", path)
-	case strings.ContainsAny(secret, "\r\n\x00"):
+	case strings.ContainsAny(secret, "\n\x00"):
 		return "", fmt.Errorf("%s: must contain one key or secret, as one line of text", path)
 	}
 	return secret, nil

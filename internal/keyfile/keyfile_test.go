@@ -47,7 +47,7 @@ func TestSecretInsteadOfAFileNameIsNotShown(t *testing.T) {
 
 func TestSecret(t *testing.T) {
 	for text, want := range map[string]string{
-		"abc\r\n": "abc", "\ufeffabc": "abc", "\xff\xfea\x00b\x00c\x00": "abc", `"abc"`: "abc", "# login\nCLIENT_SECRET='abc' # new\n": "abc",
+		"abc\r\n": "abc", "# a\rabc\r": "abc", "\ufeffabc": "abc", "\xff\xfea\x00b\x00c\x00": "abc", `"abc"`: "abc", "# login\nCLIENT_SECRET='abc' # new\n": "abc",
 		"client_secret: abc": "abc", "#abc": "#abc", "AB=c": "AB=c", "AKEY==": "AKEY==", `a"b\nc"`: `a"b\nc"`, " \n": "", "a\nb": "",
 	} {
 		if got, err := keyfile.Secret(write(t, text)); got != want || (err != nil) != (want == "") {

@@ -9,8 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// Text converts a file to UTF-8 without byte order marks. It recognizes UTF-16, which
-// PowerShell writes, by its content: keys are ASCII, and random bytes can begin like a mark.
+// Text converts a file to UTF-8 with the line ends of Unix and without byte order marks. It
+// recognizes UTF-16, which PowerShell writes, by its content: keys are ASCII, and
+// random bytes can begin like a mark.
 func Text(data []byte) string {
 	text := string(data)
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
@@ -24,7 +25,7 @@ func Text(data []byte) string {
 			text = string(utf16.Decode(units))
 		}
 	}
-	return strings.ReplaceAll(text, "\ufeff", "")
+	return strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text)
 }
 
 var (

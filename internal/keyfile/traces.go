@@ -31,16 +31,16 @@ var keyTraces = []trace{ //nolint:gochecknoglobals // a constant table
 		"contains an OpenSSH key; convert it to PEM, for example with: ssh-keygen -e -m PKCS8 -f FILE",
 	},
 	// The object identifiers of RSA, of ECDSA and DSA, and of the Edwards curves.
-	{regexp.MustCompile(`\x2a\x86\x48\x86\xf7\x0d|\x06[\x07\x08]\x2a\x86\x48\xce|\x05\x06\x03\x2b\x65[\x6e-\x71]`), damaged},
+	{regexp.MustCompile(`\x2a\x86\x48\x86\xf7\x0d|\x06[\x07\x08]\x2a\x86\x48\xce|\x3d\x02\x01\x06[\x05\x08][\x2a\x2b]|\x05\x06\x03\x2b\x65[\x6e-\x71]`), damaged},
 	// The beginning of an RSA modulus, the usual exponent, and the header of Windows.
 	{regexp.MustCompile(`\x02\x82[\x01\x02][\x01\x81]\x00[\x80-\xff]|\x02\x03\x01\x00\x01|RSA[12]\x00[\x08\x0c\x10]\x00`), damaged},
 }
 
 // textTraces occur around keys, and in public texts that people save instead of a key.
 var textTraces = []trace{ //nolint:gochecknoglobals // a constant table
-	{regexp.MustCompile(`-----(BEGIN|END) |(BEGIN|END) [A-Z0-9 ]*(KEY|CERTIFICATE)`), "PEM: has no complete block" + advice},
+	{regexp.MustCompile(`(?i:--- ?(BEGIN|END) )|(BEGIN|END) [A-Z0-9 ]*(KEY|CERTIFICATE)`), "PEM: has no complete block" + advice},
 	{regexp.MustCompile(`\bkty[\s"'\\:=>]+(RSA|EC|OKP|oct)\b`), "contains a JWK that is not valid JSON"},
-	{regexp.MustCompile(`Modulus[:=>]|Public-Key:|[\s"'=:,]AQAB(["'\s]|$)|^\[\s*(\d+,\s*){31}|\\x86H\\x(86|ce)`), numbers},
+	{regexp.MustCompile(`Modulus[:=>]|Public-Key:|[\s"'=:,]AQAB(["'\s]|$)|^\W*48([\s,]+-?\d{1,3}){43}|\\x86H\\x(86|ce)|=\\x02\\x01\\x06|\\x03\+ep`), numbers},
 	{regexp.MustCompile(`(PUBLIC_?KEY|public_?[kK]ey|VERIFYING_KEY)\w* *[=:]`), damaged},
 	{regexp.MustCompile(`^(\x1f\x8b\x08[\x00\x08]|PK\x03\x04)`), "is an archive; unpack it"},
 	{regexp.MustCompile(`(?i)^\s*(<!doctype|<html|<\?xml|(version )?https?://)`), "contains a web page or a URL instead of a key"},
@@ -52,7 +52,8 @@ var textTraces = []trace{ //nolint:gochecknoglobals // a constant table
 func checkSecret(data []byte) error {
 	value := Value(data)
 	decoded := decode(value)
-	if isPoint(data) || isPoint(decoded) || strings.ContainsAny(value, "-_:") && isModulus(decoded) {
+	notation := strings.ContainsAny(value, "-_:") || value == strings.ToUpper(value) // see isModulus
+	if isPoint(data) || isPoint(decoded) || notation && isModulus(decoded) {
 		return errors.New(numbers)
 	}
 	traces := slices.Concat(keyTraces, textTraces)
@@ -112,7 +113,7 @@ func isPoint(data []byte) bool {
 
 // isModulus reports whether data can be the modulus of an RSA key: it has such a size, and
 // no small factor. One of 40 random numbers of this size passes, too. Therefore only the
-// notations of JWKs and of OpenSSL's listings are tested, in which such long secrets are rare.
+// notations of JWKs and of OpenSSL are tested, in which such long secrets are rare.
 func isModulus(data []byte) bool {
 	n := new(big.Int).SetBytes(data)
 	if !slices.Contains([]int{2048, 3072, 4096}, n.BitLen()) {

@@ -44,7 +44,7 @@ func (c Config) Validate() error {
 	if c.JWKS != "" {
 		u, err := url.Parse(c.JWKS)
 		shown := c.JWKS
-		if !strings.Contains(shown, "://") {
+		if len(shown) >= minSecretBytes && !strings.Contains(shown, "://") {
 			shown = keyfile.Name(shown) // it can be the keys themselves
 		}
 		p.Check(err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "",

@@ -43,7 +43,13 @@ func (a *app) tokenExplainCommand() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&rules.Keys, "key", nil, "files with keys that check the signature, separated by commas")
+	// The parser of lists would print a secret with quotes in its error.
+	flags.Func("key", "`files` with keys that check the signature, separated by commas", func(list string) error {
+		for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+			rules.Keys = append(rules.Keys, strings.TrimSpace(name))
+		}
+		return nil
+	})
 	flags.StringVar(&rules.JWKS, "jwks", "", "URL of a JWKS that checks the signature")
 	flags.StringVar(&rules.UserClaim, "user-claim", rules.UserClaim, "claim that names the user")
 	flags.StringVar(&rules.Issuer, "iss", "", "required claim iss")

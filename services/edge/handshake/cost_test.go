@@ -11,7 +11,7 @@ import (
 
 // No handshake may take much more CPU time than one with a long token.
 func TestHandshakeCost(t *testing.T) {
-	const size = 8 << 10 // maximum size of the request headers
+	const size = 32 << 10 // maximum size of the request headers
 	read := func(part string) func() {
 		text := strings.Repeat(part, size/len(part))
 		return func() {
