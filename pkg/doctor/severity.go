@@ -31,6 +31,10 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	UnreachablePresence:  {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeinprocessdown"},
 	ViewDisagreement:     {fleetv1.Level_LEVEL_TROUBLE, 2 * usualDelay, "skeinviewsdisagree"},
 
+	"site-name-reused":    {fleetv1.Level_LEVEL_TROUBLE, usualDelay, otherProblems},
+	"site-unknown-format": {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
+	"site-other-database": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+
 	EdgeNotReady:          {fleetv1.Level_LEVEL_NOTICE, 2 * usualDelay, "skeinedgenotready"},
 	RouterQueue:           {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeinqueuesgrow"},
 	IgnoredHints:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeinedgenotpolled"},
