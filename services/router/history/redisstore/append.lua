@@ -29,15 +29,17 @@ local function trim()
   redis.call('PEXPIRE', KEYS[3], ttl)
   repeat
     local oldest, keep, done = redis.call('XRANGE', KEYS[3], '-', '+', 'COUNT', last - before + 1), nil, true
+    local freed = 0
     for _, message in ipairs(oldest) do
       local offset, added = message[1]:match('(%d+)-(%d+)')
-      done = last - offset < size and (bytes <= max_bytes or last - offset == 0) and now - added < ttl * 1000
+      done = last - offset < size and (bytes - freed <= max_bytes or last - offset == 0) and now - added < ttl * 1000
       if done then break end
       local key, body = message[2][2], message[2][4]
       if key ~= '' then removed[#removed + 1] = key end
-      bytes, keep = bytes - #body - OVERHEAD, offset + 1
+      freed, keep = freed + #body + OVERHEAD, offset + 1
     end
     if keep then redis.call('XTRIM', KEYS[3], 'MINID', keep) end
+    bytes = math.max(bytes - freed, 0)
   until done
 end
 

@@ -16,11 +16,12 @@ import (
 
 // check appends to a history on each server, as a publish does. After a problem, it connects again.
 func (s *Store) check(ctx context.Context, replicas int) error {
-	if s.Problem() != "" {
+	if s.Problem() != "" && !s.reachable {
 		if err := s.connect(ctx); err != nil {
 			return s.explain(err)
 		}
 	}
+	s.reachable = false
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	client := s.conn.Load().client
@@ -43,6 +44,7 @@ func (s *Store) check(ctx context.Context, replicas int) error {
 		if s.send(ctx, replicas, c); c.code == "TRYAGAIN" { // only this slot is affected
 			continue
 		} else if c.err != nil {
+			s.reachable = c.code == "OOM" || errors.Is(c.err, errReplicas)
 			return c.err
 		}
 		s.probes[root] = c

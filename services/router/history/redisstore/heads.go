@@ -5,13 +5,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
 // known is the result of the latest call for a history.
 type known struct {
-	head  string // proves after a failover that the new server has the latest messages
-	named bool   // the keys contain the name of the cluster
+	head  string           // proves after a failover that the new server has the latest messages
+	at    channel.Position // of head
+	named bool             // the keys contain the name of the cluster
 }
 
 // heads has what is known about topics, until they were not used for [history.PositionTTL].

@@ -43,6 +43,7 @@ type call struct {
 	limits    namespace.History
 	publishes []*meshv1.Publish
 	since     time.Time
+	follows   bool // another call of the topic, for which it has to wait
 	done      func(*scriptCall)
 }
 
@@ -53,7 +54,7 @@ func (s *Store) queueOf(topic string) *appendQueue {
 // Append implements [history.Store]. A publish of another site keeps its position if this
 // history has issued it.
 func (s *Store) Append(topic string, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error)) {
-	s.queueOf(topic).add(&call{topic, limits, publishes, time.Now(), func(c *scriptCall) {
+	s.queueOf(topic).add(&call{topic: topic, limits: limits, publishes: publishes, done: func(c *scriptCall) {
 		if c.err != nil {
 			done(nil, c.err)
 			return
@@ -69,7 +70,7 @@ func (s *Store) Append(topic string, limits namespace.History, publishes []*mesh
 
 // Last implements [history.Store]. Publishes to other topics overtake it.
 func (s *Store) Last(topic string, limits namespace.History, done func(channel.Position, error)) {
-	s.queueOf(topic).add(&call{topic, limits, nil, time.Now(), func(c *scriptCall) { done(c.at, c.err) }})
+	s.queueOf(topic).add(&call{topic: topic, limits: limits, done: func(c *scriptCall) { done(c.at, c.err) }})
 }
 
 func (q *appendQueue) add(c *call) {
@@ -78,6 +79,7 @@ func (q *appendQueue) add(c *call) {
 	if q.waiting == nil {
 		q.waiting = map[string][]*call{}
 	}
+	c.since, c.follows = time.Now(), len(q.waiting[c.topic]) > 0
 	q.waiting[c.topic] = append(q.waiting[c.topic], c)
 	if len(c.publishes) > 0 {
 		q.appends = append(q.appends, c.topic)
@@ -99,7 +101,7 @@ func (q *appendQueue) run() {
 			switch waited := time.Since(c.since); {
 			case stalled != nil && waited > callTimeout/2:
 				c.done(&scriptCall{err: refusedError{stalled}})
-			case len(c.publishes) > 0 && waited > maxWait:
+			case len(c.publishes) > 0 && !c.follows && waited > maxWait:
 				c.done(&scriptCall{err: refusedError{q.store.explain(errors.New("too many publishes wait"))}})
 			default:
 				calls = append(calls, c)

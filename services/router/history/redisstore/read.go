@@ -2,6 +2,7 @@ package redisstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,13 +25,18 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 	heads := &s.queueOf(topic).heads
 	before := heads.get(topic)
 	c := readCall(s.root(topic), before, limits.TTL, req)
-	if s.send(limited, s.options.Replicas, c); c.err != nil {
-		if ctx.Err() == nil {
-			s.failed(topic, c.err)
-		}
+	s.send(limited, s.options.Replicas, c)
+	if c.err != nil && ctx.Err() == nil {
+		s.failed(topic, c.err)
+	}
+	switch {
+	case c.err == nil:
+		heads.set(topic, c.known, &before) // an append may have overtaken the read
+	case errors.Is(c.err, errReplicas) && covers(before.at, c.at, req):
+		c.at = before.at // the replicas have confirmed the history up to there
+	default:
 		return nil, c.err
 	}
-	heads.set(topic, c.known, &before) // an append may have overtaken the read
 
 	page := &meshv1.ReadHistoryResponse{Epoch: c.at.Epoch, Offset: c.at.Offset}
 	for i, offset := range c.offsets {
@@ -39,7 +45,9 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 			return nil, s.explain(fmt.Errorf("message %d has an unknown format: %w", offset, err))
 		}
 		b.Topic, b.Epoch, b.Offset = topic, c.at.Epoch, uint64(offset) //nolint:gosec // never negative
-		page.Messages = append(page.Messages, b)
+		if b.GetOffset() <= c.at.Offset {
+			page.Messages = append(page.Messages, b)
+		}
 	}
 	var since, first channel.Position
 	if req.GetLatest() > 0 {
@@ -52,6 +60,11 @@ func (s *Store) Read(ctx context.Context, topic string, limits namespace.History
 	}
 	page.Complete = follow.Recovered(since, first, c.at)
 	return page, nil
+}
+
+// covers reports whether a read that found head also answers req for an earlier head.
+func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool {
+	return earlier == head || earlier.Epoch == head.Epoch && req.GetLatest() == 0 && req.GetOffset() <= earlier.Offset
 }
 
 // readCall returns a call of read.lua.

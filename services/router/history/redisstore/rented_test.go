@@ -98,6 +98,7 @@ func TestForbiddenCommandIsReportedAndHarmsNothing(t *testing.T) {
 		if a := tryAppend(store, limits, publish("a", command)); a.err == nil || !strings.Contains(a.err.Error(), " run ") || strings.Contains(a.err.Error(), "secret") {
 			t.Errorf("without %s: %+v", command, a)
 		}
+		open(t, redisstore.Options{Address: s.Address()}) // the history of the check is intact, too
 		add(t, allowed, publish("a", command))
 		if got := events(read(t, t, allowed, after(at)).GetMessages()); got != fmt.Sprintf("%d=a ", at.Offset+1) {
 			t.Errorf("without %s, and repeated: %s", command, got)
@@ -169,7 +170,10 @@ func TestReadWaitsForReplicas(t *testing.T) {
 			t.Errorf("got %+v", a)
 		}
 	}
-	if page, err := store.Read(t.Context(), "t", limits, after(at)); err == nil {
+	if page := read(t, t, store, &meshv1.ReadHistoryRequest{Epoch: at.Epoch}); !page.GetComplete() || page.GetOffset() != 1 || len(page.GetMessages()) != 1 {
+		t.Errorf("the replica has one message, but the page is %v", page)
+	}
+	if page, err := open(t, redisstore.Options{Address: s.Address(), Replicas: 1}).Read(t.Context(), "t", limits, after(at)); err == nil {
 		t.Errorf("read a message that no replica has: %v", page)
 	}
 	reports(t, store, "0 of 1")

@@ -12,7 +12,6 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
@@ -46,12 +45,11 @@ type scriptCall struct {
 	keys   []string // idempotency keys
 	args   []string // after those of open.lua
 	whole  bool     // the server does not know the script
-	known  known    // the response updates it
+	known           // the response updates it
 
 	// The response.
 	err     error
 	code    string // of an error reply
-	at      channel.Position
 	server  string // changes with each restart and failover
 	offsets []int64
 	texts   []string
@@ -69,7 +67,7 @@ func (s *Store) root(topic string) string {
 }
 
 func (s *Store) headKey(c *scriptCall) string {
-	if c.known.named {
+	if c.named {
 		return c.root + ":cluster:" + s.options.Cluster
 	}
 	return c.root
@@ -86,7 +84,7 @@ func (s *Store) command(client rueidis.CommandClient, c *scriptCall) rueidis.Com
 		info = ""
 	}
 	open := []string{
-		c.known.head, strconv.FormatUint(history.NewEpoch(), 10), strconv.FormatInt(time.Now().UnixMicro(), 10),
+		c.head, strconv.FormatUint(history.NewEpoch(), 10), strconv.FormatInt(time.Now().UnixMicro(), 10),
 		milliseconds(c.ttl), milliseconds(c.ttl + history.PositionTTL), s.options.Cluster, info,
 	}
 	var command rueidis.Completed
@@ -113,11 +111,11 @@ func (c *scriptCall) parse(r rueidis.RedisResult) error {
 		return fmt.Errorf("invalid response with %d values", len(values))
 	}
 	var errs [6]error
-	c.known.head, errs[0] = values[0].ToString()
+	c.head, errs[0] = values[0].ToString()
 	c.server, errs[1] = values[1].ToString()
 	c.offsets, errs[2] = values[2].AsIntSlice()
 	c.texts, errs[3] = values[3].AsStrSlice()
-	epoch, rest, _ := strings.Cut(c.known.head, " ")
+	epoch, rest, _ := strings.Cut(c.head, " ")
 	offset, _, _ := strings.Cut(rest, " ")
 	c.at.Epoch, errs[4] = strconv.ParseUint(epoch, 10, 64)
 	c.at.Offset, errs[5] = strconv.ParseUint(offset, 10, 64)

@@ -20,6 +20,8 @@ const (
 	maxAttempts  = 25
 )
 
+var errReplicas = errors.New("too few replicas have the history")
+
 // refusedError is the error of a call that has certainly added nothing.
 type refusedError struct{ error }
 
@@ -45,10 +47,10 @@ func (s *Store) send(ctx context.Context, replicas int, calls ...*scriptCall) {
 			case code == "NOSCRIPT":
 				c.whole = true
 			case code == "ELSEWHERE":
-				c.known = known{named: !c.known.named}
+				c.known = known{named: !c.named}
 			case cluster && (code == "TRYAGAIN" || code == "ASK" || code == "MOVED"):
 				pause = moveInterval
-			case c.err != nil && c.script.retry && s.conn.Load() != conn: // Run has replaced the client
+			case c.err != nil && !errors.Is(c.err, errReplicas) && c.script.retry && s.conn.Load() != conn: // Run has replaced the client
 			default:
 				continue
 			}
@@ -103,7 +105,7 @@ func (s *Store) replicate(ctx context.Context, client rueidis.Client, replicas i
 	wait := conn.B().Wait().Numreplicas(int64(replicas)).Timeout((callTimeout / 2).Milliseconds()).Build()
 	n, err := conn.Do(ctx, wait).AsInt64()
 	if err == nil && n < int64(replicas) {
-		err = fmt.Errorf("only %d of %d replicas have the history", n, replicas)
+		err = fmt.Errorf("%w: %d of %d", errReplicas, n, replicas)
 	}
 	if err != nil {
 		fail(written, fmt.Errorf("history-wait: %w", err))

@@ -65,6 +65,7 @@ type Store struct {
 	identity   atomic.Pointer[string]
 	generation atomic.Uint64
 	noInfo     atomic.Bool            // scripts must not call INFO
+	reachable  bool                   // a new connection would not solve the problem
 	probes     map[string]*scriptCall // of the last check, by root
 }
 

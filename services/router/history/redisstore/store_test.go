@@ -3,6 +3,7 @@ package redisstore_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -78,11 +79,11 @@ func read(t *testing.T, f failer, s history.Store, req *meshv1.ReadHistoryReques
 }
 
 func events(list []*meshv1.Broadcast) string {
-	text := ""
+	var text strings.Builder
 	for _, b := range list {
-		text += fmt.Sprintf("%d=%s ", b.GetOffset(), b.GetEvent())
+		fmt.Fprintf(&text, "%d=%s ", b.GetOffset(), b.GetEvent())
 	}
-	return text
+	return text.String()
 }
 
 // A history in Redis behaves like one in memory.
