@@ -71,7 +71,9 @@ func (c Config) Validate() error {
 }
 
 // Warnings returns the settings that are risky or have no effect.
-func (c Config) Warnings() []conf.Warning { return c.proxy().Unprotected(c.HandlerCA != "") }
+func (c Config) Warnings() []conf.Warning {
+	return append(c.proxy().Unprotected(c.HandlerCA != ""), c.redisWarnings()...)
+}
 
 func (c Config) validateHTTP() error {
 	if c.HTTP == "" {

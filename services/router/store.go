@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/redis"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -32,6 +33,20 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store,
 		return nil, fmt.Errorf("history-store: %w", err)
 	}
 	return store, nil
+}
+
+// redisWarnings lists the options that have no effect without Redis.
+func (c Config) redisWarnings() (warnings []conf.Warning) {
+	if c.HistoryStore != MemoryStore && c.HistoryStore != "" {
+		return nil
+	}
+	if c.HistoryWait > 0 {
+		warnings = append(warnings, conf.Warning{Option: "history-wait", Text: "histories in memory have no replicas", Fix: "Set history-store, or remove history-wait."})
+	}
+	if c.Fleet != "" && c.Bridge == "" {
+		warnings = append(warnings, conf.Warning{Option: "redis-fleet", Text: "this router uses no Redis", Fix: "Set history-store or bridge, or remove redis-fleet.", Minor: true})
+	}
+	return warnings
 }
 
 type dialFunc func(ctx context.Context, address string) (net.Conn, error)
