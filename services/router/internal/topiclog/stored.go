@@ -152,6 +152,9 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 	if uncertain {
 		t.doubt = true
 		s.check(t)
+		if s.c.Sites != nil && !s.c.Owners.Owns(t.topic) { // this router may stop before the store works again
+			s.c.Sites.Missed(t.topic)
+		}
 	}
 }
 
