@@ -51,6 +51,7 @@ func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange,
 
 // Run implements [lifecycle.Component]. The bridge ends last, because it sends the last status.
 func (s *otherSites) Run(ctx context.Context) error {
+	s.state.AwaitStore()
 	return lifecycle.Run(ctx, lifecycle.Func(func(ctx context.Context) error { return s.bridge.Run(ctx, s.state) }), s.state)
 }
 

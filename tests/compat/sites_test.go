@@ -30,11 +30,11 @@ func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
 					withHistory, site, address, strings.Replace(store, "redis", address, 1)))
 				fleets = append(fleets, f)
 				// Without a subscription to all topics, a released router misses messages when it takes one over.
-				response, err := http.Post("http://"+f.http[1]+"/v1/subscribe", "application/json", strings.NewReader(`{"pattern":"none:*"}`))
+				response, err := http.Post("http://"+f.http[1]+"/v1/subscribe", "application/json", strings.NewReader(`{"topics":[{"pattern":"none:*"}]}`))
 				if err != nil || response.StatusCode != http.StatusOK {
 					t.Fatal(response, err)
 				}
-				defer response.Body.Close() //nolint:revive // it lasts as long as the test
+				defer response.Body.Close()
 			}
 			clients := []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
 			var running sync.WaitGroup

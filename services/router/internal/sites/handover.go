@@ -22,11 +22,10 @@ func (s *Sites) Ready() bool {
 			owners = append(owners, name{s.self.site, Process(m)})
 		}
 	}
-	ready := s.c.Bridge.Problem() != "" || s.overlaps(owners)
-	if ready && len(owners) == 0 { // nothing was received while the site had no router
-		s.stored.doubtAll()
+	if len(owners) == 0 { // nothing was received while the site had no router
+		s.stored.first.Do(s.stored.doubtAll)
 	}
-	return ready
+	return s.c.Bridge.Problem() != "" || s.overlaps(owners)
 }
 
 // overlaps reports whether the owners have reached the beginning of this router's
@@ -37,7 +36,13 @@ func (s *Sites) overlaps(owners []name) bool {
 	if s.senders.status(s.self) == nil { // the bridge sends it after all subscriptions
 		return false
 	}
-	return time.Since(s.subscribed[0]) >= meetTime || !slices.ContainsFunc(owners, func(n name) bool { return !s.senders.knows(n, s.self) })
+	switch waited := time.Since(s.subscribed[0]); {
+	case waited >= meetTime:
+		return true
+	case len(owners) == 0 && s.c.Store != nil: // the responses of other sites show whether the store has a gap
+		return waited >= 2*tickInterval && !s.stored.pending()
+	}
+	return !slices.ContainsFunc(owners, func(n name) bool { return !s.senders.knows(n, s.self) })
 }
 
 // Complete reports whether the history of a topic may be handed over. The own status proves

@@ -7,8 +7,8 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// silenceTime is the time without a status after which a router may have lost messages.
-const silenceTime = 5 * time.Second
+// statusTimeout is the time without a status after which a router may have lost messages.
+const statusTimeout = 5 * time.Second
 
 // name identifies one process.
 type name struct{ site, process string }
@@ -16,38 +16,38 @@ type name struct{ site, process string }
 // senders follows each router from its first status to its last one. A router acknowledges a
 // publish before other sites have it, so one that ends without a last status may lose some.
 //
-// A silent router may still acknowledge publishes. So it causes two gaps: one when it falls
-// silent, because it may never return, and one when it returns or its site reports its end.
+// An unresponsive router may still acknowledge publishes. So it causes two gaps: one when it falls
+// unresponsive, because it may never return, and one when it returns or its site reports its end.
 type senders map[name]*sender
 
 type sender struct {
-	status *meshv1.SiteStatus // the latest one; nil if only other routers have reported it
-	first  time.Time          // of the first status
-	heard  time.Time
-	silent bool
-	gone   bool // its site does not list it
+	status       *meshv1.SiteStatus // the latest one; nil if only other routers have reported it
+	first        time.Time          // of the first status
+	received     time.Time
+	unresponsive bool
+	gone         bool // its site does not list it
 }
 
 // receive handles a status. It reports whether messages of the sender's site may be lost.
 func (all senders) receive(from name, status *meshv1.SiteStatus, now time.Time) (gap bool) {
 	s := all[from]
-	gap = s != nil && s.silent
+	gap = s != nil && s.unresponsive
 	if all.status(from) == nil {
 		// This router may take over histories that still wait for these senders.
 		for _, other := range status.GetSenders() {
 			if n := (name{other.GetSite(), other.GetSender()}); all[n] == nil {
-				all[n] = &sender{heard: now, silent: other.GetSilent()}
+				all[n] = &sender{received: now, unresponsive: other.GetUnresponsive()}
 			}
 		}
 		s = &sender{first: now}
 		all[from] = s
 	}
-	s.status, s.heard, s.silent = status, now, false
+	s.status, s.received, s.unresponsive = status, now, false
 	for n, other := range all {
 		if n.site != from.site {
 			continue
 		}
-		if other.gone = !slices.Contains(status.GetRouters(), n.process); other.gone && other.silent {
+		if other.gone = !slices.Contains(status.GetRouters(), n.process); other.gone && other.unresponsive {
 			delete(all, n)
 			gap = true
 		}
@@ -62,13 +62,13 @@ func (all senders) status(of name) *meshv1.SiteStatus {
 	return nil
 }
 
-// expire returns the sites of the routers that have just fallen silent.
+// expire returns the sites of the routers that have just become unresponsive.
 func (all senders) expire(now time.Time) (gaps []string) {
 	for n, s := range all {
-		if s.silent || now.Sub(s.heard) < silenceTime {
+		if s.unresponsive || now.Sub(s.received) < statusTimeout {
 			continue
 		}
-		if s.silent = true; s.gone || s.status.GetEnded() {
+		if s.unresponsive = true; s.gone || s.status.GetEnded() {
 			delete(all, n)
 		}
 		if !s.status.GetEnded() {
@@ -81,7 +81,7 @@ func (all senders) expire(now time.Time) (gaps []string) {
 // restart is for a receiver that was cut off itself. It has already reported a gap.
 func (all senders) restart(now time.Time) {
 	for _, s := range all {
-		s.heard, s.silent = now, false
+		s.received, s.unresponsive = now, false
 	}
 }
 
@@ -89,7 +89,7 @@ func (all senders) restart(now time.Time) {
 func (all senders) open() (list []*meshv1.SiteSender) {
 	for n, s := range all {
 		if !s.status.GetEnded() {
-			list = append(list, &meshv1.SiteSender{Site: n.site, Sender: n.process, Silent: s.silent})
+			list = append(list, &meshv1.SiteSender{Site: n.site, Sender: n.process, Unresponsive: s.unresponsive})
 		}
 	}
 	return list

@@ -160,9 +160,9 @@ func (s *Sites) Run(ctx context.Context) error {
 		}
 		now := time.Now()
 		s.mu.Lock()
-		silent := s.senders.expire(now)
+		unresponsive := s.senders.expire(now)
 		s.mu.Unlock()
-		s.lostSenders(silent...)
+		s.lostSenders(unresponsive...)
 		for i := range s.groups {
 			g := &s.groups[i]
 			if g.refused.Swap(false) {

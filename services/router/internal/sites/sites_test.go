@@ -116,8 +116,8 @@ func TestEndsOfSenders(t *testing.T) {
 	}
 	alive := func(others ...string) *meshv1.SiteStatus { return &meshv1.SiteStatus{Routers: others} }
 	ended := func() *meshv1.SiteStatus { return &meshv1.SiteStatus{Ended: true} }
-	awaits := func(silent bool) *meshv1.SiteStatus {
-		return &meshv1.SiteStatus{Ended: true, Senders: []*meshv1.SiteSender{{Site: "us", Sender: "a/0", Silent: silent}}}
+	awaits := func(unresponsive bool) *meshv1.SiteStatus {
+		return &meshv1.SiteStatus{Ended: true, Senders: []*meshv1.SiteSender{{Site: "us", Sender: "a/0", Unresponsive: unresponsive}}}
 	}
 	for name, steps := range map[string][]step{
 		"planned restart":       {{"us", "a", alive(), 1, ""}, {"us", "a", ended(), 60, ""}, {"us", "b", alive(), 1, ""}},
@@ -220,9 +220,11 @@ func TestFirstRouterOfASiteInvalidatesItsSeparateStore(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, true)
 		r.hear("eu", "me", r.Status(false))
-		r.Ready()
+		before := r.Ready()
 		r.hear("us", "a", &meshv1.SiteStatus{Store: "theirs"})
-		r.expect(t, 1, "invalidated gap")
+		if r.expect(t, 1, "invalidated gap"); before || !r.Ready() {
+			t.Errorf("ready before: %v, afterwards: %v", before, r.Ready())
+		}
 	})
 }
 

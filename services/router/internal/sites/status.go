@@ -35,7 +35,7 @@ func (s *Sites) routers() (processes []string) {
 // which waits for a response.
 func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	from, status, now := name{m.GetSite(), m.GetSender()}, m.GetStatus(), time.Now()
-	stranger := from.site == s.self.site && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
+	foreign := from.site == s.self.site && !slices.Contains(s.routers(), from.process) && !slices.Contains(status.GetRouters(), s.self.process)
 	s.mu.Lock()
 	before := s.senders.status(from)
 	gap := s.senders.receive(from, status, now)
@@ -50,7 +50,7 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 		s.lostSenders(from.site)
 	}
 	switch {
-	case stranger && known > meetTime:
+	case foreign && known > meetTime:
 		s.c.Bridge.Warn(&adminv1.Finding{
 			Check: "site-name-reused", Subject: from.site,
 			Text:    fmt.Sprintf("router %s has the same site name %q, but is not a member of this site", from.process, from.site),
@@ -72,7 +72,7 @@ func (s *Sites) lostSenders(sites ...string) {
 		s.stored.doubtAll()
 	}
 	if i := slices.IndexFunc(sites, func(site string) bool { return site != s.self.site }); i >= 0 {
-		s.c.Log.Warn("router of another site was silent, its messages may be lost", "site", sites[i])
+		s.c.Log.Warn("router of another site was unresponsive, its messages may be lost", "site", sites[i])
 		for group := range ring.Groups {
 			s.Interrupted(group)
 		}

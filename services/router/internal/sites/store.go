@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type stored struct {
 	others        map[string]struct{} // sites with another store, or with none
 	separate      atomic.Bool         // others is not empty
 	doubtful      [ring.Groups]atomic.Bool
+	writing       atomic.Bool // invalidate runs
+	first         sync.Once
 	invalidations atomic.Uint64
 	failed        time.Time // only Run uses it
 }
@@ -40,6 +43,13 @@ func (s *Sites) storeIdentity() string {
 	return s.c.Store.Identity()
 }
 
+// AwaitStore waits briefly for the identity of the store, so that the first status has it.
+func (s *Sites) AwaitStore() {
+	for end := time.Now().Add(2 * tickInterval); s.storeIdentity() == "" && time.Now().Before(end); {
+		<-time.After(10 * time.Millisecond)
+	}
+}
+
 func (s *stored) doubtAll() {
 	for i := range s.doubtful {
 		s.doubtful[i].Store(true)
@@ -50,7 +60,7 @@ func (s *stored) pending() (found bool) {
 	for i := range s.doubtful {
 		found = found || s.doubtful[i].Load()
 	}
-	return found && s.separate.Load()
+	return found && s.separate.Load() || s.writing.Load()
 }
 
 // compare records the store of another site. The caller holds the mutex of [Sites].
@@ -70,6 +80,8 @@ func (s *Sites) invalidate(ctx context.Context) {
 	if !s.stored.pending() || time.Since(s.stored.failed) < retryTime {
 		return
 	}
+	s.stored.writing.Store(true)
+	defer s.stored.writing.Store(false)
 	var groups [ring.Groups]bool
 	for i := range groups {
 		groups[i] = s.stored.doubtful[i].Swap(false)

@@ -244,8 +244,8 @@ type SiteSender struct {
 	Site string `protobuf:"bytes,1,opt,name=site,proto3" json:"site,omitempty"`
 	// Sender is the id and incarnation of the router.
 	Sender string `protobuf:"bytes,2,opt,name=sender,proto3" json:"sender,omitempty"`
-	// Silent is set if its status is overdue.
-	Silent        bool `protobuf:"varint,3,opt,name=silent,proto3" json:"silent,omitempty"`
+	// Unresponsive is set if its status is overdue.
+	Unresponsive  bool `protobuf:"varint,3,opt,name=unresponsive,proto3" json:"unresponsive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,9 +294,9 @@ func (x *SiteSender) GetSender() string {
 	return ""
 }
 
-func (x *SiteSender) GetSilent() bool {
+func (x *SiteSender) GetUnresponsive() bool {
 	if x != nil {
-		return x.Silent
+		return x.Unresponsive
 	}
 	return false
 }
@@ -512,12 +512,12 @@ const file_skein_mesh_v1_site_proto_rawDesc = "" +
 	"\asenders\x18\x02 \x03(\v2\x19.skein.mesh.v1.SiteSenderR\asenders\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x14\n" +
 	"\x05store\x18\x04 \x01(\tR\x05store\x12$\n" +
-	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\"P\n" +
+	"\rinvalidations\x18\x05 \x01(\x04R\rinvalidations\"\\\n" +
 	"\n" +
 	"SiteSender\x12\x12\n" +
 	"\x04site\x18\x01 \x01(\tR\x04site\x12\x16\n" +
-	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\x16\n" +
-	"\x06silent\x18\x03 \x01(\bR\x06silent\"\x84\x01\n" +
+	"\x06sender\x18\x02 \x01(\tR\x06sender\x12\"\n" +
+	"\funresponsive\x18\x03 \x01(\bR\funresponsive\"\x84\x01\n" +
 	"\bSiteItem\x122\n" +
 	"\apublish\x18\x01 \x01(\v2\x16.skein.mesh.v1.PublishH\x00R\apublish\x12<\n" +
 	"\tpresences\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SitePresencesH\x00R\tpresencesB\x06\n" +
