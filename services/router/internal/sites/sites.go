@@ -88,10 +88,9 @@ func New(c Config) *Sites {
 	return s
 }
 
-// Send sends a publish of this site. Receivers recognize a repetition by its key, but the key of
-// a publisher only counts in a history.
+// Send sends a publish of this site. Receivers recognize a repetition by its key.
 func (s *Sites) Send(group int, p *meshv1.Publish) {
-	if len(p.GetKey()) == 0 || p.GetBroadcast().GetEpoch() == 0 {
+	if len(p.GetKey()) == 0 {
 		p.Key = []byte(s.self.site + "/" + s.self.process + "/" + strconv.FormatUint(s.keys.Add(1), 10))
 	}
 	s.c.Bridge.Send(group, &meshv1.SiteItem{Item: &meshv1.SiteItem_Publish{Publish: p}})

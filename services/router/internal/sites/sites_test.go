@@ -228,11 +228,11 @@ func TestFirstRouterOfASiteInvalidatesItsSeparateStore(t *testing.T) {
 	})
 }
 
-func TestKeyOfAPublisherOnlyCountsInAHistory(t *testing.T) {
+func TestEachPublishGetsAKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, false)
-		for _, epoch := range []uint64{0, 0, 1} {
-			r.Sites.Send(0, &meshv1.Publish{Key: []byte("key"), Broadcast: &meshv1.Broadcast{Epoch: epoch}})
+		for _, key := range []string{"", "", "key"} {
+			r.Sites.Send(0, &meshv1.Publish{Key: []byte(key)})
 		}
 		r.expect(t, 0, "eu/me/0/1 eu/me/0/2 key")
 	})
