@@ -68,8 +68,10 @@ func (s *Server) Restart() {
 	defer s.mu.Unlock()
 	s.copy("1", "0")
 	host, port, _ := strings.Cut(s.address, ":")
-	s.do("REPLICAOF", host, port) // of itself, so that no data arrives
-	s.do("REPLICAOF", "NO", "ONE")
+	// Both in one call, so that the server is promoted before any replication begins.
+	if reply, err := call(s.control, command{"REPLICAOF", host, port}, command{"REPLICAOF", "NO", "ONE"}); string(reply) != "+OK\r\n+OK\r\n" {
+		s.tb.Errorf("promotion of redis: %s%v", reply, err)
+	}
 	s.do("SCRIPT", "FLUSH")
 	s.incarnation++
 	s.notify()
