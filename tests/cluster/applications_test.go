@@ -7,6 +7,7 @@ import (
 	"time"
 
 	backend "github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/tests/cluster/internal/checker"
 )
 
@@ -152,18 +153,28 @@ func (b *stream) subscribe(s backend.Subscription) {
 
 // receive returns when a router without a history rejects the cursors. It updates them in s.
 func (b *stream) receive(client *backend.Client, s backend.Subscription) {
-	w := b.site.world
+	w, cursors := b.site.world, map[int]string{}
 	for m, err := range client.Subscribe(w.ctx, s) {
 		w.trace(b.name, "receives", numberOf(m), m.Topic, m.Cursor, err)
 		switch {
 		case err != nil:
-		case s.Since == nil: // it may continue in another epoch if it has missed nothing
-			b.topics[m.Topic].Receive(numberOf(m), "")
+		case s.Since == nil:
+			// It continues in a new history, which does not know the keys of the previous one.
+			if earlier, again := cursors[numberOf(m)]; !again || sameHistory(earlier, m.Cursor) {
+				b.topics[m.Topic].Receive(numberOf(m), "")
+			}
+			cursors[numberOf(m)] = m.Cursor
 		default:
 			b.topics[m.Topic].Receive(numberOf(m), m.Cursor)
 			s.Since[m.Topic] = m.Cursor
 		}
 	}
+}
+
+func sameHistory(a, b string) bool {
+	x, _ := channel.ParsePosition(a)
+	y, _ := channel.ParsePosition(b)
+	return x.Epoch == y.Epoch && x.Epoch != 0
 }
 
 func (b *stream) connect()    { b.site.network.unplug(b.host, false) }

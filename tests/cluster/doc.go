@@ -4,4 +4,13 @@
 //
 // Each fleet runs in a testing/synctest bubble. An outage of a minute takes milliseconds,
 // and a goroutine that does not end fails the test.
+//
+// Tests of histories run in a world (world_test.go): one or two fleets, real Redis servers,
+// backends, and pages with the real phoenix.js and clients/js. Package internal/checker decides
+// whether they lost a message. losses_test.go has short scenarios, continuity_test.go combines
+// their faults at random, and resume_test.go adds load.
+//
+// A seed selects the faults, but not the schedule of goroutines. To repeat a failure:
+//
+//	go test -run Continuity -first-fault SEED -faults 1 -count 20 -failfast -events
 package cluster
