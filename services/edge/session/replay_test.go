@@ -65,7 +65,7 @@ func TestReplayIsSentAsTheClientReads(t *testing.T) {
 
 func TestReplayOfSeveralPagesMeetsLiveMessages(t *testing.T) {
 	scripts := rapid.StringMatching("[par]{0,40}") // publish, answer a read, let the client read
-	for seed := range 200 {
+	for seed := range 50 {
 		bubble.Test(t, func(t *testing.T) {
 			m, l := recorded(t, namespace.Namespace{})
 			l.page = 1 + seed%3

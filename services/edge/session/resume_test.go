@@ -52,8 +52,10 @@ func (l *log) ReadLatest(_ string, n int, done func(*hub.Page, error)) {
 }
 
 func (l *log) answer() {
+	l.mu.Lock()
 	waiting := l.waiting
 	l.waiting = nil
+	l.mu.Unlock()
 	for _, do := range waiting {
 		do()
 	}
