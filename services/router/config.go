@@ -55,7 +55,7 @@ func Default() Config {
 		HistoryStore: MemoryStore,
 		Limits: Limits{
 			EdgeBytes: attach.DefaultQueueBytes, PeerBytes: mesh.DefaultQueueBytes,
-			SubscriberBytes: api.DefaultQueueBytes, BufferBytes: exchange.DefaultBufferBytes,
+			SubscriberBytes: defaultSubscriberBytes, BufferBytes: exchange.DefaultBufferBytes,
 			HandlerCalls: handlers.DefaultCalls,
 		},
 	}
@@ -118,5 +118,8 @@ func (l Limits) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// defaultSubscriberBytes has room for the largest batch that a backend can publish.
+const defaultSubscriberBytes = 4 * api.DefaultQueueBytes
 
 const minLimit conf.Size = 64 << 10 // one large message
