@@ -24,6 +24,7 @@ mkdirSync("dist", { recursive: true });
 const root = new protobuf.Root();
 root.resolvePath = (/** @type {string} */ _, /** @type {string} */ file) => `../../proto/${file}`;
 root.loadSync(["router", "presence", "handler"].map((name) => `skein/${name}/v1/${name}.proto`));
+root.loadSync("skein/handler/v1/events.proto");
 write("dist/descriptors.js", `export default ${JSON.stringify(root)};\n`);
 
 const { outputFiles } = buildSync({

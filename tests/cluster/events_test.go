@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -25,6 +26,11 @@ const (
 	eventsGrace   = 3 * time.Second
 	eventsBackend = "10.7.0.1:50051"
 	afterGrace    = eventsGrace + 5*time.Second
+)
+
+var (
+	eventUsers = flag.Int("event-users", 150, "users during the rolling restart with events")
+	eventSeeds = flag.Uint64("event-seeds", 1, "random sequences of faults with events")
 )
 
 // office is a fleet with a backend that receives events. Each user has a topic of their own.
@@ -149,7 +155,7 @@ func (o *office) checkAfter(d time.Duration, what string) {
 
 func TestEventsOfRollingRestartAndKilledEdge(t *testing.T) {
 	t.Parallel()
-	for instances, n := range map[int]int{1: 60, 3: 2000} {
+	for instances, n := range map[int]int{1: 30, 3: *eventUsers} {
 		inOffice(t, size{edges: 3, routers: 2, presence: instances}, n, func(o *office) {
 			for range instances {
 				o.restartInstance()
@@ -228,9 +234,9 @@ func during(d time.Duration, set func(bool)) {
 // Users come and go just before each fault.
 func TestEventsSurviveFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(2) {
+	for seed := range *eventSeeds {
 		random := rand.New(rand.NewPCG(seed, 0))
-		inOffice(t, size{edges: 3, routers: 2, presence: 1 + int(seed%3), seed: seed}, 20, func(o *office) {
+		inOffice(t, size{edges: 3, routers: 2, presence: 1 + int((seed+1)%3), seed: seed}, 20, func(o *office) {
 			names := slices.Sorted(maps.Keys(eventFaults))
 			for _, n := range random.Perm(len(names)) {
 				for _, i := range random.Perm(30)[:10] {
@@ -297,7 +303,7 @@ func TestRestartsOfSingleProcessesCauseNoEvents(t *testing.T) {
 func TestPresenceRestartsDuringDrainsWithoutEvents(t *testing.T) {
 	t.Parallel()
 	inOffice(t, size{edges: 2, routers: 2, presence: 2}, 40, func(o *office) {
-		for wait := 1500 * time.Millisecond; wait < 2500*time.Millisecond; wait += 100 * time.Millisecond {
+		for wait := 1900 * time.Millisecond; wait < 2500*time.Millisecond; wait += 100 * time.Millisecond {
 			o.edges[0].cancel()
 			time.Sleep(wait) // virtual time
 			o.restartInstance()

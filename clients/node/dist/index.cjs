@@ -63,8 +63,12 @@ ayload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id
 eaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_\
 REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIR\
 ED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},
-"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"\
-string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
+"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","respo\
+nseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"field\
+s":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"\
+google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fi\
+elds":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","i\
+d":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\
