@@ -17,11 +17,15 @@ import (
 
 // exchangeOptions returns the options of the exchange that follow from the namespaces.
 func (c Config) exchangeOptions(topics *namespace.Set, stored bool) exchange.Options {
+	rules := &meshv1.HistoryRules{Topics: xxhash.Sum64String(topics.HistoryTopics())}
+	if stored {
+		rules.Store = xxhash.Sum64String(c.storeName())
+	}
 	return exchange.Options{
 		Parallel:     true,
 		History:      topics.HistoryLimits(),
 		HistoryBytes: cmp.Or(int64(c.HistoryMemory), int64(resources.MemoryLimit()/2)), //nolint:gosec // half of it fits
-		HistoryRules: &meshv1.HistoryRules{Topics: xxhash.Sum64String(topics.HistoryTopics()), Stored: stored},
+		HistoryRules: rules,
 	}
 }
 

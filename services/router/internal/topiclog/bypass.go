@@ -3,44 +3,88 @@ package topiclog
 import (
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/publish"
+	"github.com/skein-mesh/skein/services/router/internal/peers"
+)
+
+const (
+	// bypassTime is the time for which a peer with other rules is expected to return.
+	bypassTime = 10 * time.Minute
+	// maxBypassed is the maximum number of topics of a group that are kept for it.
+	maxBypassed = 1000
 )
 
 // bypass protects the logs of peers with other rules, as during a rollback. A message that this
 // router orders is missing in the log that such a peer would continue as the next owner.
 type bypass struct {
-	c        *Config
-	peers    []string // with other rules
-	reported [ring.Groups]map[string]bool
-	since    time.Time // when reported was empty
+	c      *Config
+	until  time.Time                      // zero if no such peer was connected lately
+	topics [ring.Groups]map[string]uint64 // that were ordered here, with the number of the view of their last report
 }
 
-// forget makes the next message of each topic cause a report.
-func (b *bypass) forget(now time.Time) {
-	clear(b.reported[:])
-	b.peers, b.since = nil, now
-	for id, p := range b.c.Peers {
-		if rules := p.Hello.GetHistories(); rules != nil && !proto.Equal(rules, b.c.Rules) {
-			b.peers = append(b.peers, id)
+func (b *bypass) differs(p peers.Peer) bool {
+	rules := p.Hello.GetHistories()
+	return rules != nil && (rules.GetTopics() != b.c.Rules.GetTopics() || rules.GetStore() != b.c.Rules.GetStore())
+}
+
+func (b *bypass) tick(now time.Time) {
+	for _, p := range b.c.Peers {
+		if b.differs(p) {
+			b.until = now.Add(bypassTime)
+		}
+	}
+	if !b.until.IsZero() && now.After(b.until) {
+		*b = bypass{c: b.c}
+	}
+}
+
+// connected repeats all reports, because the peer may have missed them.
+func (b *bypass) connected(id string) {
+	b.tick(b.c.Now())
+	for _, topics := range &b.topics {
+		for topic := range topics {
+			b.report(id, topic)
 		}
 	}
 }
 
-// report notifies the peers whose log cannot have r. logged is true if this router appends it.
-func (b *bypass) report(r publish.Request, logged bool) {
-	if len(b.peers) == 0 || r.GetBroadcast().GetSkipHistory() || b.reported[r.Group][r.Topic()] {
+// ordered reports a topic once in each view.
+func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
+	topics, topic := &b.topics[group], m.GetTopic()
+	if b.until.IsZero() || m.GetSkipHistory() || (*topics)[topic] == b.c.Owners.Views {
 		return
 	}
-	set(&b.reported[r.Group], r.Topic(), true)
-	for _, id := range b.peers {
-		if !logged || b.c.Peers[id].Hello.GetHistories().GetStored() != (b.c.Store != nil) {
-			b.c.note(id, &meshv1.HistoryNote{Topic: r.Topic(), Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}})
-		}
+	if len(*topics) < maxBypassed || (*topics)[topic] != 0 {
+		set(topics, topic, b.c.Owners.Views)
 	}
+	for id := range b.c.Peers {
+		b.report(id, topic)
+	}
+}
+
+func (b *bypass) report(id, topic string) {
+	p, logged := b.c.Peers[id], b.c.limits(topic) != nil
+	if !b.differs(p) || logged && p.Hello.GetHistories().GetStore() == b.c.Rules.GetStore() {
+		return
+	}
+	note := &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
+	if logged {
+		note.Store = b.identity()
+	}
+	b.c.note(id, note)
+}
+
+// breaks reports whether a note of a peer is about a message that the log here lacks.
+func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
+	return note.GetBypassed() && (note.GetStore() == "" || note.GetStore() != b.identity())
+}
+
+func (b *bypass) identity() string {
+	if s, ok := b.c.Store.(interface{ Identity() string }); ok {
+		return s.Identity()
+	}
+	return ""
 }
 
 func (c *Config) note(to string, n *meshv1.HistoryNote) {

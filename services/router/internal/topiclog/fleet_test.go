@@ -3,6 +3,7 @@ package topiclog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -76,8 +77,11 @@ func newFleet(configs ...Config) *fleet {
 			r.events = append(r.events, b.GetEvent())
 			r.outcome = publish.Outcome{Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}}
 		}
-		if c.Rules = (&meshv1.HistoryRules{Stored: c.Store != nil}); c.Limits != nil {
+		if c.Rules = (&meshv1.HistoryRules{}); c.Limits != nil {
 			c.Rules.Topics = 1
+		}
+		if c.Store != nil {
+			c.Rules.Store = uint64(i + 1) // each router has its own address
 		}
 		r.Logs = New(c)
 		f.routers = append(f.routers, r)
@@ -180,6 +184,8 @@ func (s *store) log(topic string) *history.Log {
 	}
 	return s.logs[topic]
 }
+
+func (s *store) Identity() string { return fmt.Sprintf("%p", s) }
 
 func (s *store) respond() {
 	calls := s.pending

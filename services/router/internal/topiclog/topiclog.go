@@ -130,7 +130,7 @@ func (l *Logs) Ready(topic string) bool { return l.log.Ready(topic) }
 // Deliver or Done of [Config].
 func (l *Logs) Append(r publish.Request) {
 	b, limits := r.GetBroadcast(), l.c.limits(r.Topic())
-	l.bypass.report(r, limits != nil)
+	l.bypass.ordered(r.Group, b)
 	switch {
 	case r.GetSite() != "" && l.siteKeys.repeated(r):
 		l.c.Done(r, publish.Outcome{Owner: l.c.Owners.Self})
@@ -175,14 +175,14 @@ func (l *Logs) Read(req *meshv1.ReadHistoryRequest) Reader {
 // rules may have changed.
 func (l *Logs) Connected(id string) {
 	l.Transfer.in.query(id)
-	l.bypass.forget(l.c.Now())
+	l.bypass.connected(id)
 }
 
 // Handle handles what a message of a peer contains about logs.
 func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
 	l.Transfer.handle(from, m)
 	for _, note := range m.GetHistoryNotes() {
-		if limits := l.c.limits(note.GetTopic()); note.GetBypassed() && limits != nil {
+		if limits := l.c.limits(note.GetTopic()); limits != nil && l.bypass.breaks(note) {
 			l.Transfer.out.drop(note.GetTopic())
 			l.log.Break(note.GetTopic(), *limits)
 		}
@@ -191,7 +191,6 @@ func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
 
 // Reassign follows a change of the view.
 func (l *Logs) Reassign() {
-	l.bypass.forget(l.c.Now())
 	l.log.Reassign()
 	l.Transfer.begin()
 	l.heads.outdateAll()
@@ -207,9 +206,7 @@ func (l *Logs) Interrupt(group int) {
 
 // Tick handles timeouts. It reports whether one is pending.
 func (l *Logs) Tick(now time.Time) (busy bool) {
-	if now.Sub(l.bypass.since) >= time.Second {
-		l.bypass.forget(now)
-	}
+	l.bypass.tick(now)
 	l.siteKeys.expire(now)
 	full := l.memory.excess() > 0 // otherwise each further append would request a tick
 	l.log.Tick(now)

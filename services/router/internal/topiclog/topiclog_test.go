@@ -79,6 +79,7 @@ func TestNoCursorSurvivesAnOwnerWithOtherRules(t *testing.T) {
 	}{
 		"memory":             {Config{Limits: all}, Config{Limits: all}, "b"},
 		"one store":          {Config{Limits: all, Store: shared}, Config{Limits: all, Store: shared}, "b"},
+		"two stores":         {Config{Limits: all, Store: &store{}}, Config{Limits: all, Store: &store{}}, "lost"},
 		"memory, then none":  {Config{Limits: all}, Config{}, "lost"},
 		"memory, then store": {Config{Limits: all}, Config{Limits: all, Store: &store{}}, "lost"},
 		"store, then none":   {Config{Limits: all, Store: &store{}}, Config{Store: &store{}}, "lost"},
@@ -98,6 +99,21 @@ func TestNoCursorSurvivesAnOwnerWithOtherRules(t *testing.T) {
 		f.run(5 * tick)
 		equal(t, name, first.after("t", at), c.want)
 	}
+}
+
+func TestBypassIsReportedAgainOverTheNextLink(t *testing.T) {
+	s := &store{}
+	f := newFleet(Config{Limits: all, Store: s}, Config{})
+	at, second := s.log("t").Last(), f.moveTo(1)
+	first := second.c.Peers["0"]
+	clear(second.c.Peers)
+	f.run(time.Minute)
+	second.publish("t", "a", 0)
+	second.c.Peers["0"] = first
+	second.Connected("0")
+	owner := f.moveTo(0)
+	f.run(5 * tick)
+	equal(t, "the cursor", owner.after("t", at), "lost")
 }
 
 // proof implements [Sites].

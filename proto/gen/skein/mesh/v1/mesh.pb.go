@@ -179,8 +179,8 @@ type HistoryRules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Topics is a hash. Routers with the same hash keep histories for the same topics.
 	Topics uint64 `protobuf:"fixed64,1,opt,name=topics,proto3" json:"topics,omitempty"`
-	// Stored is set if the router keeps them in a store instead of its memory.
-	Stored        bool `protobuf:"varint,2,opt,name=stored,proto3" json:"stored,omitempty"`
+	// Store is a hash of the address of the history store, or 0 for the memory of the router.
+	Store         uint64 `protobuf:"fixed64,2,opt,name=store,proto3" json:"store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,11 +222,11 @@ func (x *HistoryRules) GetTopics() uint64 {
 	return 0
 }
 
-func (x *HistoryRules) GetStored() bool {
+func (x *HistoryRules) GetStore() uint64 {
 	if x != nil {
-		return x.Stored
+		return x.Store
 	}
-	return false
+	return 0
 }
 
 // Position identifies one delivery of a router to an edge.
@@ -1014,7 +1014,10 @@ type HistoryNote struct {
 	//	*HistoryNote_Absent
 	//	*HistoryNote_Receiving
 	//	*HistoryNote_Bypassed
-	Note          isHistoryNote_Note `protobuf_oneof:"note"`
+	Note isHistoryNote_Note `protobuf_oneof:"note"`
+	// Store is the identity of the store that has such a message; empty for none. Two addresses
+	// can lead to the same store.
+	Store         string `protobuf:"bytes,6,opt,name=store,proto3" json:"store,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1097,6 +1100,13 @@ func (x *HistoryNote) GetBypassed() bool {
 		}
 	}
 	return false
+}
+
+func (x *HistoryNote) GetStore() string {
+	if x != nil {
+		return x.Store
+	}
+	return ""
 }
 
 type isHistoryNote_Note interface {
@@ -2566,10 +2576,10 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x1c\n" +
 	"\tbootstrap\x18\x04 \x01(\bR\tbootstrap\x123\n" +
 	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\x129\n" +
-	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\">\n" +
+	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
-	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x16\n" +
-	"\x06stored\x18\x02 \x01(\bR\x06stored\"<\n" +
+	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
 	"\bPosition\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb3\x02\n" +
@@ -2633,13 +2643,14 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x11history_responses\x18\v \x03(\v2\x1e.skein.mesh.v1.HistoryResponseR\x10historyResponses\x12@\n" +
 	"\rhistory_query\x18\f \x01(\v2\x1b.skein.mesh.v1.HistoryQueryR\fhistoryQuery\x12!\n" +
 	"\fno_histories\x18\r \x01(\x04R\vnoHistories\x12?\n" +
-	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xba\x01\n" +
+	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xd0\x01\n" +
 	"\vHistoryNote\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x125\n" +
 	"\x06wanted\x18\x02 \x01(\v2\x1b.skein.mesh.v1.HistoryQueryH\x00R\x06wanted\x12\x18\n" +
 	"\x06absent\x18\x03 \x01(\x04H\x00R\x06absent\x12\x1e\n" +
 	"\treceiving\x18\x04 \x01(\bH\x00R\treceiving\x12\x1c\n" +
-	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassedB\x06\n" +
+	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassed\x12\x14\n" +
+	"\x05store\x18\x06 \x01(\tR\x05storeB\x06\n" +
 	"\x04note\"\x9c\x01\n" +
 	"\vHistoryPart\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
