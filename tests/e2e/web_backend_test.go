@@ -65,7 +65,7 @@ func (d webDev) returns(t *testing.T, path, body, want string) {
 		}
 		defer resp.Body.Close()
 		line, _ := bufio.NewReader(resp.Body).ReadString('\n')
-		return strings.Contains(strings.ReplaceAll(line, `, "`, `,"`), want)
+		return strings.Contains(line, want)
 	})
 }
 

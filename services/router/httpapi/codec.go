@@ -84,6 +84,8 @@ func (c *codec) response(v any) ([]byte, error) {
 		return marshal(newBatchResponse(v)), nil
 	case *presencev1.ListResponse:
 		return marshal(presencePage{newPresences(v.GetPresences()), v.GetNextPageToken()}), nil
+	case *presencev1.IsOnlineResponse:
+		return marshal(onlineResponse{append([]string{}, v.GetOnline()...), v.GetOccupied()}), nil
 	case *presencev1.WatchResponse:
 		return marshal(presenceChange{v.GetState(), v.GetMore(), newPresences(v.GetJoins()), newPresences(v.GetLeaves())}), nil
 	}

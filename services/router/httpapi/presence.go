@@ -35,3 +35,9 @@ type presenceChange struct {
 	Joins  []presence `json:"joins"`
 	Leaves []presence `json:"leaves"`
 }
+
+// onlineResponse is the JSON form of the online users. Callers that name no topics get only these.
+type onlineResponse struct {
+	Online   []string `json:"online"`
+	Occupied []string `json:"occupied,omitempty"`
+}
