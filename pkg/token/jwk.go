@@ -52,9 +52,9 @@ type jwk struct {
 	Algorithm  string   `json:"alg"`
 	Operations []string `json:"key_ops"`
 
-	X5C     any `json:"x5c"`      //nolint:tagliatelle // of RFC 7517
-	X5U     any `json:"x5u"`      //nolint:tagliatelle // of RFC 7517
-	X5T     any `json:"x5t"`      //nolint:tagliatelle // of RFC 7517
+	X5C     any `json:"x5c"`
+	X5U     any `json:"x5u"`
+	X5T     any `json:"x5t"`
 	X5TS256 any `json:"x5t#S256"` //nolint:tagliatelle // of RFC 7517
 }
 

@@ -15,7 +15,7 @@ type Supabase struct {
 	Keys []string // a client needs one of them; empty accepts every key
 }
 
-// keyParam is the parameter and the header with the API key of a Supabase client.
+// keyParam is the parameter with the API key of a Supabase client.
 const keyParam = "apikey"
 
 var errKey = errors.New("API key invalid")
@@ -35,7 +35,7 @@ func (g *Authorizer) credentials(r *handshake.Request) (credentials, error) {
 	if g.deps.Supabase == nil {
 		return sent, nil
 	}
-	key := cmp.Or(r.Params.Get(keyParam), r.AllHeaders.Get(keyParam), r.AllHeaders.Get("X-Api-Key"))
+	key := cmp.Or(r.Params.Get(keyParam), r.AllHeaders.Get("Apikey"), r.AllHeaders.Get("X-Api-Key"))
 	sent.listedKey = slices.ContainsFunc(g.deps.Supabase.Keys, func(listed string) bool {
 		return subtle.ConstantTimeCompare([]byte(listed), []byte(key)) == 1
 	})
