@@ -24,7 +24,7 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store,
 	if c.HistoryStore == MemoryStore || c.HistoryStore == "" {
 		return nil, nil
 	}
-	options := redisstore.Options{Address: c.HistoryStore, Replicas: c.HistoryWait, Log: log, Fleet: c.Fleet, Dialer: dialer}
+	options := redisstore.Options{Address: c.HistoryStore, Replicas: c.HistoryWait, Log: log, Fleet: c.Fleet, Shared: c.Site != "", Dialer: dialer}
 	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
 		options.Cluster = c.Cluster
 	}

@@ -1,9 +1,9 @@
 -- Appends publishes. It responds with the offset of each one, which is negative for a known
 -- idempotency key, and with the idempotency keys of the messages that it removed.
 -- KEYS: 4 and following: one for each publish with an idempotency key
--- ARGV: 8 size; 9 bytes; 10 time in ms for which keys outlive their messages; then for each
+-- ARGV: 9 size; 10 bytes; 11 time in ms for which keys outlive their messages; then for each
 --       publish: its key, its body, and "<epoch> <offset>" if another site has ordered it
-local size, max_bytes, key_ttl = tonumber(ARGV[8]), tonumber(ARGV[9]), tonumber(ARGV[10])
+local size, max_bytes, key_ttl = tonumber(ARGV[9]), tonumber(ARGV[10]), tonumber(ARGV[11])
 local offsets, removed, before, next_key = {}, {}, last, 4
 local time = ('%.0f'):format(math.max(now, at + 1)) -- the clocks of routers differ
 
@@ -43,7 +43,7 @@ local function trim()
   until done
 end
 
-for i = 11, #ARGV, 3 do
+for i = 12, #ARGV, 3 do
   local key, name = ARGV[i], nil
   if key ~= '' then name, next_key = KEYS[next_key], next_key + 1 end
   local shared = offset_of(ARGV[i + 2])

@@ -2,7 +2,8 @@
 -- docs/redis.md describes the format.
 -- KEYS: 1 meta; 2 head; 3 messages
 -- ARGV: 1 the head that the caller received last, or ""; 2 epoch for a new history; 3 time in us;
---       4 ttl of messages and 5 of the head, in ms; 6 cluster; 7 "INFO", or "" if it is forbidden
+--       4 ttl of messages and 5 of the head, in ms; 6 cluster; 7 "INFO", or "" if it is forbidden;
+--       8 "true" if others may have appended after the head of the caller
 --
 -- Redis checks maxmemory only until the first write of a script. So commands that need memory
 -- come before DEL, XTRIM and PEXPIRE.
@@ -80,7 +81,7 @@ end
 -- Another server may have had more messages. Then only a caller that knows the latest ones
 -- can continue the history.
 local continues = epoch and has_known()
-if epoch and continues == nil then continues = same_server() end
+if epoch and (continues == nil or (continues and ARGV[8] == 'true')) then continues = same_server() end
 if not continues then
   redis.call('XLEN', KEYS[3]) -- fails if the key has another type
   epoch, last, at, bytes = ARGV[2], 0, ARGV[3], 0

@@ -1,7 +1,7 @@
 -- Responds with the offsets and the bodies of messages.
--- ARGV: 8 epoch and 9 offset of the position after which the messages begin; 10 maximum number
--- of the latest messages, or 0; 11 maximum size in bytes
-local latest, max_read, found = tonumber(ARGV[10]), tonumber(ARGV[11]), 0
+-- ARGV: 9 epoch and 10 offset of the position after which the messages begin; 11 maximum number
+-- of the latest messages, or 0; 12 maximum size in bytes
+local latest, max_read, found = tonumber(ARGV[11]), tonumber(ARGV[12]), 0
 local offsets, bodies = {}, {}
 
 local function read(command, from, to)
@@ -25,7 +25,7 @@ end
 
 if latest > 0 then
   read('XREVRANGE', '+', '-')
-elseif ARGV[8] == epoch and tonumber(ARGV[9]) < last then
-  read('XRANGE', ARGV[9] + 1, '+')
+elseif ARGV[9] == epoch and tonumber(ARGV[10]) < last then
+  read('XRANGE', ARGV[10] + 1, '+')
 end
 return respond(offsets, bodies)

@@ -87,6 +87,20 @@ func TestForgottenPositionIsNoProof(t *testing.T) {
 	eventually(t, "the generation changes", func() bool { return store.Generation() != generation })
 }
 
+func TestPositionOfOneSiteIsNoProof(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	options := redisstore.Options{Address: s.Address(), Shared: true}
+	eu, us := open(t, options), open(t, options)
+	add(t, eu, publish("a", ""))
+	s.Do(t, "SAVE")
+	lost := add(t, us, publish("b", ""))
+	s.Restart(t)
+	if at := recovers(t, eu); at.Epoch == lost.Epoch || lost.Offset != 2 {
+		t.Errorf("%+v follows the lost %+v", at, lost)
+	}
+}
+
 func TestForbiddenCommandIsReportedAndHarmsNothing(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)

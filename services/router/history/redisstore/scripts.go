@@ -86,6 +86,7 @@ func (s *Store) command(client rueidis.CommandClient, c *scriptCall) rueidis.Com
 	open := []string{
 		c.head, strconv.FormatUint(history.NewEpoch(), 10), strconv.FormatInt(time.Now().UnixMicro(), 10),
 		milliseconds(c.ttl), milliseconds(c.ttl + history.PositionTTL), s.options.Cluster, info,
+		strconv.FormatBool(s.options.Shared && s.options.Replicas == 0),
 	}
 	var command rueidis.Completed
 	if n := int64(len(keys)); c.whole {

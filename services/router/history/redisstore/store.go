@@ -46,7 +46,10 @@ type Options struct {
 	// keys. A Cluster is only part of them if another cluster has used the topic first, so
 	// that it continues the histories of releases that had no names.
 	Fleet, Cluster string
-	Dialer         redis.Dialer // nil for TCP
+	// Shared is set if owners in other sites may append, too. No owner then knows the latest
+	// message, so a history survives a failover only with Replicas.
+	Shared bool
+	Dialer redis.Dialer // nil for TCP
 }
 
 // Store implements [history.Store].
