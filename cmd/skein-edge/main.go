@@ -110,7 +110,7 @@ func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edg
 		if err != nil {
 			return edge.Deps{}, err
 		}
-		deps.Clients = files.Listen(deps.Clients)
+		deps.TLS = files.PublicConfig()
 		deps.Certificates = func() []tlsfiles.Expiry { return slices.Concat(security.Certificates(), files.Expiries()) }
 		return deps, files.Observe(tel.Meter)
 	}

@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -47,6 +48,9 @@ type Deps struct {
 	CPUs      float64                                        // see [resources.CPUs]; 0 if unknown
 	Budget    func() descriptors.Budget                      // maximum connections, see [descriptors.Available]; nil for no limit
 	Telemetry *telemetry.Telemetry
+
+	// TLS encrypts the connections of Clients; nil leaves them as they are.
+	TLS *tls.Config
 
 	// Certificates lists when the certificates of the process expire; nil for none.
 	Certificates func() []tlsfiles.Expiry
@@ -121,6 +125,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	e.sockets = socket.New(socket.Options{
 		Listener:  deps.Clients,
+		TLS:       deps.TLS,
 		Balancers: balancers,
 		Mounts:    mounts,
 		Fallback:  pages,

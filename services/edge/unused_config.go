@@ -18,8 +18,8 @@ func (c Config) unusedOptions() []conf.Warning {
 	some := func(is func(Mount) bool) bool { return slices.ContainsFunc(mounts, is) }
 	handler := some(func(m Mount) bool { return m.CallsHandler() })
 	closed := some(func(m Mount) bool { return m.Connect != admit.ConnectOpen })
-	epoll := c.Engine != string(socket.Portable) && !c.Public.Enabled()
-	const needsKeys, needsHandler, needsEpoll = "token-keys or token-jwks", "connect to handler", "engine to auto, without public-tls-cert"
+	epoll := c.Engine != string(socket.Portable)
+	const needsKeys, needsHandler, needsEpoll = "token-keys or token-jwks", "connect to handler", "engine to auto"
 	var all []conf.Warning
 	for _, o := range []struct {
 		name       string

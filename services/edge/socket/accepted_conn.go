@@ -5,14 +5,18 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+
+	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 )
 
 // acceptedConn is an accepted connection until it is closed or an engine takes it over.
 // It is the net.Conn of the HTTP server, so it also passes data between the steps of an
 // upgrade.
 type acceptedConn struct {
-	net.Conn
+	net.Conn // tls, or else raw
 
+	raw     net.Conn      // as the listener returned it
+	tls     *tlsconn.Conn // nil without [Options.TLS]
 	remote  net.Addr      // address of the client from the PROXY protocol header; nil without one
 	unread  []byte        // received, but not yet read; owned by the reader
 	upgrade *upgrade      // set by [Server.checkUpgrade], read by the engine
@@ -26,9 +30,14 @@ type acceptedConn struct {
 	handshake atomic.Bool // counted in load.handshakes
 }
 
-func newAcceptedConn(conn net.Conn) *acceptedConn {
+func newAcceptedConn(conn net.Conn, config *tls.Config) *acceptedConn {
 	done := make(chan struct{})
-	return &acceptedConn{Conn: conn, done: done, finish: sync.OnceFunc(func() { close(done) })}
+	g := &acceptedConn{Conn: conn, raw: conn, done: done, finish: sync.OnceFunc(func() { close(done) })}
+	if config != nil {
+		g.tls = tlsconn.Server(conn, config)
+		g.Conn = g.tls
+	}
+	return g
 }
 
 // RemoteAddr returns the address of the client.
@@ -36,7 +45,7 @@ func (g *acceptedConn) RemoteAddr() net.Addr {
 	if g.remote != nil {
 		return g.remote
 	}
-	return g.Conn.RemoteAddr()
+	return g.raw.RemoteAddr()
 }
 
 // tlsState returns the state of the TLS connection, or nil without TLS. The name is not

@@ -110,8 +110,8 @@ func deflateCases() []wireCase {
 }
 
 func TestConformance(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer})
+	onTransports(t, func(t *testing.T, e mode) {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		rsv1 := wireCase{"compressed without negotiation", []byte{0xc1, 0x81, 1, 2, 3, 4, 5}, []string{"close 1002", "end"}}
 		for _, tt := range append(plainCases(), rsv1) {
 			conform(t, s, dial, tt)
@@ -180,8 +180,8 @@ func TestSizeLimits(t *testing.T) {
 		{"over the message limit, inflated", frame(wsframe.Text|0x40, true, deflate(x(2001))), []string{"close 1009", "end"}},
 		{"second fragment is too large", append(frame(1, false, "a"), frame(0, true, x(1017))...), []string{"close 1009", "end"}},
 	}
-	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: []socket.Mount{
+	onTransports(t, func(t *testing.T, e mode) {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Mounts: []socket.Mount{
 			{Path: "/socket", Admit: admit(echoes), MountConfig: socket.MountConfig{Compress: true, MaxFrameSize: 1024, MaxMessageSize: 2000}},
 		}})
 		for _, tt := range tests {

@@ -184,11 +184,16 @@ func (c *Conn) beginClose(why phx.Ending, reason string) {
 	c.deadline = c.mount.server.now() + int64(wait)
 	c.driver.limit(wait)
 	c.out.PushLast(wsframe.NewClose(phx.Endings[why].Code, reason))
+	c.schedule()
+	c.driver.nudge()
+}
+
+// schedule notifies the writer, unless it already has the connection. mu is held.
+func (c *Conn) schedule() {
 	if !c.scheduled {
 		c.scheduled = true
 		c.driver.flush()
 	}
-	c.driver.nudge()
 }
 
 // enter sets the phase. mu is held.

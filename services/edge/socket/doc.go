@@ -19,12 +19,17 @@
 //
 // # Engines
 //
-// On Linux, plain TCP sockets use the epoll engine after their handshake. One epoll loop
+// On Linux, TCP sockets use the epoll engine after their handshake. One epoll loop
 // reads many sockets into one buffer, and a flusher writes all queued frames of a socket
 // in one system call. An idle socket needs no goroutine and no buffer. The portable engine
-// serves all other connections: TLS, other operating systems and in-memory listeners. It
+// serves all other connections: those of other operating systems and other listeners. It
 // uses two goroutines and a small buffer for each socket. Both engines behave the same and
 // pass the same tests.
+//
+// # TLS
+//
+// With [Options.TLS], the goroutine of the HTTP request makes the TLS handshake. In the epoll
+// engine, the loop then decrypts and the flusher encrypts, each into its own buffer.
 //
 // # Compression
 //

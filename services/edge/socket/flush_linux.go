@@ -29,7 +29,16 @@ type flusher struct {
 	gather []byte
 	tally  tally
 	ring   *uring.Ring // nil if the flusher uses write(2)
-	flight []*nativeConn
+	flight []write
+
+	plaintext []byte // frames that are gathered for encryption
+}
+
+// write is the data of one system call for one socket.
+type write struct {
+	conn      *nativeConn
+	data      []byte
+	encrypted int // with TLS: bytes of the outbox in data, which leave it even if the socket is full
 }
 
 // tally counts the work of a flusher since the last call of count.
@@ -41,6 +50,8 @@ func newFlusher(s *Server) *flusher {
 		wake:   make(chan struct{}, 1),
 		done:   make(chan struct{}),
 		gather: make([]byte, 0, gatherBytes),
+
+		plaintext: make([]byte, 0, encryptBytes),
 	}
 }
 
@@ -95,16 +106,30 @@ func (f *flusher) count() {
 	f.tally = tally{}
 }
 
-// flush writes the outbox of a connection.
+// flush writes once to a connection, with write(2).
 func (f *flusher) flush(c *nativeConn) {
-	for f.prepare(c) {
-		n, err := f.write(int(c.fd), f.frames, f.offset)
-		if f.finishWrite(c, n, err) {
-			break
-		}
+	if w, ok := f.next(c, f.gather[:0]); ok {
+		n, err := unix.Write(int(c.fd), w.data)
+		f.finishWrite(w, max(n, 0), err)
 	}
-	clear(f.frames)
-	f.frames = f.frames[:0]
+}
+
+// next returns the next write of a connection, which may use buf, or false if there is
+// none. The caller must pass the write to finishWrite.
+func (f *flusher) next(c *nativeConn, buf []byte) (write, bool) {
+	if !f.prepare(c) {
+		return write{}, false
+	}
+	defer clear(f.frames)
+	if c.tls == nil {
+		data, _ := gather(buf, f.frames, f.offset)
+		return write{conn: c, data: data}, true
+	}
+	w, err := f.encrypt(c, buf)
+	if err != nil {
+		f.finishWrite(w, 0, err)
+	}
+	return w, err == nil
 }
 
 // prepare copies the queued frames to f.frames and reserves the file descriptor. It
@@ -115,7 +140,7 @@ func (f *flusher) prepare(c *nativeConn) bool {
 	if c.phase == gone || c.broken {
 		return false
 	}
-	if c.out.Len() == 0 {
+	if !c.pending() {
 		c.drained()
 		return false
 	}
@@ -124,37 +149,40 @@ func (f *flusher) prepare(c *nativeConn) bool {
 	return true
 }
 
-// finishWrite records n written bytes and releases the file descriptor. It returns false if
-// the connection must be written again immediately.
-func (f *flusher) finishWrite(c *nativeConn, n int, err error) bool {
+// finishWrite records n written bytes and releases the file descriptor.
+func (f *flusher) finishWrite(w write, n int, err error) {
+	c, done := w.conn, n
+	if c.tls != nil {
+		c.tls.Unsent(w.data[n:])
+		done = w.encrypted
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.writing = false
 	if c.phase == gone {
+		c.closeNotify()
 		_ = unix.Close(int(c.fd)) // the loop did not close it, because writing was set
-		return true
+		return
 	}
 	before := c.out.Len()
 	c.out.Progress(n)
-	c.out.Written(n)
+	c.out.Written(done)
 	f.tally.frames += int64(before - c.out.Len())
-	f.tally.bytes += int64(n)
+	f.tally.bytes += int64(done)
+	f.tally.writes++
+	full := errors.Is(err, unix.EAGAIN)
 	switch {
-	case errors.Is(err, unix.EAGAIN):
-		if c.writable {
-			return false // the socket became writable during this write, and there is no second event
-		}
+	case full && !c.writable: // otherwise the event has already arrived, during the write
 		f.tally.stalls++
 		c.blocked = true
-	case err != nil:
+	case err != nil && !full && !errors.Is(err, unix.EINTR):
 		c.broken = true
 		c.nudge()
-	case c.out.Len() == 0:
-		c.drained()
-	default: // new frames were queued during the write; other connections are first
+	case c.pending(): // other connections are first
 		f.mark(c)
+	default:
+		c.drained()
 	}
-	return true
 }
 
 // drained is called when the outbox is empty; mu is held.
@@ -164,31 +192,10 @@ func (c *nativeConn) drained() {
 		return
 	}
 	if c.shutdownWrite {
+		c.closeNotify()
 		_ = unix.Shutdown(int(c.fd), unix.SHUT_WR) // if the connection is broken, the loop handles it
 	}
 	if c.peerDone {
 		c.nudge()
 	}
-}
-
-// write writes the frames without the first skip bytes, with several frames in one
-// call. It stops at the first error and returns the number of written bytes.
-func (f *flusher) write(fd int, frames []wsframe.Frame, skip int) (total int, err error) {
-	for len(frames) > 0 {
-		chunk, used := gather(f.gather[:0], frames, skip)
-		for len(chunk) > 0 {
-			n, err := unix.Write(fd, chunk)
-			f.tally.writes++
-			if errors.Is(err, unix.EINTR) {
-				continue
-			}
-			if err != nil {
-				return total, err
-			}
-			total += n
-			chunk = chunk[n:]
-		}
-		frames, skip = frames[used:], 0
-	}
-	return total, nil
 }

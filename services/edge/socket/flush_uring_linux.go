@@ -42,54 +42,38 @@ func (f *flusher) dropRing() {
 // connections. A connection with remaining frames is marked again. A connection with a
 // full send buffer waits for an event, as after write(2).
 func (f *flusher) flushRing() {
-	arena := f.gather[:0]
+	used := 0 // bytes of f.gather
 	for _, c := range f.batch {
+		if f.ring != nil && (f.ring.Full() || used > ringBytes-gatherBytes) {
+			f.submit()
+			used = 0
+		}
 		if f.ring == nil { // the io_uring failed during this batch
 			f.flush(c)
-			continue
+		} else if w, ok := f.next(c, f.gather[used:used]); ok {
+			used += len(w.data)
+			f.ring.Send(int(c.fd), w.data, len(f.flight))
+			f.flight = append(f.flight, w)
 		}
-		if !f.prepare(c) {
-			continue
-		}
-		if f.ring.Full() || cap(arena)-len(arena) < gatherBytes {
-			f.submit()
-			arena = f.gather[:0]
-		}
-		if f.ring == nil {
-			f.finishWrite(c, 0, unix.ECANCELED)
-			continue
-		}
-		data, used := gather(arena[len(arena):], f.frames, f.offset)
-		if used > 1 {
-			arena = arena[:len(arena)+len(data)]
-		}
-		f.ring.Send(int(c.fd), data, len(f.flight))
-		f.flight = append(f.flight, c)
 	}
 	if f.ring != nil {
 		f.submit()
 	}
-	clear(f.frames)
-	f.frames = f.frames[:0]
 }
 
 // submit performs the queued sends. If the io_uring fails, the results of some sends
 // are unknown, so their connections are closed.
 func (f *flusher) submit() {
 	err := f.ring.Submit(func(tag, n int, err error) {
-		c := f.flight[tag]
-		f.flight[tag] = nil
-		f.tally.writes++
-		if !f.finishWrite(c, n, err) {
-			f.mark(c) // do not write now, because the kernel may still read from f.gather
-		}
+		f.finishWrite(f.flight[tag], n, err)
+		f.flight[tag] = write{}
 	})
 	if err != nil {
 		f.server.opts.Log.Error("io_uring failed, using write(2)", "error", err)
 		f.dropRing()
-		for _, c := range f.flight {
-			if c != nil {
-				f.finishWrite(c, 0, unix.ECANCELED)
+		for _, w := range f.flight {
+			if w.conn != nil {
+				f.finishWrite(w, 0, unix.ECANCELED)
 			}
 		}
 	}

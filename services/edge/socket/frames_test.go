@@ -23,7 +23,7 @@ func (c *frameCounter) Frame() {
 func TestFramesCanBePaced(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		handlers := make(chan *frameCounter, 1)
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: at(func(c transport.Conn) transport.Handler {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Mounts: at(func(c transport.Conn) transport.Handler {
 			h := &frameCounter{echo{conn: c}, make(chan struct{}, 16)}
 			handlers <- h
 			return h

@@ -12,8 +12,8 @@ import (
 
 // Calls all methods concurrently, for the race detector.
 func TestHammer(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Limits: socket.Limits{OutboxBytes: 4096, CloseWait: 20 * time.Millisecond}})
+	onTransports(t, func(t *testing.T, e mode) {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Limits: socket.Limits{OutboxBytes: 4096, CloseWait: 20 * time.Millisecond}})
 		var wg sync.WaitGroup
 		stop := make(chan struct{})
 		for i := range 4 {
@@ -70,9 +70,9 @@ func TestHammer(t *testing.T) {
 
 // A client that sends pings and does not read the pongs is closed as a slow reader.
 func TestPingFlood(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
+	onTransports(t, func(t *testing.T, e mode) {
 		s := start(t, socket.Options{
-			Engine: e.engine, Writer: e.writer,
+			Engine: e.engine, Writer: e.writer, TLS: e.tls,
 			Limits: socket.Limits{OutboxBytes: 16 << 10, CloseWait: 20 * time.Millisecond},
 		})
 		rude, kind := dial(t, s), dial(t, s)

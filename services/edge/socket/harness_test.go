@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"compress/flate"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -41,22 +42,25 @@ type mode struct {
 	name   string
 	engine socket.Engine
 	writer socket.Writer
+	tls    *tls.Config
 }
 
 // modes returns the modes on which all tests of behaviour run.
 func modes() []mode {
 	return []mode{
-		{"write", socket.Auto, socket.WriteCalls},
-		{"uring", socket.Auto, socket.UringWriter},
-		{"portable", socket.Portable, socket.WriteCalls},
+		{"write", socket.Auto, socket.WriteCalls, nil},
+		{"uring", socket.Auto, socket.UringWriter, nil},
+		{"portable", socket.Portable, socket.WriteCalls, nil},
 	}
 }
 
-// onConns runs a test on each engine, with and without compression.
+// onConns runs a test on each engine, also with compression and with TLS.
 func onConns(t *testing.T, test func(t *testing.T, e mode, dial dialer)) {
-	onEngines(t, func(t *testing.T, e mode) {
+	onTransports(t, func(t *testing.T, e mode) {
 		t.Run("plain", func(t *testing.T) { test(t, e, dial) })
-		t.Run("deflating", func(t *testing.T) { test(t, e, dialDeflating) })
+		if e.tls == nil {
+			t.Run("deflating", func(t *testing.T) { test(t, e, dialDeflating) })
+		}
 	})
 }
 
@@ -69,11 +73,23 @@ func onEngines(t *testing.T, test func(t *testing.T, e mode)) {
 	}
 }
 
+// onTransports runs a test on each engine, and on the epoll engine with TLS.
+func onTransports(t *testing.T, test func(t *testing.T, e mode)) {
+	onEngines(t, test)
+	for _, e := range []mode{
+		{"write, TLS 1.2", socket.Auto, socket.WriteCalls, serverTLS(t, tls.VersionTLS12)},
+		{"uring, TLS 1.3", socket.Auto, socket.UringWriter, serverTLS(t, tls.VersionTLS13)},
+	} {
+		t.Run(e.name, func(t *testing.T) { test(t, e) })
+	}
+}
+
 // server is a running [socket.Server].
 type server struct {
 	*socket.Server
 	t    *testing.T
 	addr string
+	tls  bool
 	stop context.CancelFunc
 	done chan error
 }
@@ -87,7 +103,7 @@ func start(t *testing.T, opts socket.Options) *server {
 		opts.Mounts = at(echoes)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	s := &server{Server: socket.New(opts), t: t, addr: opts.Listener.Addr().String(), stop: stop, done: make(chan error, 1)}
+	s := &server{Server: socket.New(opts), t: t, addr: opts.Listener.Addr().String(), tls: opts.TLS != nil, stop: stop, done: make(chan error, 1)}
 	go func() { s.done <- s.Run(ctx) }()
 	t.Cleanup(s.end)
 	return s
@@ -197,6 +213,9 @@ func dialBy(t *testing.T, s *server, hello string, early ...byte) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
+	if s.tls {
+		return upgradeBy(t, clientTLS(conn), hello, early...)
+	}
 	return upgradeBy(t, conn, hello, early...)
 }
 
@@ -235,6 +254,14 @@ func upgradeBy(t *testing.T, conn net.Conn, hello string, early ...byte) *client
 
 func newClient(t *testing.T, conn net.Conn) *client {
 	return &client{Conn: conn, t: t, in: bufio.NewReader(conn)}
+}
+
+// tcp returns the socket, also if the client uses TLS.
+func (c *client) tcp() *net.TCPConn {
+	if conn, ok := c.Conn.(*tls.Conn); ok {
+		return conn.NetConn().(*net.TCPConn)
+	}
+	return c.Conn.(*net.TCPConn)
 }
 
 func (c *client) write(b []byte) {

@@ -59,7 +59,7 @@ func TestShutKeepsOpenSockets(t *testing.T) {
 // A closing socket whose client has not responded yet is not open, but it still counts.
 func TestClosingSocketsAreNotOpen(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		conn := opened().conn
 		if s.Open() != 1 || conn.Info().Closing {

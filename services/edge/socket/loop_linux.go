@@ -1,7 +1,6 @@
 package socket
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"os"
@@ -30,9 +29,10 @@ const interest = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
 // loop waits for events of many sockets and reads from them.
 type loop struct {
 	// Static after construction.
-	server *Server
-	epfd   int
-	wakefd int
+	server  *Server
+	flusher *flusher
+	epfd    int
+	wakefd  int
 
 	stopping atomic.Bool
 	asleep   atomic.Bool // in epoll_wait, or about to call it
@@ -49,7 +49,8 @@ type loop struct {
 	again []*nativeConn // connections with more data than one buffer
 	spare []*nativeConn
 
-	inflater wsframe.Inflater // shared by all connections
+	inflater  wsframe.Inflater // shared by all connections
+	plaintext []byte           // likewise
 
 	attended []*nativeConn // spare array for posts
 	frames   int64         // received since the last update of the counters
@@ -65,7 +66,7 @@ func newLoop(s *Server) (*loop, error) {
 	if err != nil {
 		return nil, errors.Join(os.NewSyscallError("eventfd", err), unix.Close(epfd))
 	}
-	l := &loop{server: s, epfd: epfd, wakefd: wakefd, buf: make([]byte, readBuffer)}
+	l := &loop{server: s, flusher: newFlusher(s), epfd: epfd, wakefd: wakefd, buf: make([]byte, readBuffer)}
 	if err := l.control(wakefd, unix.EPOLLIN); err != nil {
 		l.release()
 		return nil, err
@@ -180,128 +181,11 @@ func (l *loop) event(c *nativeConn, mask uint32) {
 	readable := c.ready && !c.parked && c.phase != gone
 	c.mu.Unlock()
 	if room {
-		c.flusher.mark(c)
+		c.flush()
 	}
 	c.hangup = c.hangup || mask&ends != 0
 	if readable && mask&(unix.EPOLLIN|ends) != 0 {
 		l.read(c)
-	}
-}
-
-func (l *loop) readAgain() {
-	if len(l.again) == 0 {
-		return
-	}
-	list := l.again
-	l.again, l.spare = l.spare[:0], nil
-	for _, c := range list {
-		c.mu.Lock()
-		readable := !c.parked && c.phase != gone
-		c.mu.Unlock()
-		if readable {
-			l.read(c)
-		}
-	}
-	clear(list)
-	l.spare = list
-}
-
-// read reads one buffer from a client. If the buffer is full, there may be more data,
-// which is read after the other connections.
-func (l *loop) read(c *nativeConn) {
-	for {
-		n, err := unix.Read(int(c.fd), l.buf)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case errors.Is(err, unix.EAGAIN):
-			return
-		case err != nil:
-			l.finish(c)
-			return
-		case n == 0:
-			l.end(c)
-			return
-		}
-		l.bytes += int64(n)
-		if !l.input(c, l.buf[:n], false) {
-			return
-		}
-		if n == len(l.buf) {
-			l.again = append(l.again, c)
-			return
-		}
-		if !c.hangup { // everything is read, and new data causes an event
-			return
-		}
-	}
-}
-
-// input parses data and delivers its messages. It reports whether to continue reading.
-// owned means that input may keep data.
-func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
-	limits := c.mount.limits()
-	var inflater *wsframe.Inflater
-	if c.deflate {
-		inflater = &l.inflater
-	}
-	for !c.inputDone {
-		m, rest, ok, err := c.decoder.Next(data, limits, inflater)
-		if err != nil {
-			l.refuse(c, err)
-			return true
-		}
-		if !ok {
-			return true
-		}
-		c.lastFrame.Store(l.now)
-		l.frames++
-		data = rest
-		switch {
-		case m.Op == wsframe.Close:
-			c.inputDone = true
-			c.peerClose(m.Payload)
-			l.attend(c)
-			return false // attend has already read the remaining data
-		case c.closedCalled:
-		case !c.deliver(m):
-			if !owned {
-				rest = bytes.Clone(rest)
-			}
-			c.unparsed = rest
-			return false
-		}
-	}
-	return true
-}
-
-// refuse closes a connection after a protocol error. Further data from the client is
-// read and dropped. If the socket were closed immediately, the kernel would send a
-// reset, and the client could lose the close frame.
-func (l *loop) refuse(c *nativeConn, err error) {
-	c.inputDone = true
-	code := wsframe.CodeProtocol
-	if e, ok := errors.AsType[*wsframe.Error](err); ok {
-		code = e.Code
-	}
-	c.mu.Lock()
-	c.shutdownWrite = true
-	if c.phase == open {
-		c.beginClose(phx.EndingOf(code), "")
-	}
-	c.mu.Unlock()
-	c.notifyClosed()
-}
-
-// end handles the end of the client's stream. If a close frame is still queued, it is
-// sent first.
-func (l *loop) end(c *nativeConn) {
-	c.mu.Lock()
-	c.peerDone = true
-	wait := c.phase == closing && !c.flushed() && !c.broken
-	c.mu.Unlock()
-	if !wait {
-		l.finish(c)
 	}
 }
 
@@ -361,9 +245,12 @@ func (l *loop) finish(c *nativeConn) {
 	}
 	c.enter(gone)
 	c.out = backlog.Queue{}
+	l.table.remove(c) // before the flusher can close the descriptor
 	writing := c.writing
+	if !writing {
+		c.closeNotify()
+	}
 	c.mu.Unlock()
-	l.table.remove(c)
 	if !writing {
 		_ = unix.Close(int(c.fd)) // the descriptor is closed even after an error
 	}

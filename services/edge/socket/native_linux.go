@@ -11,27 +11,27 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
 // native is the epoll engine: loops read, flushers write. A connection stays with the
 // same loop and the same flusher.
 type native struct {
-	server   *Server
-	loops    []*loop
-	flushers []*flusher
-	running  sync.WaitGroup
+	server  *Server
+	loops   []*loop
+	running sync.WaitGroup
 }
 
-// nativeConn is a connection of the epoll engine. An idle connection needs only this
+// nativeConn is a connection of the epoll engine. Without TLS, an idle connection needs only this
 // struct and its entry in the loop's table.
 type nativeConn struct {
 	Conn
 
 	// Static after construction.
-	loop    *loop
-	flusher *flusher
-	fd      int32
+	loop *loop
+	tls  *tlsconn.Conn // nil without TLS
+	fd   int32
 
 	// Owned by the loop.
 	decoder   wsframe.Decoder
@@ -59,11 +59,10 @@ func newNative(s *Server) (*native, error) {
 			return nil, err
 		}
 		n.loops = append(n.loops, l)
-		n.flushers = append(n.flushers, newFlusher(s))
 	}
-	for i := range n.loops {
-		n.running.Go(n.loops[i].run)
-		n.running.Go(n.flushers[i].run)
+	for _, l := range n.loops {
+		n.running.Go(l.run)
+		n.running.Go(l.flusher.run)
 	}
 	return n, nil
 }
@@ -72,7 +71,7 @@ func newNative(s *Server) (*native, error) {
 // duplicate of the file descriptor, so that closing the original frees the memory that
 // the runtime uses for it.
 func (n *native) adopt(g *acceptedConn) error {
-	fd, err := detach(g.Conn)
+	fd, err := detach(g.raw)
 	if err != nil {
 		return err
 	}
@@ -83,9 +82,13 @@ func (n *native) adopt(g *acceptedConn) error {
 	i := int(up.request.Connection % uint64(len(n.loops))) //nolint:gosec // a remainder
 	c := &nativeConn{
 		loop:     n.loops[i],
-		flusher:  n.flushers[i],
+		tls:      g.tls,
 		fd:       int32(fd), //nolint:gosec // a descriptor
 		unparsed: g.unread,
+	}
+	if c.tls != nil {
+		c.tls.Detach()
+		c.unparsed = append(c.unparsed, c.tls.Decrypt(nil, nil)...)
 	}
 	c.Conn = up.conn(c)
 	within := n.server.begin(g, &c.Conn)
@@ -101,7 +104,7 @@ func (c *nativeConn) open(h transport.Handler) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.handler, c.ready = h, true
-	c.parked = len(c.unparsed) > 0 // the loop must parse this data before it reads from the socket
+	c.parked = len(c.unparsed) > 0 || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
 	if err := c.loop.control(int(c.fd), interest); err != nil {
 		c.mount.server.opts.Log.Warn("starting a socket failed", "error", err)
 		c.broken = true
@@ -173,15 +176,13 @@ func (n *native) abort() {
 func (n *native) stop() {
 	for _, l := range n.loops {
 		l.stop()
-	}
-	for _, f := range n.flushers {
-		close(f.done)
+		close(l.flusher.done)
 	}
 	n.running.Wait()
 }
 
 // flush implements driver.
-func (c *nativeConn) flush() { c.flusher.mark(c) }
+func (c *nativeConn) flush() { c.loop.flusher.mark(c) }
 
 // nudge implements driver.
 func (c *nativeConn) nudge() { c.loop.post(c) }
@@ -192,5 +193,10 @@ func (c *nativeConn) limit(time.Duration) {}
 
 // flushed reports whether the closing handshake is complete. mu is held.
 func (c *nativeConn) flushed() bool {
-	return c.phase == closing && c.peerDone && c.out.Len() == 0 && !c.writing
+	return c.phase == closing && c.peerDone && !c.pending() && !c.writing
+}
+
+// pending reports whether frames or TLS records wait for a write. mu is held.
+func (c *nativeConn) pending() bool {
+	return c.out.Len() > 0 || c.tls != nil && c.tls.Pending() > 0
 }

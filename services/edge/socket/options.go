@@ -2,6 +2,7 @@ package socket
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -46,7 +47,7 @@ func (l Limits) Check(check func(ok bool, format string, args ...any)) {
 // Engine names an implementation of sockets.
 type Engine string
 
-// The engines. [Auto] uses epoll for plain TCP on Linux, and otherwise the portable
+// The engines. [Auto] uses epoll for TCP on Linux, and otherwise the portable
 // engine.
 const (
 	Auto     Engine = "auto"
@@ -67,9 +68,10 @@ const (
 // Options of a [Server]. Listener and Mounts are required.
 type Options struct {
 	Listener  net.Listener
+	TLS       *tls.Config               // encrypts all connections; may be nil. A listener that adds TLS itself needs the portable engine
 	Mounts    []Mount                   // the first mount with a matching path is used
 	Fallback  http.Handler              // serves all other paths; nil responds with 404
-	Balancers []netip.Prefix            // networks of load balancers. If set, every connection must come from one of them and begin with a PROXY protocol header. Not for TLS listeners, because the header precedes the encrypted data
+	Balancers []netip.Prefix            // networks of load balancers. If set, every connection must come from one of them and begin with a PROXY protocol header. The header precedes TLS
 	Budget    func() descriptors.Budget // maximum number of client connections, called for each connection; nil means no limit
 	Overload  func() bool               // returns true to reject new sockets although the budget allows them; nil never rejects
 	Addresses *Addresses                // limits the sockets of each address; nil means no limit

@@ -51,7 +51,7 @@ func (p *portable) adopt(g *acceptedConn) {
 		ended:    make(chan struct{}),
 	}
 	c.Conn = g.upgrade.conn(c)
-	tune(g.Conn, int(p.server.opts.Limits.SendBuffer))
+	tune(g.raw, int(p.server.opts.Limits.SendBuffer))
 	within := p.server.begin(g, &c.Conn)
 	p.mu.Lock()
 	p.conns[c] = struct{}{}

@@ -71,11 +71,15 @@ func (s *Server) checkProxyHeader(g *acceptedConn) bool {
 // readProxyHeader sets the client's address from the header and keeps the data after
 // it. It returns io.EOF if the peer sent nothing.
 func (g *acceptedConn) readProxyHeader() error {
-	header, rest, err := readProxyHeader(g.Conn)
+	header, rest, err := readProxyHeader(g.raw)
 	if err != nil {
 		return err
 	}
-	g.unread = rest
+	if g.tls != nil {
+		g.tls.Unread(rest)
+	} else {
+		g.unread = rest
+	}
 	// Without a client IP address in the header, the address of the load balancer is
 	// used. This happens for its own connections (LOCAL) and for clients behind a Unix
 	// socket.

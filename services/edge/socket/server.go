@@ -203,9 +203,9 @@ func (s *Server) receive(conn net.Conn) {
 		s.rejectConn(conn, refusedPeer, errNotTrusted)
 		return
 	}
-	g := newAcceptedConn(conn)
+	g := newAcceptedConn(conn, s.opts.TLS)
 	if why, err := s.enter(g); err != nil {
-		s.reject(conn, why, err)
+		s.reject(g.Conn, why, err)
 		return
 	}
 	s.mu.Lock()
@@ -233,11 +233,11 @@ func (s *Server) drain() {
 	s.closeAll()
 	s.eachAccepted(func(g *acceptedConn) {
 		if !g.busy.Load() {
-			_ = g.Conn.Close() // an idle HTTP connection, or an incomplete handshake
+			_ = g.raw.Close() // an idle HTTP connection, or an incomplete handshake
 		}
 	})
 	s.await(&s.serving, func() {
-		s.eachAccepted(func(g *acceptedConn) { _ = g.Conn.Close() }) // the request took longer than CloseWait
+		s.eachAccepted(func(g *acceptedConn) { _ = g.raw.Close() }) // the request took longer than CloseWait
 	})
 	s.closeAll() // also the sockets that were opened since the first call
 	s.await(&s.sockets, func() {
@@ -283,7 +283,7 @@ func (s *Server) eachAccepted(do func(*acceptedConn)) {
 	}
 }
 
-// startNative starts the epoll engine. It is called for the first plain TCP connection.
+// startNative starts the epoll engine. It is called for the first TCP connection.
 func (s *Server) startNative() (engine, error) {
 	e, err := newNative(s)
 	if err != nil {

@@ -2,7 +2,6 @@ package socket_test
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -49,7 +48,7 @@ func record(t *testing.T, opts socket.Options) (*server, func() *recorder) {
 
 func TestPause(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		r := opened()
 		c.text("a")
@@ -73,7 +72,7 @@ func TestPause(t *testing.T) {
 // A pause that ends before Message returns has no effect.
 func TestResumeWithinMessage(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: at(func(c transport.Conn) transport.Handler {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Mounts: at(func(c transport.Conn) transport.Handler {
 			return handlerFunc(func(op wsframe.Opcode, data []byte) {
 				c.Pause()
 				c.Send(wsframe.New(op, data))
@@ -98,7 +97,7 @@ func (handlerFunc) Closed()                                  {}
 func TestPausesLoseNothing(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		limits := socket.Limits{OutboxBytes: 16 << 20} // the client sends more than it reads
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Limits: limits, Mounts: at(func(c transport.Conn) transport.Handler {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Limits: limits, Mounts: at(func(c transport.Conn) transport.Handler {
 			n := 0
 			return handlerFunc(func(op wsframe.Opcode, data []byte) {
 				if n++; n%7 == 0 {
@@ -125,7 +124,7 @@ func TestPausesLoseNothing(t *testing.T) {
 
 func TestCloseWhilePaused(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		r := opened()
 		c.write(append(frame(1, true, "pause"), frame(1, true, "never")...))
@@ -141,7 +140,7 @@ func TestCloseWhilePaused(t *testing.T) {
 // The close frame follows all queued frames and is the last one.
 func TestCloseIsLast(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		r := opened()
 		want := make([]string, 0, 101)
@@ -168,7 +167,7 @@ func TestCloseIsLast(t *testing.T) {
 // as well.
 func TestMessagesOfAMovedClient(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		r := opened()
 		r.conn.Close(wsframe.CodeRestart, "rebalance")
@@ -187,7 +186,7 @@ func TestMessagesOfAMovedClient(t *testing.T) {
 // A client that does not respond to a close frame is disconnected.
 func TestCloseWithoutAReply(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, Limits: socket.Limits{CloseWait: 50 * time.Millisecond}})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Limits: socket.Limits{CloseWait: 50 * time.Millisecond}})
 		c := dial(t, s)
 		opened().conn.Close(wsframe.CodeRestart, "")
 		c.expect("close 1012", "end")
@@ -196,8 +195,8 @@ func TestCloseWithoutAReply(t *testing.T) {
 }
 
 func TestIdle(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: []socket.Mount{{Path: "/socket", MountConfig: socket.MountConfig{IdleTimeout: 50 * time.Millisecond}}}})
+	onTransports(t, func(t *testing.T, e mode) {
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Mounts: []socket.Mount{{Path: "/socket", MountConfig: socket.MountConfig{IdleTimeout: 50 * time.Millisecond}}}})
 		unused := dial(t, s)
 		paused := dial(t, s)
 		a, b := opened(), opened()
@@ -212,12 +211,12 @@ func TestIdle(t *testing.T) {
 
 // A client that does not read is closed. The remaining clients are not affected.
 func TestSlowReader(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
+	onTransports(t, func(t *testing.T, e mode) {
 		const sockets, messages = 20, 600
 		var mu sync.Mutex
 		var conns []transport.Conn
 		s := start(t, socket.Options{
-			Engine: e.engine, Writer: e.writer,
+			Engine: e.engine, Writer: e.writer, TLS: e.tls,
 			Limits: socket.Limits{CloseWait: 50 * time.Millisecond},
 			Mounts: at(func(c transport.Conn) transport.Handler {
 				mu.Lock()
@@ -235,7 +234,7 @@ func TestSlowReader(t *testing.T) {
 			defer mu.Unlock()
 			return len(conns) == sockets
 		})
-		if err := clients[0].Conn.(*net.TCPConn).SetReadBuffer(32 << 10); err != nil {
+		if err := clients[0].tcp().SetReadBuffer(32 << 10); err != nil {
 			t.Fatal(err)
 		}
 		payload := strings.Repeat("x", 8<<10)
@@ -277,7 +276,7 @@ func TestSlowReader(t *testing.T) {
 // Clients that stop reading for a while receive all data in order afterwards.
 func TestStalledReadersCatchUp(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
-		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, Limits: socket.Limits{OutboxBytes: 64 << 20}})
+		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Limits: socket.Limits{OutboxBytes: 64 << 20}})
 		const sockets, messages = 6, 800
 		var clients []*client
 		var conns []transport.Conn
@@ -306,13 +305,17 @@ func TestStalledReadersCatchUp(t *testing.T) {
 func TestThousandsOfConnects(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		var opened, closed atomic.Int64
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: at(func(c transport.Conn) transport.Handler {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls, Mounts: at(func(c transport.Conn) transport.Handler {
 			opened.Add(1)
 			return &echo{conn: c, closed: func() { closed.Add(1) }}
 		})})
-		const workers, rounds = 8, 250
+		const workers = 8
+		rounds := int64(250)
+		if e.tls != nil {
+			rounds = 12 // handshakes are expensive
+		}
 		var wg sync.WaitGroup
-		for w := range workers {
+		for w := range int64(workers) {
 			wg.Go(func() {
 				for i := range rounds {
 					c := dial(t, s, frame(1, true, "early")...)
@@ -339,8 +342,8 @@ func TestThousandsOfConnects(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer})
+	onTransports(t, func(t *testing.T, e mode) {
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		clients := make([]*client, 100)
 		for i := range clients {
 			clients[i] = dial(t, s)
@@ -368,7 +371,7 @@ func TestAbort(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		abort := make(chan struct{})
 		s := start(t, socket.Options{
-			Engine: e.engine, Writer: e.writer, Abort: abort,
+			Engine: e.engine, Writer: e.writer, TLS: e.tls, Abort: abort,
 			Limits: socket.Limits{CloseWait: time.Hour},
 		})
 		c := dial(t, s)

@@ -1,0 +1,147 @@
+package socket
+
+import (
+	"bytes"
+	"errors"
+	"io"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+)
+
+func (l *loop) readAgain() {
+	if len(l.again) == 0 {
+		return
+	}
+	list := l.again
+	l.again, l.spare = l.spare[:0], nil
+	for _, c := range list {
+		c.mu.Lock()
+		readable := !c.parked && c.phase != gone
+		c.mu.Unlock()
+		if readable {
+			l.read(c)
+		}
+	}
+	clear(list)
+	l.spare = list
+}
+
+// read reads one buffer from a client. If the buffer is full, there may be more data,
+// which is read after the other connections.
+func (l *loop) read(c *nativeConn) {
+	for {
+		data, full, err := l.receive(c)
+		switch {
+		case errors.Is(err, unix.EINTR):
+			continue
+		case errors.Is(err, unix.EAGAIN):
+			return
+		case errors.Is(err, io.EOF):
+			l.end(c)
+			return
+		case err != nil:
+			l.finish(c)
+			return
+		}
+		l.bytes += int64(len(data))
+		if !l.input(c, data, false) {
+			return
+		}
+		if full {
+			l.again = append(l.again, c)
+			return
+		}
+		if !c.hangup { // everything is read, and new data causes an event
+			return
+		}
+	}
+}
+
+// receive reads from the socket once, and returns the plaintext. full reports that the read
+// filled the buffer.
+func (l *loop) receive(c *nativeConn) (data []byte, full bool, err error) {
+	if c.tls != nil && c.tls.Err() != nil {
+		return nil, false, c.tls.Err()
+	}
+	n, err := unix.Read(int(c.fd), l.buf)
+	switch {
+	case err != nil:
+		return nil, false, err
+	case n == 0:
+		return nil, false, io.EOF
+	case c.tls != nil:
+		return l.decrypt(c, l.buf[:n]), n == len(l.buf), nil
+	}
+	return l.buf[:n], n == len(l.buf), nil
+}
+
+// input parses data and delivers its messages. It reports whether to continue reading.
+// owned means that input may keep data.
+func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
+	limits := c.mount.limits()
+	var inflater *wsframe.Inflater
+	if c.deflate {
+		inflater = &l.inflater
+	}
+	for !c.inputDone {
+		m, rest, ok, err := c.decoder.Next(data, limits, inflater)
+		if err != nil {
+			l.refuse(c, err)
+			return true
+		}
+		if !ok {
+			return true
+		}
+		c.lastFrame.Store(l.now)
+		l.frames++
+		data = rest
+		switch {
+		case m.Op == wsframe.Close:
+			c.inputDone = true
+			c.peerClose(m.Payload)
+			l.attend(c)
+			return false // attend has already read the remaining data
+		case c.closedCalled:
+		case !c.deliver(m):
+			if !owned {
+				rest = bytes.Clone(rest)
+			}
+			c.unparsed = rest
+			return false
+		}
+	}
+	return true
+}
+
+// refuse closes a connection after a protocol error. Further data from the client is
+// read and dropped. If the socket were closed immediately, the kernel would send a
+// reset, and the client could lose the close frame.
+func (l *loop) refuse(c *nativeConn, err error) {
+	c.inputDone = true
+	code := wsframe.CodeProtocol
+	if e, ok := errors.AsType[*wsframe.Error](err); ok {
+		code = e.Code
+	}
+	c.mu.Lock()
+	c.shutdownWrite = true
+	if c.phase == open {
+		c.beginClose(phx.EndingOf(code), "")
+	}
+	c.mu.Unlock()
+	c.notifyClosed()
+}
+
+// end handles the end of the client's stream. If a close frame is still queued, it is
+// sent first.
+func (l *loop) end(c *nativeConn) {
+	c.mu.Lock()
+	c.peerDone = true
+	wait := c.phase == closing && !c.flushed() && !c.broken
+	c.mu.Unlock()
+	if !wait {
+		l.finish(c)
+	}
+}
