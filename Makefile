@@ -22,8 +22,8 @@ check: ## run the linters, and test load balancers, containers, documentation, m
 chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1 -run TestFaults"
 	$(go) test -tags e2e -count 1 -timeout 5h -v ./tests/chaos $(or $(ARGS),-length 30m -clients 200 -storm 10000)
 
-faults: ## test random faults in virtual time, about a second each: make faults SEEDS=5000 FIRST=1000
-	$(go) -C tests/cluster test -count 1 -timeout 24h -run 'Faults$$' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0)
+faults: ## test random faults in virtual time, up to a second each: make faults SEEDS=2000 FIRST=1000 RUN=Continuity
+	$(go) -C tests/cluster test -count 1 -timeout 24h -run '$(or $(RUN),Faults)' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0)
 
 kube: ## update a fleet in a Kubernetes cluster on this machine; the first build takes long
 	@.ci/kube $(ARGS)
