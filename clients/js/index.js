@@ -52,7 +52,7 @@ export function resume(channel, { since = null, onGap, onLoad } = {}) {
   // Not onMessage, so that the application can replace it.
   channel.trigger = (event, payload, ref, joinRef) => {
     const positioned = typeof ref === "string" && ref[1] === ":"; // the refs of replies are numbers
-    const binary = payload instanceof ArrayBuffer && !joinRef;
+    const binary = !joinRef && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
     mayJump ||= binary;
     if ((positioned || binary) && !channel.isJoined()) return; // of a join that was given up; the next one repeats it
     if (!positioned || advance(event, ref)) trigger.call(channel, event, payload, ref, joinRef);

@@ -78,6 +78,13 @@ var losses = []struct {
 	}},
 	{"a late reply reports a gap", oneSite, func(w *world, here, _ *site) { joinLate(w, here, 25, 10400*time.Millisecond) }},
 	{"a late reply has a replay", oneSite, func(w *world, here, _ *site) { joinLate(w, here, 2, 13*time.Second) }},
+	{"a late reply over long-poll has binary messages", oneSite, func(w *world, here, _ *site) {
+		p := here.openPage("longpoll", rooms...)
+		w.verify()
+		p.disconnect()
+		here.publish(rooms[0], "", true)
+		p.stallJoin(13 * time.Second)
+	}},
 	{"Redis and the routers return with older data", withRedis, func(w *world, here, _ *site) {
 		p, r := here.openPage("websocket", rooms...), here.openReader(rooms...)
 		w.verify()
