@@ -107,7 +107,7 @@ func (s *scene) send(t *rapid.T, kind, event, payload string) {
 	case "join":
 		joinRef = `"` + ref + `"`
 	case "stale":
-		if joinRef = `"stale"`; p.joined[topic] == "" || p.paused {
+		if joinRef = `"stale"`; p.joined[topic] == "" || !p.session.NoPending() {
 			return // there may be a reply, because the channel may have ended when it is handled
 		}
 	}
@@ -212,13 +212,23 @@ func (s *scene) deliver(b channel.Broadcast) {
 	s.read()
 	for i, p := range s.clients {
 		got := p.heard[b.Event]
-		if b.Topic == "b" && p.paused && got == 0 {
-			continue // its channel may have ended because of the decision about
+		if b.Topic == "b" && p.joining(b.Topic) && got == 0 {
+			continue // its channel may have ended because a new join replaces it
 		}
 		if got > 1 || want[i] != (got == 1) {
 			s.t.Fatalf("client %d heard %s %d times, and should: %v", p.id, b.Event, got, want[i])
 		}
 	}
+}
+
+// joining reports whether a join of the topic has no reply yet.
+func (p *player) joining(topic string) bool {
+	for ref, kind := range p.sent {
+		if kind == "join" && p.to[ref] == topic && p.answered[ref] == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *scene) lose(t *rapid.T) {
