@@ -57,6 +57,7 @@ func (s *Server) Run(tb testing.TB) {
 		args = append(args, "--save", "", "--replica-announce-ip", s.Host, "--cluster-announce-ip", s.Host)
 	}
 	cmd := exec.Command(path, append(args, s.Args...)...) //nolint:gosec,noctx // the tests choose the arguments, and stop the server by signals
+	cmd.SysProcAttr = attributes()
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		tb.Fatal(err)
