@@ -95,6 +95,7 @@ type Bridge struct {
 	outbox    outbox
 	groups    [ring.Groups]group
 	statusDue atomic.Bool
+	yield     atomic.Bool
 	wake      chan struct{} // capacity one
 	health    health
 	counts    counts
@@ -143,6 +144,10 @@ func (b *Bridge) SendLoss(group int) {
 	b.outbox.lose(group)
 	b.signal()
 }
+
+// Yield delays the next items by two round trips, so that those which another process of this
+// site has already queued arrive first.
+func (b *Bridge) Yield() { b.yield.Store(true) }
 
 // Receives reports whether this process receives the items of a group. If it does not, it will
 // soon. While the other sites are unreachable, the result is true.

@@ -60,6 +60,7 @@ type session struct {
 	fail      context.CancelCauseFunc
 	receivers sync.WaitGroup
 	begun     [ring.Groups]bool // groups with a receiver
+	roundTrip time.Duration     // of the last publish
 }
 
 // connect runs a session. It returns nil if ctx has ended and everything is sent.
@@ -170,6 +171,9 @@ func (s *session) finish(ctx context.Context) error {
 }
 
 func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
+	if s.yield.Swap(false) {
+		sleep(ctx, min(2*s.roundTrip+10*sendInterval, retryInterval))
+	}
 	if err := ctx.Err(); err != nil {
 		return false, err
 	}
@@ -211,8 +215,10 @@ func (s *session) publish(ctx context.Context, batch ...message) error {
 		s.counts.sentBytes.Add(uint64(len(data)))
 		commands[i] = s.client.B().Spublish().Channel(s.channel(m.group)).Message(rueidis.BinaryString(data)).Build()
 	}
+	began := time.Now()
 	if err := redis.DoAll(ctx, s.client, commands); err != nil {
 		return fmt.Errorf("publish: %w", err)
 	}
+	s.roundTrip = time.Since(began)
 	return nil
 }

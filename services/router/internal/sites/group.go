@@ -20,9 +20,10 @@ const (
 
 // group has the latest publishes of other sites to one group of topics.
 type group struct {
-	bytes    *atomic.Int64 // of all groups
-	refused  atomic.Bool   // a gap waits for the next tick
-	ordering sync.Mutex    // held while publishes are passed to the router
+	bytes     *atomic.Int64 // of all groups
+	refused   atomic.Bool   // a gap waits for the next tick
+	ordering  sync.Mutex    // held while publishes are passed to the router
+	positions positions     // guarded by ordering
 
 	mu   sync.Mutex // guards the fields below; the router may hold its locks
 	kept map[string][]kept

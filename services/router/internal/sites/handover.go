@@ -59,6 +59,7 @@ func (s *Sites) Complete(topic string) bool {
 // Adopt returns the latest publishes of other sites for a history that was handed over. It
 // returns false if some of them may be missing.
 func (s *Sites) Adopt(topic string) (recent []*meshv1.Publish, ok bool) {
+	s.c.Bridge.Yield()
 	return s.groups[ring.Group(topic)].recent(topic, time.Now())
 }
 
@@ -68,6 +69,10 @@ func (s *Sites) receive(p *meshv1.Publish) {
 	g := &s.groups[ring.Group(topic)]
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
+	if g.positions.overtaken(p, time.Now()) {
+		s.Refused(ring.Group(topic))
+		return
+	}
 	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
 	if needed && s.c.Store == nil {
 		g.keep(p, time.Now())

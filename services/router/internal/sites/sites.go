@@ -4,8 +4,9 @@
 // A router receives all topics from before it is ready until it stops. A gap is the only way
 // in which it misses a publish, and [Sites.Interrupted] handles each one: a broken subscription
 // or a missing number (package bridge), a sender that ends without a last status (senders.go),
-// and a publish that this site refuses. handover.go extends this to histories that move, and
-// store.go to histories in Redis. docs/decisions/0022-sites.md has the reasons.
+// and a publish that this site refuses or receives out of order. handover.go extends this to
+// histories that move, and store.go to histories in Redis.
+// docs/decisions/0022-sites.md has the reasons.
 package sites
 
 import (
@@ -28,6 +29,7 @@ const tickInterval = 250 * time.Millisecond
 type Bridge interface {
 	Send(group int, item *meshv1.SiteItem)
 	SendLoss(group int)
+	Yield()
 	Problem() string
 	Warn(f *adminv1.Finding)
 }

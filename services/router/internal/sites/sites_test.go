@@ -56,6 +56,7 @@ func (r *router) Self() cluster.Member {
 func (r *router) Members() []cluster.Member      { return append([]cluster.Member{r.Self()}, r.peers...) }
 func (r *router) Send(_ int, i *meshv1.SiteItem) { r.record(string(i.GetPublish().GetKey())) }
 func (r *router) SendLoss(int)                   { r.record("loss") }
+func (r *router) Yield()                         {}
 func (r *router) Problem() string                { return "" }
 func (r *router) Warn(f *adminv1.Finding)        { r.record(f.GetCheck()) }
 func (r *router) OwnedLately(string) bool        { return r.owns.Load() }
@@ -224,6 +225,22 @@ func TestFirstRouterOfASiteInvalidatesItsSeparateStore(t *testing.T) {
 		r.hear("us", "a", &meshv1.SiteStatus{Store: "theirs"})
 		if r.expect(t, 1, "invalidated gap"); before || !r.Ready() {
 			t.Errorf("ready before: %v, afterwards: %v", before, r.Ready())
+		}
+	})
+}
+
+func TestOvertakenPublishIsAGap(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := start(t, false)
+		r.owns.Store(true)
+		for _, c := range []struct {
+			site          string
+			epoch, offset uint64
+			want          string
+		}{{"us", 1, 8, "ordered"}, {"us", 1, 5, "gap"}, {"asia", 1, 6, "ordered"}, {"us", 3, 1, "ordered"}} {
+			p := &meshv1.Publish{Broadcast: &meshv1.Broadcast{Topic: "t", Epoch: c.epoch, Offset: c.offset}, Key: []byte("ordered")}
+			r.Receive(&meshv1.SiteMessage{Site: c.site, Items: []*meshv1.SiteItem{{Item: &meshv1.SiteItem_Publish{Publish: p}}}})
+			r.expect(t, 1, c.want)
 		}
 	})
 }
