@@ -1,0 +1,66 @@
+// Package reclaim returns the garbage of a burst of work to the operating system.
+//
+// Go lets the heap grow to twice the live data, and keeps that memory for later
+// allocations. After a wave of connects, half of the memory of a quiet process is unused.
+// A busy process needs this room, so it is left alone.
+package reclaim
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+const (
+	interval = time.Second
+	minBurst = 16 << 20 // bytes; less garbage is not worth a collection
+
+	// A process is quiet if it needs more than this number of intervals to allocate a burst.
+	quietIntervals = 60
+)
+
+// Run watches the heap until ctx ends. A process needs one call.
+func Run(ctx context.Context) error {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	var b burst
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		metrics.Read(samples)
+		if b.ended(samples[0].Value.Uint64(), samples[1].Value.Uint64()) {
+			runtime.GC() // a sync.Pool keeps its buffers for one collection
+			debug.FreeOSMemory()
+		}
+	}
+}
+
+// burst counts the allocations of busy intervals.
+type burst struct {
+	total uint64 // bytes that the process had allocated at the last call
+	bytes uint64
+	pause int // intervals until the next burst may end
+}
+
+// ended reports whether the last interval was quiet, and follows a burst that allocated at
+// least the size of the live data. It does so at most once in quietIntervals, so that
+// periodic work keeps its memory.
+func (b *burst) ended(total, live uint64) bool {
+	recent, enough := total-b.total, max(live, minBurst)
+	b.total, b.pause = total, max(b.pause-1, 0)
+	if recent > enough/quietIntervals {
+		b.bytes += recent
+		return false
+	}
+	if b.bytes < enough || b.pause > 0 {
+		return false
+	}
+	b.bytes, b.pause = 0, quietIntervals
+	return true
+}

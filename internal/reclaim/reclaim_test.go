@@ -1,0 +1,52 @@
+package reclaim
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+func TestOnlyTheEndOfABurstCausesACollection(t *testing.T) {
+	for name, test := range map[string]struct {
+		allocated []uint64 // megabytes in each interval, with 100 live ones
+		want      []int
+	}{
+		"heartbeats":      {slices.Repeat([]uint64{1}, 500), nil},
+		"steady load":     {slices.Repeat([]uint64{20}, 500), nil},
+		"small burst":     {[]uint64{50, 0, 0}, nil},
+		"wave":            {[]uint64{80, 80, 1, 0, 0}, []int{2}},
+		"periodic bursts": {slices.Repeat([]uint64{200, 0}, 70), []int{1, 61, 121}},
+	} {
+		var b burst
+		var got []int
+		total := uint64(0)
+		for i, n := range test.allocated {
+			if total += n << 20; b.ended(total, 100<<20) {
+				got = append(got, i)
+			}
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: collections in the intervals %v, want %v", name, got, test.want)
+		}
+	}
+}
+
+var garbage []byte
+
+func TestGarbageReturnsToTheSystem(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		garbage = make([]byte, 4*minBurst)
+		garbage = nil
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_ = Run(ctx)
+		var m runtime.MemStats
+		if runtime.ReadMemStats(&m); m.HeapSys-m.HeapReleased > minBurst {
+			t.Errorf("the heap keeps %d bytes", m.HeapSys-m.HeapReleased)
+		}
+	})
+}
