@@ -38,10 +38,9 @@ type Channel struct {
 	then func()       // called by the last release; set by
 	join *pendingJoin // nil after the reply to the join; belongs
 
-	state        atomic.Uint32
 	closePending atomic.Pointer[string] // the reason of a backend that closes the channel; the goroutine that clears this ends the channel
-	users        atomic.Int32           // relayed pushes without a reply, and 1 for the channel itself
-	leaving      bool                   // the end of the channel is in its mailbox
+	state        atomic.Uint32
+	users        atomic.Int32 // relayed pushes without a reply, and 1 for the channel itself
 }
 
 // extra is the state of channels with a handler, tokens or presence.
@@ -50,6 +49,7 @@ type extra struct {
 	admitted        atomic.Bool                 // the handler accepted the join or decides about pushes, so it has
 	replaceTimedOut atomic.Bool                 // the next join has waited too long, so the handler receives no more pushes
 	entered         atomic.Bool                 // the client receives the presence list; set while the hub has the channel in its topic
+	leaving         bool                        // the end of the channel is in its mailbox; owned by the goroutine with the turn
 	user            atomic.Pointer[string]      // that the handler returned for the join; nil for none
 	entry           atomic.Pointer[Presence]    // in the presence list, if the client can change it
 	expiry          *time.Timer                 // ends the channel when the decision of the handler expires; nil for never

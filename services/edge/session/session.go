@@ -193,7 +193,7 @@ func (s *Session) toChannel(c *Channel, event string, m phx.Message) {
 	switch {
 	case event == channel.EventJoin:
 		s.open(c.ns, c.name(), m, c)
-	case c.leaving || m.JoinRef != phx.Null && m.JoinRef != c.ref:
+	case c.extra != nil && c.extra.leaving || m.JoinRef != phx.Null && m.JoinRef != c.ref:
 		s.shared.counts.add(staleRef)
 	case event == channel.EventLeave:
 		s.leave(c, m)
@@ -263,7 +263,7 @@ func (s *Session) crash(c *Channel, m phx.Message) {
 // already ended.
 func (s *Session) finish(c *Channel, end func() bool, otherwise func()) {
 	if c.handlerDecides() {
-		c.leaving = true
+		c.extra.leaving = true
 		c.afterPendingPushes(func() {
 			if !end() {
 				s.shared.counts.add(unreplied)
