@@ -13,6 +13,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
+	"github.com/skein-mesh/skein/internal/reclaim"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -67,7 +68,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 		return err
 	}
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, tel, e)
+	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), tel, e)
 }
 
 // listen opens the edge's ports. An address that is empty opens none.
@@ -94,10 +95,13 @@ func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edg
 	if cfg.Demo {
 		deps.Page = page(cfg.ID)
 	}
+	if deps.Clients, err = cluster.ListenForClients(ctx, "listen", cfg.Listen); err != nil {
+		return edge.Deps{}, err
+	}
 	for _, l := range []struct {
 		to            *net.Listener
 		name, address string
-	}{{&deps.Clients, "listen", cfg.Listen}, {&deps.Admin, "admin", cfg.Admin}, {&deps.Agent, "agent", cfg.Agent}} {
+	}{{&deps.Admin, "admin", cfg.Admin}, {&deps.Agent, "agent", cfg.Agent}} {
 		if l.address == "" {
 			continue
 		}

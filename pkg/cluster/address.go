@@ -82,7 +82,19 @@ func CheckAddress(address string) error {
 // Listen opens the port of an option. If another process uses the port, the error names
 // the option to change.
 func Listen(ctx context.Context, option, address string) (net.Listener, error) {
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	return listen(ctx, new(net.ListenConfig), option, address)
+}
+
+// ListenForClients is [Listen] with cheaper connects: it turns off Go's keepalive probes,
+// which need four system calls, and Multipath TCP, whose clients then use TCP.
+func ListenForClients(ctx context.Context, option, address string) (net.Listener, error) {
+	config := &net.ListenConfig{KeepAlive: -1}
+	config.SetMultipathTCP(false)
+	return listen(ctx, config, option, address)
+}
+
+func listen(ctx context.Context, config *net.ListenConfig, option, address string) (net.Listener, error) {
+	listener, err := config.Listen(ctx, "tcp", address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("port %s is in use; stop the process that uses it, or choose another port with --%s HOST:PORT", address, option)

@@ -62,3 +62,17 @@ func TestHandshakesShareTheirBuffers(t *testing.T) {
 		}
 	})
 }
+
+// Go's listeners accept Multipath TCP if the kernel has it.
+func TestClientWithMultipathTCP(t *testing.T) {
+	var dialer net.Dialer
+	dialer.SetMultipathTCP(true)
+	conn, err := dialer.Dial("tcp", start(t, socket.Options{}).addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	c := upgrade(t, conn)
+	c.text("a")
+	c.expect("a")
+}

@@ -142,13 +142,16 @@ func detach(conn net.Conn) (int, error) {
 // how long. Without SO_SNDBUF, the buffer can grow to megabytes. Go's keepalive probes
 // are turned off, because the idle timeout already detects dead clients.
 func (n *native) tune(fd int, idle time.Duration) error {
+	timeout := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
+	if errors.Is(timeout, unix.ENOPROTOOPT) || errors.Is(timeout, unix.EOPNOTSUPP) {
+		timeout = nil // Multipath TCP lacks the option; the idle timeout still applies
+	}
 	return errors.Join(
 		os.NewSyscallError("set SO_SNDBUF",
 			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer))),
 		os.NewSyscallError("set SO_KEEPALIVE",
 			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)),
-		os.NewSyscallError("set TCP_USER_TIMEOUT",
-			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))),
+		os.NewSyscallError("set TCP_USER_TIMEOUT", timeout),
 	)
 }
 

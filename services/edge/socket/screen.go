@@ -217,12 +217,13 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 }
 
 // normalise removes everything from the request that package websocket does not need.
-// Otherwise the package copies every header into maps, accepts any extension that looks
+// Otherwise the package copies every header and parameter into maps, accepts any extension that looks
 // like compression, and reads only one line of each header.
 func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
 	h := &c.Request().Header
 	key := strings.Clone(c.Get(fiber.HeaderSecWebSocketKey))
 	h.Reset()
+	c.Request().URI().SetQueryString("")
 	h.Set(fiber.HeaderConnection, "Upgrade")
 	h.Set(fiber.HeaderUpgrade, "websocket")
 	h.Set(fiber.HeaderSecWebSocketVersion, "13")

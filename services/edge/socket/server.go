@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -212,6 +213,7 @@ func (s *Server) receive(conn net.Conn) {
 	s.accepted[g] = struct{}{}
 	s.mu.Unlock()
 	s.serving.Go(func() {
+		growStack()
 		if s.checkProxyHeader(g) {
 			_ = s.http.ServeConn(g) // errors are ignored: the client has disconnected or received an error response
 		}
@@ -226,6 +228,15 @@ func (s *Server) receive(conn net.Conn) {
 			s.load.connections.Add(-1)
 		}
 	})
+}
+
+// growStack gives a new goroutine the stack that a handshake needs, while the stack is
+// almost empty. Otherwise the runtime copies it several times, with all its frames.
+//
+//go:noinline
+func growStack() {
+	var frame [6 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // drain ends all requests and sockets. [Server.draining] is already set.
