@@ -64,16 +64,16 @@ func (s *Sites) Adopt(topic string) (recent []*meshv1.Publish, ok bool) {
 }
 
 // receive keeps a publish for a hand-over, and passes it to the router if that is responsible.
-func (s *Sites) receive(p *meshv1.Publish) {
+func (s *Sites) receive(p *meshv1.Publish, sender string) {
 	topic := p.GetBroadcast().GetTopic()
 	g := &s.groups[ring.Group(topic)]
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
-	if g.positions.overtaken(p, time.Now()) {
+	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
+	if needed && g.positions.overtaken(p, sender, time.Now()) {
 		s.Refused(ring.Group(topic))
 		return
 	}
-	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
 	if needed && s.c.Store == nil {
 		g.keep(p, time.Now())
 	}

@@ -13,29 +13,43 @@ const orderTime = 30 * time.Second
 // positions has the latest position that each site has sent for a topic. The previous owner of
 // a topic can reach the bridge later than the next one.
 type positions struct {
-	recent, earlier map[source]channel.Position
+	recent, earlier map[source]arrival
 	since           time.Time // when recent began
 }
 
 type source struct{ site, topic string }
 
-// overtaken reports whether a later publish of the same site has arrived before p.
-func (o *positions) overtaken(p *meshv1.Publish, now time.Time) bool {
-	b := p.GetBroadcast()
-	if b.GetEpoch() == 0 {
-		return false
+type arrival struct {
+	channel.Position
+	sender    string
+	published uint64 // the latest time of all publishes so far
+}
+
+// follows reports whether a was ordered after b. Different histories have no common order, so the
+// clocks of the site decide, unless one router has sent both.
+func (a arrival) follows(b arrival) bool {
+	if a.Epoch == b.Epoch && a.Epoch != 0 {
+		return a.Offset > b.Offset
 	}
+	return a.sender != b.sender && a.published > b.published
+}
+
+// overtaken reports whether a later publish of the same site has arrived before p.
+func (o *positions) overtaken(p *meshv1.Publish, sender string, now time.Time) bool {
+	b := p.GetBroadcast()
 	if now.Sub(o.since) > orderTime {
-		*o = positions{map[source]channel.Position{}, o.recent, now}
+		*o = positions{map[source]arrival{}, o.recent, now}
 	}
 	from := source{p.GetSite(), b.GetTopic()}
 	latest, ok := o.recent[from]
 	if !ok {
 		latest = o.earlier[from]
 	}
-	if latest.Epoch == b.GetEpoch() && latest.Offset > b.GetOffset() {
+	next := arrival{channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}, sender, b.GetPublishedUs()}
+	if latest.follows(next) {
 		return true
 	}
-	o.recent[from] = channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}
+	next.published = max(next.published, latest.published)
+	o.recent[from] = next
 	return false
 }

@@ -131,7 +131,7 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 	for _, item := range m.GetItems() {
 		if p := item.GetPublish(); p != nil {
 			p.Site = m.GetSite()
-			s.receive(p)
+			s.receive(p, m.GetSender())
 		}
 	}
 }

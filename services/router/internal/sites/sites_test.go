@@ -234,12 +234,15 @@ func TestOvertakenPublishIsAGap(t *testing.T) {
 		r := start(t, false)
 		r.owns.Store(true)
 		for _, c := range []struct {
-			site          string
-			epoch, offset uint64
-			want          string
-		}{{"us", 1, 8, "ordered"}, {"us", 1, 5, "gap"}, {"asia", 1, 6, "ordered"}, {"us", 3, 1, "ordered"}} {
-			p := &meshv1.Publish{Broadcast: &meshv1.Broadcast{Topic: "t", Epoch: c.epoch, Offset: c.offset}, Key: []byte("ordered")}
-			r.Receive(&meshv1.SiteMessage{Site: c.site, Items: []*meshv1.SiteItem{{Item: &meshv1.SiteItem_Publish{Publish: p}}}})
+			site, sender             string
+			epoch, offset, published uint64
+			want                     string
+		}{
+			{"us", "r2", 1, 8, 20, "ordered"}, {"us", "r1", 1, 5, 30, "gap"}, {"asia", "r1", 1, 6, 10, "ordered"},
+			{"us", "r2", 3, 1, 10, "ordered"}, {"us", "r1", 4, 1, 15, "gap"}, {"us", "r1", 0, 0, 15, "gap"}, {"us", "r3", 5, 1, 25, "ordered"},
+		} {
+			p := &meshv1.Publish{Broadcast: &meshv1.Broadcast{Topic: "t", Epoch: c.epoch, Offset: c.offset, PublishedUs: c.published}, Key: []byte("ordered")}
+			r.Receive(&meshv1.SiteMessage{Site: c.site, Sender: c.sender, Items: []*meshv1.SiteItem{{Item: &meshv1.SiteItem_Publish{Publish: p}}}})
 			r.expect(t, 1, c.want)
 		}
 	})
