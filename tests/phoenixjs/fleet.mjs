@@ -84,7 +84,8 @@ class Process {
  * Fleet is 3 routers, a presence instance and 2 edges, unless told otherwise.
  * config is the text of a YAML file that all processes read. edge has further flags
  * of the edges, member those of the routers and presence instances. With dashboard, each
- * presence instance serves one, at the address dashboard.
+ * presence instance serves one, at the address dashboard. With http, each router serves the
+ * HTTP API, at the address http.
  */
 export class Fleet {
   routers = [];
@@ -95,12 +96,14 @@ export class Fleet {
   #edgeFlags;
   #memberFlags;
   #dashboard;
+  #http;
 
-  constructor({ routers = 3, presence = 1, edges = 2, config = "", edge = [], member = [], dashboard = false } = {}) {
+  constructor({ routers = 3, presence = 1, edges = 2, config = "", edge = [], member = [], dashboard = false, http = false } = {}) {
     this.#sizes = { routers, presence, edges };
     this.#edgeFlags = edge;
     this.#memberFlags = member;
     this.#dashboard = dashboard;
+    this.#http = http;
     if (config) {
       const file = path.join(mkdtempSync(path.join(tmpdir(), "skein-config-")), "skein.yaml");
       writeFileSync(file, config);
@@ -112,7 +115,9 @@ export class Fleet {
     // Every router gets all seed addresses, so that each of them can be restarted.
     const gossip = await addresses(this.#sizes.routers);
     for (const [i, own] of gossip.entries()) {
-      await this.#member(this.routers, `router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), this.#config);
+      const [http] = this.#http ? await addresses(1) : [];
+      await this.#member(this.routers, `router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), [...this.#config, ...(http ? ["--http", http] : [])]);
+      this.routers.at(-1).http = http;
     }
     await Promise.all(this.routers.map((router) => router.ready()));
     for (const [i, own] of (await addresses(this.#sizes.presence)).entries()) {
