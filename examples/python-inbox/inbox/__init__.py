@@ -1,0 +1,1 @@
+"""A support inbox with Flask, SQLite and Skein."""

@@ -1,0 +1,2 @@
+// Package inbox tests examples/python-inbox, and the guide that quotes it.
+package inbox
