@@ -144,8 +144,8 @@ func (*codec) Unmarshal(text []byte, v any) error {
 	case *routerv1.PublishBatchRequest:
 		text, err = wrapPayloads(text)
 	}
-	if err == nil {
-		err = protojson.Unmarshal(text, request)
+	if err == nil && protojson.Unmarshal(text, request) != nil {
+		err = protojson.Unmarshal(quoteIDs(text), request) // most requests do not need this pass
 	}
 	if err != nil {
 		return fmt.Errorf("body: %s", plain(cmp.Or(checkSyntax(body), err)))

@@ -33,12 +33,13 @@ type backend struct {
 	mu      sync.Mutex // guards the fields below
 	request any
 	header  metadata.MD
+	caller  string
 }
 
 func (b *backend) record(ctx context.Context, req any) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.request = req
+	b.request, b.caller = req, rpc.Caller(ctx)
 	b.header, _ = metadata.FromIncomingContext(ctx)
 	return b.fails
 }

@@ -88,6 +88,7 @@ type Services struct {
 // Host header of a request must be in tel.Hosts, see package hostcheck.
 func New(listener net.Listener, services Services, tel *telemetry.Telemetry, access Access, options ...grpc.ServerOption) (*Server, error) {
 	s := &Server{listener: listener, memory: bufconn.Listen(memorySize), log: tel.Log}
+	options = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(restoreAddress)}, options...)
 	// All callers share one connection, so a limit of streams per connection would
 	// affect all of them.
 	s.grpc = rpc.NewServer(tel, tel.Log, append(options, grpc.MaxConcurrentStreams(math.MaxUint32))...)
@@ -119,6 +120,7 @@ func newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newCodec(lines())),
 		runtime.WithMarshalerOption(eventStream, newCodec(events())),
 		runtime.WithIncomingHeaderMatcher(traceHeader),
+		runtime.WithMetadata(sendAddress),
 		runtime.WithOutgoingHeaderMatcher(noHeader),
 		runtime.WithOutgoingTrailerMatcher(noHeader),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {

@@ -134,7 +134,7 @@ func TestInvalidRequests(t *testing.T) {
 		"invalid UTF-8":                  {"POST", "/v1/publish", "{\"topic\":\"\xff\"}", 400, codes.InvalidArgument, "UTF-8", nil},
 		"batch of strings":               {"POST", "/v1/publish/batch", `{"messages":["a"]}`, 400, codes.InvalidArgument, "body: ", nil},
 		"payload in a batch is a number": {"POST", "/v1/publish/batch", `{"messages":[{"payload":1}]}`, 400, codes.InvalidArgument, "payload: must be", nil},
-		"user is a number":               {"POST", "/v1/disconnect", `{"user":1}`, 400, codes.InvalidArgument, "body: ", nil},
+		"user is a fraction":             {"POST", "/v1/disconnect", `{"user":1.5}`, 400, codes.InvalidArgument, "body: ", nil},
 		"too large":                      {"POST", "/v1/publish", large, 413, codes.ResourceExhausted, "8388608 bytes", nil},
 		"unknown path":                   {"GET", "/v1/nothing", "", 404, codes.NotFound, "/openapi.json", nil},
 		"wrong method":                   {"GET", "/v1/publish", "", 405, codes.Unimplemented, "does not allow the method GET", nil},
@@ -213,6 +213,16 @@ func TestForwardedHeaders(t *testing.T) {
 		if strings.Contains(key, "asked") || strings.Contains(key, "cookie") || key == "accept" || key == "grpcgateway-accept" {
 			t.Errorf("forwarded %s", key)
 		}
+	}
+}
+
+func TestAuditLogHasTheAddressOfTheCaller(t *testing.T) {
+	b := &backend{}
+	serve(t, b).call(t, "POST", "/v1/disconnect", `{}`, "Grpc-Metadata-Skein-Http-Address", "192.0.2.1:1", "X-Forwarded-For", "192.0.2.1")
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !strings.HasPrefix(b.caller, "127.0.0.1:") {
+		t.Errorf("the caller is %q", b.caller)
 	}
 }
 
