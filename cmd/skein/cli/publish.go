@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -19,7 +20,7 @@ import (
 const maxPayload = 8 << 20
 
 func (a *app) publishCommand() *cobra.Command {
-	binary, key := false, ""
+	binary, options := false, &routerv1.PublishRequest{}
 	cmd := &cobra.Command{
 		Use:   "publish TOPIC EVENT [JSON]",
 		Short: "Publish a message to a topic",
@@ -32,12 +33,15 @@ func (a *app) publishCommand() *cobra.Command {
 			if err != nil {
 				return usageError{cmd.CommandPath(), err}
 			}
-			message.IdempotencyKey = key
+			proto.Merge(message, options)
 			return a.publish(cmd, message)
 		},
 	}
 	cmd.Flags().BoolVar(&binary, "binary", false, "send the payload unchanged as binary data")
-	cmd.Flags().StringVar(&key, "idempotency-key", "", "publish the message only if the history of the topic has none with this key")
+	cmd.Flags().StringVar(&options.IdempotencyKey, "idempotency-key", "", "publish the message only if the history of the topic has none with this key")
+	cmd.Flags().StringVar(&options.ExcludeUser, "exclude-user", "", "user whose channels do not receive the message")
+	cmd.Flags().StringVar(&options.ExcludeConnectionId, "exclude-connection-id", "", "socket that does not receive the message, as skein conns lists it")
+	cmd.Flags().BoolVar(&options.SkipHistory, "skip-history", false, "send the message only to the current subscribers, and do not store it")
 	return cmd
 }
 
