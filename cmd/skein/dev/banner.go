@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/display"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
@@ -49,9 +51,14 @@ func banner(cfg *Config, n *network, program string) string {
 	return b.String()
 }
 
-// commands work in a second terminal as they are printed.
+// commands work in a second terminal as they are printed, unless they say what is missing.
 func commands(cfg *Config, n *network) []string {
+	// Without rooms, the user has a configuration that the usual commands would ignore.
+	hasRooms := len(cfg.Namespaces) == 0 || slices.ContainsFunc(cfg.Namespaces, func(n namespace.Namespace) bool { return n.Match("room:lobby") })
 	if cfg.GRPC == "" {
+		if !hasRooms {
+			return []string{fmt.Sprintf("doctor   # first add --grpc %s --presence-grpc %s to this process", usualGRPC, usualPresenceGRPC)}
+		}
 		return []string{fmt.Sprintf("dev --grpc %s --presence-grpc %s   # also opens the ports that the other commands use", usualGRPC, usualPresenceGRPC)}
 	}
 	router := flag("--router", n.router.address, usualGRPC)
@@ -59,6 +66,9 @@ func commands(cfg *Config, n *network) []string {
 		"tail 'room:*'" + router,
 		`publish room:lobby message '{"text": "Hello from a backend"}'` + router,
 		"topic room:lobby" + router,
+	}
+	if !hasRooms {
+		list = []string{"tail '*'" + router, "conns" + router}
 	}
 	if cfg.PresenceGRPC != "" {
 		list = append(list, "top"+router+flag("--presence", n.presence.address, usualPresenceGRPC))

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/bench"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -173,12 +174,18 @@ func TestStoppedBeforeItIsReady(t *testing.T) {
 func TestBanner(t *testing.T) {
 	t.Parallel()
 	const program = "bin/skein"
+	tickets := func(cfg Config) Config {
+		cfg.Namespaces = []namespace.Namespace{{Topics: "ticket:*"}}
+		return cfg
+	}
 	address := func(a string) net.Listener { return fakeListener{addr: tcp(t, a)} }
 	n := &network{clients: address("0.0.0.0:4000"), router: port{address: usualGRPC}, presence: port{address: "127.0.0.1:6001"}}
 	for name, c := range map[string]struct {
 		cfg           Config
 		want, without []string
 	}{
+		"without rooms":           {tickets(Config{GRPC: usualGRPC}), []string{"bin/skein tail '*'\n"}, []string{"room:"}},
+		"without rooms and ports": {tickets(Config{}), []string{"add --grpc"}, []string{"skein dev"}},
 		"only the public port": {
 			Config{Demo: true},
 			[]string{"Demo       http://localhost:4000 ", "bin/skein dev --grpc 127.0.0.1:5000 --presence-grpc 127.0.0.1:6000 "},
