@@ -25,7 +25,7 @@ type fanout struct {
 	disordered int
 	foreign    int
 	latency    *hdrhistogram.Histogram
-	last       time.Time // of the latest delivery
+	last       time.Duration // of the latest delivery
 }
 
 func newFanout(o FanoutOptions) *fanout {
@@ -69,7 +69,7 @@ func (f *fanout) delivery(c *conn, payload []byte, now time.Duration) bool {
 	case inOrder:
 	}
 	f.got++
-	f.last = time.Now()
+	f.last = now
 	record(f.latency, now-s.sent)
 	return true
 }
@@ -106,7 +106,7 @@ func (f *fanout) result(conns []*conn, o FanoutOptions, publishing, whole time.D
 		r.Published += ok
 		r.Refused += bad
 		r.Unanswered += sent - ok - bad
-		acknowledged.Merge(p.latency)
+		p.recordWaits(acknowledged)
 	}
 	for _, c := range conns {
 		for i, p := range f.byTopic[c.topic] {
@@ -207,7 +207,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 	if err != nil {
 		return err
 	}
-	result.Fanout = r.fanout.result(r.loop.conns, o, ended.Sub(began), r.fanout.last.Sub(began))
+	result.Fanout = r.fanout.result(r.loop.conns, o, ended.Sub(began), r.began.Add(r.fanout.last).Sub(began))
 	r.finish(result, target, self, r.fanout.got)
 	for _, p := range r.fanout.publishers {
 		if err := p.err(); err != nil && result.Problem == "" {

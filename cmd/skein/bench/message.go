@@ -85,6 +85,13 @@ func appendPush(dst []byte, topic string, s stamp, size int) []byte {
 	return append(appendPayload(dst, s, size), ']')
 }
 
+// acceptedPush recognizes the usual reply to a push. A JSON parser would take as long as
+// the server needs for the whole push.
+func acceptedPush(b []byte) (seq uint64, ok bool) {
+	seq, rest, ok := number(b, `["1","`)
+	return seq, ok && bytes.HasSuffix(rest, []byte(`","phx_reply",{"response":{},"status":"ok"}]`))
+}
+
 // message is a decoded message of the protocol.
 type message struct {
 	joinRef, ref, topic, event string

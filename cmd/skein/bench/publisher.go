@@ -31,16 +31,15 @@ type publisher struct {
 
 	mu       sync.Mutex // guards the fields below
 	outcomes []outcome
-	sent     []time.Duration // times since the run began
+	times    []time.Duration // of a waiting message: when it was sent; otherwise how long it waited
 	inFlight int
 	accepted int
 	refused  int
-	latency  *hdrhistogram.Histogram // until the acknowledgement, in microseconds
 	failed   error
 }
 
 func newPublisher(topic int, index uint32, size int) *publisher {
-	return &publisher{topic: topic, index: index, size: size, latency: newHistogram()}
+	return &publisher{topic: topic, index: index, size: size}
 }
 
 // newHistogram returns a histogram for 1 microsecond to 10 minutes with three digits.
@@ -57,7 +56,7 @@ func (p *publisher) begin(now time.Duration) stamp {
 	defer p.mu.Unlock()
 	seq := uint32(len(p.outcomes))
 	p.outcomes = append(p.outcomes, waiting)
-	p.sent = append(p.sent, now)
+	p.times = append(p.times, now)
 	p.inFlight++
 	return stamp{p.index, seq, now}
 }
@@ -80,13 +79,24 @@ func (p *publisher) end(seq uint64, ok bool, now time.Duration) {
 		return
 	}
 	p.inFlight--
-	record(p.latency, now-p.sent[seq])
+	p.times[seq] = now - p.times[seq]
 	if ok {
 		p.outcomes[seq] = accepted
 		p.accepted++
 	} else {
 		p.outcomes[seq] = refused
 		p.refused++
+	}
+}
+
+// recordWaits adds the times until the replies to h.
+func (p *publisher) recordWaits(h *hdrhistogram.Histogram) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for seq, o := range p.outcomes {
+		if o != waiting {
+			record(h, p.times[seq])
+		}
 	}
 }
 

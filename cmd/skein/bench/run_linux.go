@@ -84,6 +84,10 @@ func (r *run) message(c *conn, f frame) error {
 	if r.fanout != nil && r.fanout.delivery(c, f.payload, r.loop.now) {
 		return nil
 	}
+	if seq, ok := acceptedPush(f.payload); ok && c.pub != nil {
+		c.pub.end(seq, true, r.loop.now)
+		return nil
+	}
 	if r.users != nil {
 		if taken, err := r.users.take(c, f.payload); taken || err != nil {
 			return err
