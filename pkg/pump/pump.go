@@ -5,9 +5,10 @@
 // other: if two peers stopped receiving while they send, flow control would block both
 // forever.
 //
-// The sender packs all queued items into one message. A stream with little traffic
-// therefore has no additional latency, and a busy stream sends few, large messages, one
-// or two milliseconds apart. Both ends send a heartbeat every [HeartbeatInterval]. If nothing
+// The sender never waits for more items. It packs all queued items into one message, so
+// messages grow only while the sender is busy, or waits for a core or for the peer.
+//
+// Both ends send a heartbeat every [HeartbeatInterval]. If nothing
 // was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
 package pump
 
@@ -52,7 +53,9 @@ type Stream[Item, Out, In any] struct {
 	Cut       func([]Item) int   // returns how many of the first items may be in the same message, at least one; nil for all
 	Heartbeat func() *Out        // returns a heartbeat message
 	Handle    func(*In) error    // called by the receiver for one message at a time; an error ends the stream
-	Linger    bool               // while the stream is busy, wait briefly for more items before sending
+
+	// Deprecated: Linger has no effect. A busy stream combines items without waiting.
+	Linger bool
 }
 
 // Client opens a stream and runs it until ctx ends, the stream breaks or Handle fails.
@@ -134,7 +137,6 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 		}
 	}
 	var items []Item
-	var pace linger
 	for {
 		select {
 		case <-ctx.Done():
@@ -148,11 +150,6 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 			continue
 		case <-s.Queue.Ready():
 		}
-		if s.Linger {
-			if err := pace.pause(ctx, received); err != nil {
-				return err
-			}
-		}
 		items = s.Queue.Take(items)
 		for rest := items; len(rest) > 0; {
 			n := s.chunk(rest)
@@ -160,9 +157,6 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 				return failed()
 			}
 			rest = rest[n:]
-		}
-		if s.Linger {
-			pace.sent(time.Now(), len(items))
 		}
 	}
 }

@@ -112,7 +112,6 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return &meshv1.AttachRequest{Heartbeat: true, Received: p.received.Load()}
 		},
 		Handle: func(m *meshv1.AttachResponse) error { return r.handle(callCtx, m) },
-		Linger: true, // each message causes a response, so the router can combine its messages, too
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
 	l.uplink.core.detached(p, &r.fx)
 	l.uplink.apply(&r.fx, l.local)
