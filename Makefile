@@ -1,13 +1,13 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test check chaos faults kube build bench gen lint fuzz race clean e2e web release images
+.PHONY: help dev test check chaos faults kube build bench bench-fleet gen lint fuzz race clean e2e web release images
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z0-9]+:.*## /{printf "  make %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 dev: ## build, and run a complete fleet in one process on http://127.0.0.1:4000
 	@.ci/build skein
@@ -52,11 +52,14 @@ e2e: build ## run only the tests with real processes: make e2e ARGS="-run TestPh
 fuzz: ## run every fuzz target for the given time: make fuzz TIME=1m
 	@.ci/fuzz $(or $(TIME),10s)
 
-bench: build ## run the Go benchmarks, then load tests with real processes
-	@.ci/bench
+bench: build ## compare Skein with uWebSockets: make bench ROWS='rooms|tls' ARGS="-runs 3 -before FOLDER"
+	@.ci/bench load $(ARGS)
+
+bench-fleet: build ## compare fleets with 24,000 and 240,000 sockets; needs 10 GB of memory
+	@.ci/bench fleet $(ARGS)
 
 gen: ## regenerate the Go code of proto/, docs/configuration.md and deploy/kubernetes
 	@.ci/gen
 
 clean: ## remove all build results and installed npm packages
-	rm -rf bin dist {web,.ci/tools,clients/*,examples/*,tests/*}/node_modules
+	rm -rf bin dist {web,.ci/tools,clients/*,examples/*,tests/*,tests/bench/uws}/node_modules

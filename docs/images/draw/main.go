@@ -3,10 +3,13 @@
 // installed, because compiling the plotting library takes long.
 //
 //	skein rebalance simulate --scenario roll -o json | go run ./docs/images/draw >roll.svg
+//
+// With -lines, it draws any [Picture], such as those of .ci/bench plots.
 package main
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -15,10 +18,24 @@ import (
 )
 
 func main() {
-	if err := drawRun(os.Stdin, os.Stdout); err != nil {
+	lines := flag.Bool("lines", false, "read a title, labels and lines instead of a simulated run")
+	flag.Parse()
+	convert := drawRun
+	if *lines {
+		convert = drawLines
+	}
+	if err := convert(os.Stdin, os.Stdout); err != nil {
 		fmt.Fprintf(os.Stderr, "draw: %v\n", err)
 		os.Exit(1)
 	}
+}
+
+func drawLines(in io.Reader, out io.Writer) error {
+	var p Picture
+	if err := json.NewDecoder(in).Decode(&p); err != nil { //nolint:musttag // the names of the fields are the format
+		return fmt.Errorf("read the lines: %w", err)
+	}
+	return p.SVG(out)
 }
 
 // drawRun reads a [simulate.Result] as JSON and writes its picture.

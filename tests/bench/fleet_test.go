@@ -1,0 +1,89 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+var largeFleet = flag.Int("sockets", 240_000, "number of sockets of the large fleet")
+
+const (
+	smallFleet     = 24_000
+	socketsPerEdge = 8000
+)
+
+func TestFleet(t *testing.T) {
+	var columns []column
+	for _, sockets := range []int{*largeFleet, smallFleet} {
+		c := column{name: fmt.Sprint(sockets, " sockets")}
+		t.Run(fmt.Sprint(sockets), func(t *testing.T) { c.runs = append(c.runs, fleet(t, sockets)) })
+		columns = append(columns, c)
+	}
+	printHead(columns)
+	printRows("fleet", columns)
+}
+
+// fleet connects clients to topics with 100 subscribers on all edges, broadcasts, and kills
+// an edge and a router. After each failure, a broadcast must reach every client.
+func fleet(t *testing.T, sockets int) []figure {
+	const rounds = 5
+	edges := max(2, sockets/socketsPerEdge)
+	s := skein(t).start(t, setup{edges: edges, routers: 3, flags: []string{"--idle-timeout", "1h"}})
+	call := overGRPC(t, s)
+	var a *audience
+	join := s.measure(t, sockets, func() {
+		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 100, Joins: 1, Concurrency: 64})
+	})
+	delivery := s.measure(t, rounds*sockets, func() { a.broadcast(t, rounds, call) })
+
+	before := a.counts(t)
+	edgeLost := seconds(func() {
+		s.edges[0].Kill(t)
+		a.await(t, "the clients of the edge have joined again", func(n counts) bool {
+			return n.Interrupted >= before.Interrupted+sockets/edges && a.complete(n)
+		})
+	})
+	a.broadcast(t, 1, call)
+
+	before = a.counts(t)
+	routerLost := seconds(func() {
+		s.routers[2].Kill(t)
+		a.publish(t, 1, retrying(call))
+		a.await(t, "each client has the broadcast or has joined again", func(n counts) bool {
+			return n.Delivered+n.Interrupted >= before.Delivered+before.Interrupted+sockets && a.complete(n)
+		})
+	})
+	a.broadcast(t, 1, call)
+	return []figure{
+		{"edges", float64(edges), target{}},
+		{"CPU per connect and join, us", join.micros, atMost(1.3)},
+		{"connects/s", join.perSecond, target{}},
+		{"memory per socket, KB", join.kilobytes, atMost(1.3)},
+		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
+		{"killed edge: all joined again, s", edgeLost, target{}},
+		{"killed router: all topics deliver, s", routerLost, target{}},
+		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
+	}
+}
+
+// retrying repeats publishes whose topic has no owner.
+func retrying(call backend) backend {
+	return func(ctx context.Context, topic, payload string) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		for {
+			if err := call(ctx, topic, payload); status.Code(err) != codes.Unavailable {
+				return err
+			}
+			<-time.After(100 * time.Millisecond)
+		}
+	}
+}

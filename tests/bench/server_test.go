@@ -1,0 +1,124 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	ps "github.com/shirou/gopsutil/v4/process"
+
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+// setup describes the server that a load needs. uWebSockets uses only the certificate.
+type setup struct {
+	edges, routers int    // at least one
+	cert, key      string // files; empty without TLS
+	flags          []string
+}
+
+// server is a running fleet, or uWebSockets as its only edge.
+type server struct {
+	edges, routers []*process.Process
+	listen         []string // of each edge
+	grpc, http     string   // for backends; uWebSockets has no gRPC
+}
+
+// contender is one column of the results.
+type contender struct {
+	name   string
+	folder string // with the programs of Skein; empty for uWebSockets
+}
+
+func (c contender) start(t *testing.T, want setup) *server {
+	t.Helper()
+	if c.folder == "" {
+		return startPeer(t, want)
+	}
+	s := &server{}
+	var join []string
+	for i := range max(want.routers, 1) {
+		id, a := fmt.Sprint("router-", i), process.Addresses(t, 4)
+		args := append([]string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3]}, join...)
+		if i == 0 {
+			s.grpc, s.http, join = a[1], a[2], []string{"--join", a[3]}
+		}
+		s.routers = append(s.routers, process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...))
+		s.routers[i].Start(t)
+	}
+	for i := range max(want.edges, 1) {
+		id, a := fmt.Sprint("edge-", i), process.Addresses(t, 2)
+		args := append([]string{
+			"--id", id, "--admin", a[0], "--listen", a[1], "--agent", "", "--routers", s.grpc,
+			"--public-tls-cert", want.cert, "--public-tls-key", want.key,
+		}, want.flags...)
+		s.listen = append(s.listen, a[1])
+		s.edges = append(s.edges, process.New(t, id, filepath.Join(c.folder, "skein-edge"), a[0], args...))
+		s.edges[i].Start(t)
+	}
+	return s
+}
+
+func startPeer(t *testing.T, want setup) *server {
+	t.Helper()
+	folder, a := filepath.Join(process.Root(), "tests/bench/uws"), process.Addresses(t, 1)
+	p := process.New(t, "uws", filepath.Join(folder, "node_modules/.bin/bun"), "", "server.mjs", a[0], want.cert, want.key)
+	p.In(folder).With("DO_NOT_TRACK=1").Launch(t) // Bun would upload reports of crashes
+	process.Eventually(t, time.Minute, "uWebSockets listens", func() bool {
+		p.Alive(t)
+		return strings.Contains(p.Output.String(), "listening")
+	})
+	return &server{edges: []*process.Process{p}, listen: a, http: a[0]}
+}
+
+// pids returns all processes in the format of skein bench.
+func (s *server) pids() (list []string) {
+	for _, p := range slices.Concat(s.edges, s.routers) {
+		list = append(list, fmt.Sprint(p.ID, "=", p.Cmd.Process.Pid))
+	}
+	return list
+}
+
+// cost is what all processes of a server need for one operation.
+type cost struct{ micros, kilobytes, perSecond float64 }
+
+// measure returns the cost of work, which consists of a number of operations.
+func (s *server) measure(t *testing.T, operations int, work func()) cost {
+	t.Helper()
+	cpu, rss := s.usage(t)
+	took := seconds(work)
+	cpuAfter, rssAfter := s.usage(t)
+	n := float64(operations)
+	return cost{(cpuAfter - cpu) * 1e6 / n, (rssAfter - rss) / 1e3 / n, n / took}
+}
+
+func (s *server) usage(t *testing.T) (cpuSeconds, rssBytes float64) {
+	t.Helper()
+	for _, p := range slices.Concat(s.edges, s.routers) {
+		running := &ps.Process{Pid: int32(p.Cmd.Process.Pid)}
+		times, err := running.Times()
+		check(t, err)
+		memory, err := running.MemoryInfo()
+		check(t, err)
+		cpuSeconds, rssBytes = cpuSeconds+times.User+times.System, rssBytes+float64(memory.RSS)
+	}
+	return cpuSeconds, rssBytes
+}
+
+func seconds(work func()) float64 {
+	began := time.Now()
+	work()
+	return time.Since(began).Seconds()
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

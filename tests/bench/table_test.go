@@ -1,0 +1,222 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/cmd/skein/bench"
+	"github.com/skein-mesh/skein/pkg/tlsfiles/tlstest"
+	"github.com/skein-mesh/skein/tests/process"
+)
+
+const (
+	payloadBytes = 128
+	idleSockets  = 10_000
+)
+
+var (
+	before    = flag.String("before", "", "folders with other builds of the programs, separated by colons; each gets a column")
+	runs      = flag.Int("runs", 1, "number of runs of each row; the table has their medians")
+	duration  = flag.Duration("duration", 5*time.Second, "time for which sockets publish")
+	asClients = flag.Bool("clients", false, "run as a child process with clients")
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if !*asClients {
+		m.Run()
+	} else if err := serveClients(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// load starts a server and measures it. It returns nil if it does not apply to the server.
+type load func(*testing.T, contender) []figure
+
+func TestTable(t *testing.T) {
+	printHead(columnsOf(contenders(t)))
+	for _, row := range []struct {
+		name string
+		load load
+	}{
+		{"rooms", rooms(2000)},
+		{"broadcast", broadcast},
+		{"burst", burst},
+		{"topics", topics},
+		{"grpc", grpcPublishes},
+		{"http", httpPublishes},
+		{"connect", connects},
+		{"edges", manyEdges},
+		{"token", withToken},
+		{"tls", withTLS},
+	} {
+		t.Run(row.name, func(t *testing.T) { printRows(row.name, compare(t, row.load)) })
+	}
+}
+
+func skein(t *testing.T) contender {
+	t.Helper()
+	return contender{"Skein", filepath.Dir(process.Built(t, "skein-edge"))}
+}
+
+func contenders(t *testing.T) []contender {
+	t.Helper()
+	list := []contender{skein(t)}
+	for _, folder := range filepath.SplitList(*before) {
+		if !filepath.IsAbs(folder) {
+			folder = filepath.Join(process.Root(), folder)
+		}
+		list = append(list, contender{"before", folder})
+	}
+	return append(list, contender{name: "uWebSockets"})
+}
+
+func columnsOf(list []contender) []column {
+	columns := make([]column, len(list))
+	for i, c := range list {
+		columns[i].name = c.name
+	}
+	return columns
+}
+
+// compare lets the servers take turns, so that a slow phase of the machine affects all.
+func compare(t *testing.T, measure load) []column {
+	list := contenders(t)
+	columns := columnsOf(list)
+	for range *runs {
+		for i, c := range list {
+			t.Run(c.name, func(t *testing.T) {
+				if figures := measure(t, c); figures != nil {
+					columns[i].runs = append(columns[i].runs, figures)
+				}
+			})
+		}
+	}
+	return columns
+}
+
+func rooms(rate float64) load {
+	return func(t *testing.T, c contender) []figure {
+		f, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
+		return []figure{
+			{"latency p50, ms", f.Latency.P50, atMost(3)},
+			{"latency p99, ms", f.Latency.P99, atMost(2.5)},
+			{"CPU per delivery, us", cpu, atMost(1.4)},
+		}
+	}
+}
+
+func broadcast(t *testing.T, c contender) []figure {
+	_, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 1, Window: 64, Rate: 50})
+	return []figure{{"CPU per delivery, us", cpu, atMost(0.8)}}
+}
+
+func burst(t *testing.T, c contender) []figure {
+	f, _ := fanOut(t, c, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 8, Window: 64})
+	return []figure{{"deliveries/s", f.DeliveriesPerSecond, atLeast(2)}}
+}
+
+func topics(t *testing.T, c contender) []figure {
+	f, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 2000, Sockets: 1, Publishers: 2000, Window: 1})
+	return []figure{{"messages/s", f.DeliveriesPerSecond, atLeast(1)}, {"CPU per message, us", cpu, target{}}}
+}
+
+// fanOut runs skein bench fanout.
+func fanOut(t *testing.T, c contender, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
+	s, usual := c.start(t, setup{}), bench.DefaultFanout()
+	o.Common, o.Via, o.Grace = usual.Common, usual.Via, usual.Grace
+	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, *duration
+	report, err := bench.FanOut(t.Context(), o, nil)
+	check(t, err)
+	return report.Target.Fanout, costOf(t, report).micros
+}
+
+func costOf(t *testing.T, report *bench.Report) (sum cost) {
+	t.Helper()
+	t.Log(report.Text()...)
+	if problem := report.Failed(); problem != "" {
+		t.Fatal(problem)
+	}
+	for _, p := range report.Target.Processes {
+		sum.micros += p.CPUMicrosPerOperation
+		sum.kilobytes += p.BytesPerSocket / 1e3
+	}
+	return sum
+}
+
+func grpcPublishes(t *testing.T, c contender) []figure {
+	if c.folder == "" {
+		return nil
+	}
+	s := c.start(t, setup{})
+	return publishes(t, s, overGRPC(t, s))
+}
+
+func httpPublishes(t *testing.T, c contender) []figure {
+	s := c.start(t, setup{})
+	return publishes(t, s, overHTTP(t, s))
+}
+
+func publishes(t *testing.T, s *server, call backend) []figure {
+	const sockets, rounds = 2000, 15
+	a := connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 1, Joins: 1, Concurrency: 64})
+	each := s.measure(t, sockets*rounds, func() { a.broadcast(t, rounds, call) })
+	return []figure{{"publishes/s", each.perSecond, target{}}, {"CPU per publish, us", each.micros, target{}}}
+}
+
+func connects(t *testing.T, c contender) []figure {
+	each := join(t, c.start(t, setup{}), 64)
+	return []figure{{"CPU per connect and join, us", each.micros, atMost(1.6)}, {"memory per socket, KB", each.kilobytes, atMost(0.8)}}
+}
+
+// manyEdges spreads the same clients over one edge and over eight.
+func manyEdges(t *testing.T, c contender) (figures []figure) {
+	if c.folder == "" {
+		return nil
+	}
+	for _, edges := range []int{1, 8} {
+		f := figure{name: fmt.Sprintf("CPU per connect, %d edges, us", edges)}
+		t.Run(fmt.Sprint(edges), func(t *testing.T) { f.value = join(t, c.start(t, setup{edges: edges, routers: 3}), 64).micros })
+		figures = append(figures, f)
+	}
+	return append(figures, figure{name: "growth; the target is at most 1.3", value: figures[1].value / figures[0].value})
+}
+
+// join runs skein bench join.
+func join(t *testing.T, s *server, concurrency int) cost {
+	o := bench.DefaultJoin()
+	o.Edge, o.Pids, o.Sockets, o.Concurrency = s.listen, s.pids(), idleSockets, concurrency
+	report, err := bench.Join(t.Context(), o)
+	check(t, err)
+	return costOf(t, report)
+}
+
+func withToken(t *testing.T, c contender) []figure {
+	return []figure{{"memory per socket, KB", authenticated(t, c, setup{}).kilobytes, atMost(1.4)}}
+}
+
+func withTLS(t *testing.T, c contender) []figure {
+	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "edge"})
+	each := authenticated(t, c, setup{cert: files.Cert, key: files.Key})
+	return []figure{{"memory per socket, KB", each.kilobytes, atMost(1.2)}, {"CPU per connect and 5 joins, us", each.micros, target{}}}
+}
+
+// authenticated opens sockets that have a token and five topics of their own.
+func authenticated(t *testing.T, c contender, want setup) cost {
+	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
+	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	want.flags = []string{"--connect", "token", "--token-keys", file}
+	s := c.start(t, want)
+	return s.measure(t, idleSockets, func() {
+		connect(t, population{Edges: s.listen, Sockets: idleSockets, PerTopic: 1, Joins: 5, Concurrency: 50, Secret: secret, TLS: want.cert != ""})
+		<-time.After(4 * time.Second)
+	})
+}
