@@ -26,7 +26,9 @@ func Run(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	var b burst
+	debug.FreeOSMemory() // the garbage of the start
+	metrics.Read(samples)
+	b := burst{total: samples[0].Value.Uint64()}
 	for {
 		select {
 		case <-ctx.Done():

@@ -39,8 +39,10 @@ var garbage []byte
 
 func TestGarbageReturnsToTheSystem(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		garbage = make([]byte, 4*minBurst)
-		garbage = nil
+		time.AfterFunc(interval/2, func() {
+			garbage = make([]byte, 4*minBurst)
+			garbage = nil
+		})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_ = Run(ctx)
