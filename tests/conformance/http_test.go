@@ -52,7 +52,7 @@ func (p *player) header(s *step) http.Header {
 // upgrade requests a WebSocket. Later steps use it if the request succeeds.
 func (p *player) upgrade(s *step) {
 	p.t.Helper()
-	conn, response, err := wsclient.Upgrade(p.t.Context(), p.fleet.edge, p.fill(s.text), p.header(s))
+	conn, response, err := p.fleet.upgrade(p.t.Context(), p.fill(s.text), p.header(s))
 	p.must(s, err)
 	p.response = &response
 	if conn == nil {
@@ -120,7 +120,8 @@ func (p *player) exchange(s *step, method string) {
 	request, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.fleet.edge+p.fill(s.text), lines)
 	p.must(s, err)
 	maps.Copy(request.Header, p.header(s))
-	client := http.Client{Timeout: 2 * replyTimeout}
+	client := http.Client{Timeout: 2 * replyTimeout, Transport: &http.Transport{DialContext: p.fleet.connect}}
+	defer client.CloseIdleConnections()
 	response, err := client.Do(request)
 	p.must(s, err)
 	body, err := io.ReadAll(response.Body)

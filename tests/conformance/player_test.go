@@ -139,7 +139,7 @@ func (p *player) socket(who string) *socket {
 	if p.c.query != "" {
 		path += "&" + p.c.query
 	}
-	conn, response, err := wsclient.Upgrade(p.t.Context(), p.fleet.edge, path, nil)
+	conn, response, err := p.fleet.upgrade(p.t.Context(), path, nil)
 	if err != nil {
 		p.t.Fatalf("connect to %s: %v", path, err)
 	}

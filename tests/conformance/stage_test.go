@@ -2,7 +2,9 @@ package conformance
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,17 +17,19 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
 // stage is the fleet of the tests: a router, a presence instance and an edge. Its backend
 // implements the recorded application.
 type stage struct {
-	edge   string // host:port
+	edge   string      // host:port
+	tls    *tls.Config // of clients; nil without TLS
 	router routerv1.RouterServiceClient
 }
 
 // start starts the fleet. It stops with the test.
-func start(t *testing.T) *stage {
+func start(t *testing.T, edgeFlags ...string) *stage {
 	t.Helper()
 	programs, err := process.Build("skein-router", "skein-presence", "skein-edge")
 	if err != nil {
@@ -41,12 +45,28 @@ func start(t *testing.T) *stage {
 	presence := process.New(t, "presence", programs.Path("skein-presence"), a[5],
 		"--id", "presence-1", "--grpc", a[3], "--gossip", a[4], "--admin", a[5], "--join", a[1])
 	presence.Start(t)
-	edge := process.New(t, "edge", programs.Path("skein-edge"), a[7],
+	edge := process.New(t, "edge", programs.Path("skein-edge"), a[7], append(edgeFlags,
 		"--id", "edge-1", "--listen", a[6], "--admin", a[7], "--agent", a[8], "--routers", a[0],
-		"--config", configure(t, "edge.yaml", handler, "namespaces.yaml", "mounts.yaml"))
+		"--config", configure(t, "edge.yaml", handler, "namespaces.yaml", "mounts.yaml"))...)
 	edge.Start(t)
 	conn := dial(t, a[0])
 	return &stage{edge: a[6], router: routerv1.NewRouterServiceClient(conn)}
+}
+
+// connect opens a connection to the edge.
+func (s *stage) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	if s.tls != nil {
+		return (&tls.Dialer{Config: s.tls}).DialContext(ctx, network, address)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+func (s *stage) upgrade(ctx context.Context, path string, header http.Header) (*wsclient.Conn, wsclient.Response, error) {
+	conn, err := s.connect(ctx, "tcp", s.edge)
+	if err != nil {
+		return nil, wsclient.Response{}, err
+	}
+	return wsclient.UpgradeOver(conn, s.edge, path, header)
 }
 
 // configure combines files of testdata, and inserts the address of the handler.

@@ -1,12 +1,15 @@
 package conformance
 
 import (
+	"crypto/tls"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/pkg/tlsfiles/tlstest"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -49,8 +52,21 @@ var groups = []struct{ id, title string }{
 
 // TestConformance replays every case.
 func TestConformance(t *testing.T) {
-	all := load(t)
-	s := start(t)
+	t.Parallel()
+	start(t).replayAll(t, load(t))
+}
+
+func TestConformanceOverTLS(t *testing.T) {
+	t.Parallel()
+	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "edge"})
+	s := start(t, "--public-tls-cert", files.Cert, "--public-tls-key", files.Key)
+	s.tls = &tls.Config{InsecureSkipVerify: true}
+	s.replayAll(t, slices.DeleteFunc(load(t), func(c scenario) bool {
+		return slices.Contains([]string{"W176", "R21.12", "F1.09", "F2.06"}, c.id) // these expect the scheme http
+	}))
+}
+
+func (s *stage) replayAll(t *testing.T, all []scenario) {
 	for i, g := range groups {
 		name := g.id + "_" + strings.ReplaceAll(g.title, " ", "_")
 		if i < 9 {
