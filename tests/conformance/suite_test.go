@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/tlsfiles/tlstest"
-
 	"github.com/skein-mesh/skein/tests/process"
 )
 
