@@ -11,33 +11,23 @@ import (
 	"time"
 )
 
-const (
-	startupWindow = 30 * time.Second
-	agentTimeout  = time.Second
-)
+const agentTimeout = time.Second
 
 // agentStatus is the data for load balancers.
 type agentStatus struct {
 	weight uint32    // in percent; 0 while the edge drains
 	since  time.Time // start of the current weight
-	fresh  bool      // the edge has started to accept clients recently
 	full   bool      // the edge accepts no more clients
 }
 
-// line returns the response to HAProxy's agent-check. In HAProxy, the weight and the
-// administrative state are independent, so the end of a drain must be sent as "ready".
-// But "ready" would also end a drain that an operator set in HAProxy, so it is only sent
-// for a while. During a drain, the weight is 1, because HAProxy would keep a weight of 0
-// after the drain.
+// line returns the response to HAProxy's agent-check. HAProxy keeps a drain until it reads
+// "ready", even if it gives the server's slot to another edge, so every weight comes with this
+// word. During a drain, the weight is 1, because HAProxy would keep a weight of 0 afterwards.
 func (t agentStatus) line() string {
-	switch {
-	case t.weight == 0, t.full:
+	if t.weight == 0 || t.full {
 		return "up drain 1%\n"
-	case t.fresh:
-		return fmt.Sprintf("up ready %d%%\n", t.weight)
-	default:
-		return fmt.Sprintf("up %d%%\n", t.weight)
 	}
+	return fmt.Sprintf("up ready %d%%\n", t.weight)
 }
 
 // Agent responds to HAProxy's agent-check with one line for each connection. All methods

@@ -47,7 +47,7 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 		since = changed
 	}
 	a := e.hints.Advice(now)
-	t := agentStatus{weight: a.Weight, since: a.Since, fresh: now.Sub(since) < startupWindow}
+	t := agentStatus{weight: a.Weight, since: a.Since}
 	unreachable, changed := e.uplink.Unreachable()
 	if len(unreachable) > 0 {
 		t.weight = max(t.weight/partlyServing, hints.MinWeight)

@@ -63,15 +63,14 @@ func TestTokensNeedKeys(t *testing.T) {
 }
 
 func TestAgentLines(t *testing.T) {
-	if got := (agentStatus{fresh: true}).line(); got != "up drain 1%\n" {
+	if got := (agentStatus{}).line(); got != "up drain 1%\n" {
 		t.Errorf("during a drain: %q", got)
 	}
 	for want, status := range map[string]agentStatus{
-		"up ready 100%\n": {weight: 100, fresh: true},
-		"up ready 256%\n": {weight: 256, fresh: true},
-		"up 100%\n":       {weight: 100},
-		"up 1%\n":         {weight: 1},
-		"up drain 1%\n":   {weight: 1, fresh: true, full: true},
+		"up ready 100%\n": {weight: 100},
+		"up ready 256%\n": {weight: 256},
+		"up ready 1%\n":   {weight: 1},
+		"up drain 1%\n":   {weight: 1, full: true},
 	} {
 		if got := status.line(); got != want {
 			t.Errorf("%+v: %q, want %q", status, got, want)
@@ -86,7 +85,7 @@ func TestAgentRespondsWithOneLine(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	agent := &Agent{listener: listener, status: func(time.Time) agentStatus { return agentStatus{weight: 70, fresh: true} }}
+	agent := &Agent{listener: listener, status: func(time.Time) agentStatus { return agentStatus{weight: 70} }}
 	if _, ok := agent.Polled(); ok {
 		t.Error("polled without a connection")
 	}

@@ -77,7 +77,7 @@ func TestEdgesAcceptClientsWithOneUnreachableRouter(t *testing.T) {
 			if err := e.Ready(); err != nil {
 				t.Errorf("%s is not ready: %v", e.id, err)
 			}
-			if line := e.agentLine(c); line != "up 10%\n" {
+			if line := e.agentLine(c); line != "up ready 10%\n" {
 				t.Errorf("the agent port of %s sends %q", e.id, line)
 			}
 			if response := e.publicReadyz(c); response != "200 ok\n" {
@@ -100,7 +100,7 @@ func TestEdgesAcceptClientsWithOneUnreachableRouter(t *testing.T) {
 		for _, cl := range joined {
 			cl.join(c.topicOf(unreachable))
 		}
-		if line := c.edges[0].agentLine(c); line != "up 100%\n" {
+		if line := c.edges[0].agentLine(c); line != "up ready 100%\n" {
 			t.Errorf("the agent port sends %q after the router is reachable again", line)
 		}
 		c.socketsStay()
