@@ -130,11 +130,12 @@ func TestEnvoyReceivesWeights(t *testing.T) {
 				}
 				client := envoy{t, stream}
 				client.request(nil)
-				client.expect("without edges")
+				time.Sleep(time.Minute) // virtual time; without edges there is no response
 				one := p.report(t, edgeAt("10.0.0.1:4000", 1, ready, 100))
 				time.Sleep(time.Second) // virtual time
 				two := p.report(t, edgeAt("[fd00::2]:4000", 2, ready, 256))
 				client.expect("when all edges had time to report", "10.0.0.1:4000 100 HEALTHY", "fd00::2:4000 256 HEALTHY")
+				time.Sleep(2 * time.Second) // virtual time
 				if !one.polled.Load() {
 					t.Error("the edge was not notified that Envoy receives its weight")
 				}

@@ -46,7 +46,8 @@ type Server struct {
 	log   *slog.Logger
 	cache *cache.LinearCache
 
-	streams atomic.Int64 // open ones
+	streams  atomic.Int64 // open ones
+	upToDate atomic.Int64 // those whose client has accepted the last response
 }
 
 // New returns a server without endpoints.
@@ -60,8 +61,8 @@ func (s *Server) Register(server grpc.ServiceRegistrar) {
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, s)
 }
 
-// Polled reports whether a load balancer receives the weights from this instance.
-func (s *Server) Polled() bool { return s.streams.Load() > 0 }
+// Polled reports whether a load balancer has accepted the current weights of this instance.
+func (s *Server) Polled() bool { return s.upToDate.Load() > 0 }
 
 // Run updates the endpoints until ctx ends. edges returns the last reports.
 func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
@@ -80,7 +81,7 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 		case now = <-tick.C:
 		}
 		next, unusable := assignment(edges())
-		if list := strings.Join(unusable, " "); list != skipped && s.Polled() {
+		if list := strings.Join(unusable, " "); list != skipped && s.streams.Load() > 0 {
 			if skipped = list; list != "" {
 				s.log.WarnContext(ctx, "edges without an IP address for load balancers", "edges", list, "remedy", "set advertise of these edges to IP:port")
 			}
@@ -115,8 +116,10 @@ func (s *Server) StreamAggregatedResources(stream discoveryv3.AggregatedDiscover
 func (s *Server) serve(stream stream.Stream, typeURL string) error {
 	s.streams.Add(1)
 	defer s.streams.Add(-1)
+	c := &client{Stream: stream, log: s.log, upToDate: &s.upToDate}
+	defer c.expect("")
 	ctx := stream.Context()
-	if err := sotw.NewServer(ctx, s.cache, nil).StreamHandler(stream, typeURL); err != nil {
+	if err := sotw.NewServer(ctx, s.cache, nil).StreamHandler(c, typeURL); err != nil {
 		return err
 	}
 	return ctx.Err()
