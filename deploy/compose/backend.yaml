@@ -4,9 +4,11 @@
 #
 # Copy this file and replace the image. The backend decides about topics room:* (the
 # gRPC service ChannelHandler), and calls the routers with an API key.
-# docs/backends.md describes both.
+# docs/backends.md describes both. A web application uses HTTP instead: its handler is a URL
+# such as http://backend:8000/skein, and it calls https://router:5002.
 
 x-namespaces: &namespaces
+  SKEIN_EVENTS_HANDLER: ${SKEIN_EVENTS_HANDLER:-}
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///backend:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
@@ -35,6 +37,7 @@ services:
   router:
     environment:
       <<: *namespaces
+      SKEIN_HTTP: ":5002"
       SKEIN_API_KEYS: |
         - {name: backend, file: /run/secrets/backend_key, scopes: [publish, subscribe, disconnect, inspect]}
     secrets: [fleet, backend_key]

@@ -148,6 +148,7 @@ services:
     command: [haproxy, -W, -db, -f, /usr/local/etc/haproxy/haproxy.cfg]
     environment:
       EDGES: edge
+      TRUSTED_PROXIES: ${SKEIN_TRUSTED_PROXIES:-}
       MAXCONN: ${SKEIN_MAX_CLIENTS:-20000}
     volumes:
       - ../haproxy/http.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro

@@ -2,6 +2,8 @@
 #
 #   envoy -c envoy.yaml
 #
+# It needs Envoy 1.36 or later.
+#
 # Replace presence-1 and presence-2 with the addresses of your presence instances. Envoy
 # receives the edges and their weights from them. Lines that begin with # and spaces are
 # for TLS and API keys. README.md describes the settings.
@@ -30,10 +32,12 @@ static_resources:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: clients
                 use_remote_address: true         # replaces X-Forwarded-Proto, which clients could forge
+                xff_num_trusted_hops: 0          # the number of proxies in front of Envoy, if clients cannot bypass them
+                max_request_headers_kb: 60       # at least max-header-size of the edges
                 upgrade_configs: [{upgrade_type: websocket}]
                 request_headers_timeout: 10s     # protects against slowloris
                 stream_idle_timeout: 3600s       # WebSockets; clients send a heartbeat every 30 s, and edges close idle ones
-                common_http_protocol_options: {idle_timeout: 60s}   # connections without a request
+                common_http_protocol_options: {idle_timeout: 930s}   # longer than a proxy in front reuses idle connections
                 http_filters:
                   - name: envoy.filters.http.router
                     typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
@@ -78,6 +82,7 @@ static_resources:
         service_name: skein-edges
         eds_config:
           resource_api_version: V3
+          initial_fetch_timeout: 0s              # Envoy is not ready before it knows the edges
           api_config_source:
             api_type: GRPC
             transport_api_version: V3
@@ -89,6 +94,11 @@ static_resources:
         healthy_panic_threshold: {value: 0}      # otherwise, draining edges get clients if they are the majority
       connect_timeout: 2s
       per_connection_buffer_limit_bytes: 32768
+      typed_extension_protocol_options:
+        envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+          "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+          common_http_protocol_options: {idle_timeout: 60s}   # shorter than http-idle-timeout of the edges
+          explicit_http_config: {http_protocol_options: {}}
       circuit_breakers:                          # the defaults allow only 1024 sockets
         thresholds: [{max_connections: 1000000, max_requests: 1000000, max_pending_requests: 1000000, max_retries: 1000}]
       health_checks:

@@ -5,11 +5,13 @@
 #
 # Your overlay sets images, replicas, resources and settings, and selects components:
 #
+#   application      an example to copy: tokens, handlers, events, an API key and Redis
 #   autoscaling      changes the number of edges by their CPU usage
 #   cert-manager     creates and renews certificates with cert-manager
 #   cloud-balancer   gives the load balancer of a cloud more time to notice that an edge stops
 #   discovery        finds services through the Kubernetes API instead of DNS
 #   haproxy          runs HAProxy in front of the edges
+#   http-api         enables the HTTP API of the routers
 #   insecure         disables TLS, for a network that only the fleet can reach
 #   monitoring       metrics and alerts for the Prometheus Operator
 #

@@ -26,6 +26,7 @@ spec:
   selector: {app.kubernetes.io/name: skein-router}
   ports:
     - {name: grpc, port: 5000, targetPort: grpc, appProtocol: https}
+    - {name: api, port: 5002, targetPort: api}   # it needs the setting http
 ---
 # Source: skein/templates/router.yaml
 # The addresses of all pods, because members connect to each other before they are ready.
@@ -59,53 +60,89 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: skein-router, app.kubernetes.io/part-of: skein}
     spec:
-      terminationGracePeriodSeconds: 60
-      serviceAccountName: skein-router
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
+        fsGroup: 65532
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532   # reads the certificates
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: skein-router
+      terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: skein-router}}
-          matchLabelKeys: [pod-template-hash]   # during an update, pods of the old version do not count
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: skein-router}}
-          matchLabelKeys: [pod-template-hash]   # during an update, pods of the old version do not count
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: skein-router
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: skein-router
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: tls
+          secret:
+            defaultMode: 288
+            items:
+            - key: tls.crt
+              path: tls.crt
+            - key: tls.key
+              path: tls.key
+            - key: ca.crt
+              path: ca.crt
+            secretName: skein-router-tls
       containers:
         - name: router
           image: skein-router:local
-          env:
-            - {name: SKEIN_JOIN, value: "skein-router-gossip:7946,skein-presence-gossip:7946"}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: SKEIN_GOSSIP, value: "[$(POD_IP)]:7946"}   # IPv6 addresses need the brackets
-            - name: SKEIN_GOSSIP_KEYS
-              valueFrom: {secretKeyRef: {name: skein-gossip, key: keys}}
-            - {name: SKEIN_GRPC, value: ":5000"}
-            - {name: SKEIN_GRPC_ADVERTISE, value: "[$(POD_IP)]:5000"}
-            - {name: SKEIN_ADMIN, value: ":5001"}
-            - name: SKEIN_ID
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - {name: SKEIN_TLS_CERT, value: /etc/skein/tls/tls.crt}
-            - {name: SKEIN_TLS_KEY, value: /etc/skein/tls/tls.key}
-            - {name: SKEIN_TLS_CA, value: /etc/skein/tls/ca.crt}
-            # Services connect to pods by IP address, so all certificates contain one common name.
-            - {name: SKEIN_TLS_SERVER_NAME, value: skein.internal}
-            - {name: SKEIN_LOG_LEVEL, value: "info"}
           ports:
             - {name: grpc, containerPort: 5000}
             - {name: admin, containerPort: 5001}
+            - {name: api, containerPort: 5002}
             - {name: gossip-tcp, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          env:
+            - name: SKEIN_GOSSIP_KEYS
+              valueFrom:
+                secretKeyRef:
+                  key: keys
+                  name: skein-gossip
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
+            - name: SKEIN_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: SKEIN_JOIN
+              value: skein-router-gossip:7946,skein-presence-gossip:7946
+            - name: SKEIN_GOSSIP
+              value: '[$(POD_IP)]:7946'
+            - name: SKEIN_GRPC
+              value: :5000
+            - name: SKEIN_GRPC_ADVERTISE
+              value: '[$(POD_IP)]:5000'
+            - name: SKEIN_ADMIN
+              value: :5001
+            - name: SKEIN_TLS_CERT
+              value: /etc/skein/tls/tls.crt
+            - name: SKEIN_TLS_KEY
+              value: /etc/skein/tls/tls.key
+            - name: SKEIN_TLS_CA
+              value: /etc/skein/tls/ca.crt
+            - name: SKEIN_TLS_SERVER_NAME
+              value: skein.internal
+            - name: SKEIN_LOG_LEVEL
+              value: info
           # A busy process needs time to respond. A failed probe would move its load to other processes.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
@@ -133,12 +170,6 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           volumeMounts:
-            - {name: tls, mountPath: /etc/skein/tls, readOnly: true}
-      volumes:
-        # The keys have the names that cert-manager uses. Skein reads the files again when
-        # Kubernetes updates them.
-        - name: tls
-          secret:
-            secretName: skein-router-tls
-            defaultMode: 0440
-            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+            - mountPath: /etc/skein/tls
+              name: tls
+              readOnly: true

@@ -66,6 +66,7 @@ func nginx(t *testing.T, file string, hosts []string, change ...string) *balance
 		}
 		text = strings.ReplaceAll(text, pair[0], pair[1])
 	}
+	text = strings.ReplaceAll(text, "/var/log/nginx", dir)
 	var edges strings.Builder
 	for _, host := range hosts {
 		edges.WriteString(strings.ReplaceAll(firstServer(t), "127.0.0.1:4000", host+":"+clientPort))

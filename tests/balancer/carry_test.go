@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,8 +94,8 @@ func TestEveryConfiguration(t *testing.T) {
 
 func carries(t *testing.T, b *backend, w config, lb *balancer) {
 	t.Helper()
-	// The load balancer must replace the header of the client.
-	forged := http.Header{"X-Forwarded-For": {"192.0.2.1"}}
+	// The load balancer must replace the header of the client, and accept almost 32 KiB of headers.
+	forged := http.Header{"X-Forwarded-For": {"192.0.2.1"}, "Cookie": {"a=" + strings.Repeat("b", 32000)}}
 	var talkers []*wsclient.Conn
 	for range 4 { // more clients than edges, so that some use different edges
 		c, response, err := wsclient.Upgrade(t.Context(), lb.listen, wsclient.Path, forged)

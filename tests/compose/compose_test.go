@@ -240,5 +240,25 @@ func replaceBackend(t *testing.T, s *stack, c group) {
 	if err := publish("wrong"); err == nil {
 		t.Error("an invalid API key can publish")
 	}
+	publishOverHTTP(t, s, string(key), "over HTTP")
+	if err := (group{member}).receive(10*time.Second, "over HTTP"); err != nil {
+		t.Error(err)
+	}
 	member.leave(t)
+}
+
+// publishOverHTTP calls https://router:5002 with the files that the backend has.
+func publishOverHTTP(t *testing.T, s *stack, key, text string) {
+	t.Helper()
+	dir := t.TempDir()
+	s.docker(t, "cp", s.containers(t, "backend")[0]+":/certs/.", dir)
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
+		t.Errorf("the backend has the files %v, %v; want only ca.crt", files, err)
+	}
+	address := s.docker(t, "inspect", "--format", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", s.containers(t, "router")[0])
+	if _, err := s.try(t.Context(), "curl", "-fsS", "--max-time", "30", "--noproxy", "router", "--resolve", "router:5002:"+address,
+		"--cacert", dir+"/ca.crt", "--oauth2-bearer", key, "https://router:5002/v1/publish",
+		"-d", fmt.Sprintf(`{"topic": "room:lobby", "event": "said", "payload": {"from": "backend", "text": %q}}`, text)); err != nil {
+		t.Error(err)
+	}
 }

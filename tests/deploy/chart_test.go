@@ -20,16 +20,18 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
-// chartValues returns the values of the Helm chart that have the effect of a component.
+// chartValues returns the argument of Helm that has the effect of a component.
 func chartValues() map[string]string {
 	return map[string]string{
-		"autoscaling":    "autoscaling.enabled=true",
-		"cert-manager":   "tls=cert-manager",
-		"cloud-balancer": "edge.drainDelay=45",
-		"discovery":      "discovery=kubernetes",
-		"haproxy":        "haproxy.enabled=true",
-		"insecure":       "tls=insecure",
-		"monitoring":     "monitoring.enabled=true",
+		"application":    "--values=deploy/helm/application.yaml",
+		"autoscaling":    "--set=autoscaling.enabled=true",
+		"cert-manager":   "--set=tls=cert-manager",
+		"cloud-balancer": "--set=edge.drainDelay=45",
+		"discovery":      "--set=discovery=kubernetes",
+		"haproxy":        "--set=haproxy.enabled=true",
+		"http-api":       "--set=router.settings.http=:5002",
+		"insecure":       "--set=tls=insecure",
+		"monitoring":     "--set=monitoring.enabled=true",
 	}
 }
 
@@ -46,11 +48,11 @@ func TestChartIsEqualToBase(t *testing.T) {
 	helm(t, "lint", "--strict", "deploy/helm/skein")
 	all := slices.Sorted(maps.Keys(chartValues()))
 	for _, components := range [][]string{
-		nil, {"insecure"}, slices.DeleteFunc(slices.Clone(all), func(c string) bool { return c == "insecure" }),
+		nil, {"insecure"}, {"insecure", "application", "http-api"}, slices.DeleteFunc(slices.Clone(all), func(c string) bool { return c == "insecure" }),
 	} {
-		args := []string{"template", "skein", "deploy/helm/skein"}
+		args := []string{"template", "skein", "deploy/helm/skein", "--namespace=skein"}
 		for _, c := range components {
-			args = append(args, "--set", chartValues()[c])
+			args = append(args, chartValues()[c])
 		}
 		chart, base := objects(t, helm(t, args...)), objects(t, kustomize(t, overlay(t, components, "")))
 		for _, name := range changed(chart, base) {

@@ -155,7 +155,7 @@ func (f *fleet) policiesLetTheFleetTalk(t *testing.T) {
 		}
 		for _, from := range append(callers, "stranger") {
 			pod := labels.Set{"app.kubernetes.io/name": from}
-			if got, want := admits(f.policies[rule.to], pod, rule.port), slices.Contains(rule.from, from); got != want {
+			if got, want := admits(f.policies[rule.to], nil, pod, rule.port), slices.Contains(rule.from, from); got != want {
 				t.Errorf("%s can connect to %s of %s: %t, want %t", from, rule.port, rule.to, got, want)
 			}
 		}
@@ -168,16 +168,19 @@ func (f *fleet) policiesLetTheFleetTalk(t *testing.T) {
 	}
 }
 
-// admits reports whether a policy allows a pod of the same namespace to connect to a
-// named port. The namespace has no labels.
-func admits(p *networkingv1.NetworkPolicy, pod labels.Set, port string) bool {
+// admits reports whether a policy allows a pod to connect to a named port. namespace has the
+// labels of another namespace, or is nil for that of the fleet.
+func admits(p *networkingv1.NetworkPolicy, namespace, pod labels.Set, port string) bool {
+	matches := func(s *metav1.LabelSelector, set labels.Set) bool {
+		selector, err := metav1.LabelSelectorAsSelector(s)
+		return s == nil || err == nil && selector.Matches(set)
+	}
 	return slices.ContainsFunc(p.Spec.Ingress, func(rule networkingv1.NetworkPolicyIngressRule) bool {
 		if !slices.ContainsFunc(rule.Ports, func(to networkingv1.NetworkPolicyPort) bool { return to.Port.StrVal == port }) {
 			return false
 		}
 		return len(rule.From) == 0 || slices.ContainsFunc(rule.From, func(from networkingv1.NetworkPolicyPeer) bool {
-			selector, err := metav1.LabelSelectorAsSelector(from.PodSelector)
-			return err == nil && from.NamespaceSelector == nil && selector.Matches(pod)
+			return (from.NamespaceSelector != nil || namespace == nil) && matches(from.NamespaceSelector, namespace) && matches(from.PodSelector, pod)
 		})
 	})
 }

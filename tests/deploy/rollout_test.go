@@ -130,7 +130,7 @@ func TestHAProxyFindsEdges(t *testing.T) {
 	}
 	haproxy := map[string]string{"app.kubernetes.io/name": "skein-haproxy"}
 	for _, port := range []string{"clients", "admin", "agent"} {
-		if !admits(f.policies["skein-edge"], haproxy, port) {
+		if !admits(f.policies["skein-edge"], nil, haproxy, port) {
 			t.Errorf("HAProxy cannot connect to the port %s of edges", port)
 		}
 	}

@@ -2,3 +2,9 @@
 # Skein on one machine. Otherwise copy this file, replace the key with the output of
 # `openssl rand -base64 32`, and set SKEIN_SECRET to the path of the copy.
 gossip_keys: [c2tlaW4tZXhhbXBsZS1rZXktbm90LXNlY3JldC0wMDE=]
+
+# Signs the requests to HTTP handlers, including events.
+# handler_secret: whsec_BASE64
+
+# Routers reach only the network "mesh". Add Redis to it, or add a network to the routers.
+# history_store: redis://:PASSWORD@redis:6379/0

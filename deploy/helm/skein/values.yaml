@@ -14,7 +14,9 @@ tls: secrets
 discovery: dns
 
 # Options of all services, with the names of docs/configuration.md. Options of one service
-# have precedence.
+# have precedence. {secretKeyRef: {name: NAME, key: KEY}} reads a value from a Secret, and ""
+# selects the default of the program. Kubernetes replaces $(VARIABLE), and $$ with $.
+# ../application.yaml is an example.
 settings:
   log-level: info
 
@@ -24,18 +26,24 @@ edge:
   drainDelay: 3         # seconds that load balancers need to notice that an edge stops; 45 for those of clouds
   drainSpread: 20       # maximum number of seconds over which an edge closes its connections
   settings: {}          # options, such as {max-connections: 20000}
-  env: []               # variables for the container, such as options from Secrets
+  env: []               # variables for the container; they have precedence over settings
+  secrets: []           # names of Secrets, whose keys become the files /etc/skein/secrets/NAME/KEY
+  volumes: []           # other volumes of the pod
+  volumeMounts: []      # and their mounts
   resources:            # an edge uses as many cores as it requests, rounded up, unless it has a CPU limit
     requests: {cpu: 500m, memory: 512Mi}
     limits: {memory: 2Gi}
-  pod: {}               # more fields of the pod: nodeSelector, tolerations, priorityClassName, imagePullSecrets
+  pod: {}               # adds or replaces fields of the pod: nodeSelector, tolerations, priorityClassName, imagePullSecrets
   service: {type: ClusterIP, annotations: {}}
 
 # Routers deliver messages between edges.
 router:
   replicas: 3
-  settings: {}
+  settings: {}          # {http: ":5002"} enables the HTTP API
   env: []
+  secrets: []
+  volumes: []
+  volumeMounts: []
   resources:
     requests: {cpu: 250m, memory: 256Mi}
     limits: {memory: 1Gi}
@@ -46,6 +54,9 @@ presence:
   replicas: 2
   settings: {}
   env: []
+  secrets: []
+  volumes: []
+  volumeMounts: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 512Mi}
@@ -65,6 +76,8 @@ haproxy:
   replicas: 2
   image: haproxy:3.2
   maxClients: 20000     # of each instance
+  trustedProxies: []    # networks of proxies in front, whose X-Forwarded-For and X-Forwarded-Proto count
+  trustedHops: 1        # position of the client in their X-Forwarded-For, from the end
   clusterDomain: cluster.local
   resources:
     requests: {cpu: 250m, memory: 256Mi}

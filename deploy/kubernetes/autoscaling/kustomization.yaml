@@ -8,3 +8,4 @@ patches:
   - target: {kind: Deployment, name: skein-edge}
     patch: |-
       - {op: remove, path: /spec/replicas}
+      - {op: add, path: /metadata/annotations/skein-mesh.io~1replicas, value: autoscaler}

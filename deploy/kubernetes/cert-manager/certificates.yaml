@@ -12,7 +12,9 @@ metadata:
 spec:
   secretName: skein-router-tls
   commonName: skein-router
-  dnsNames: [skein.internal, skein-router]
+  dnsNames:
+    - skein.internal
+    - skein-router
   usages: [digital signature, server auth, client auth]
   duration: 720h         # 30 days
   renewBefore: 240h
@@ -28,7 +30,9 @@ metadata:
 spec:
   secretName: skein-presence-tls
   commonName: skein-presence
-  dnsNames: [skein.internal, skein-presence]
+  dnsNames:
+    - skein.internal
+    - skein-presence
   usages: [digital signature, server auth, client auth]
   duration: 720h         # 30 days
   renewBefore: 240h
@@ -44,7 +48,8 @@ metadata:
 spec:
   secretName: skein-edge-tls
   commonName: skein-edge
-  dnsNames: [skein.internal]
+  dnsNames:
+    - skein.internal
   usages: [digital signature, server auth, client auth]
   duration: 720h         # 30 days
   renewBefore: 240h
@@ -60,7 +65,8 @@ metadata:
 spec:
   secretName: skein-operator-tls
   commonName: skein-operator
-  dnsNames: [skein.internal]
+  dnsNames:
+    - skein.internal
   usages: [digital signature, server auth, client auth]
   duration: 720h         # 30 days
   renewBefore: 240h

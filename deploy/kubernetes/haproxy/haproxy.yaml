@@ -26,21 +26,24 @@ data:
     	presetenv LISTEN :8080
     	presetenv STATS 127.0.0.1:8404
     	presetenv MAXCONN 5000
+    	presetenv TRUSTED_HOPS 1
     	log stdout format raw local0
     	maxconn "${MAXCONN}"        # each client needs two descriptors: ulimit -n must be more than twice this
     	hard-stop-after 1h          # time that the old worker keeps its connections after a reload
+    	tune.bufsize 36864          # max-header-size of the edges (32 KiB), and room to add headers
     
     defaults
     	mode http
     	log global
-    	option httplog
+    	# The format of "option httplog" without the query, which can contain a token.
+    	log-format '%ci:%cp [%tr] %ft %b/%s %TR/%Tw/%Tc/%Tr/%Ta %ST %B %CC %CS %tsc %ac/%fc/%bc/%sc/%rc %sq/%bq "%HM %HP %HV"'
     	option dontlognull          # ignores health checks of a load balancer in front of this one
     	maxconn "${MAXCONN}"        # for each frontend; the default would be lower
     
     	timeout connect 2s
     	timeout http-request 10s    # for all headers of a request; protects against slowloris
-    	timeout http-keep-alive 60s
-    	timeout client 60s
+    	timeout http-keep-alive 930s # longer than a proxy in front reuses connections, shorter than http-idle-timeout of the edges
+    	timeout client 930s         # also applies between requests
     	timeout server 60s          # longer than a long-poll request, which takes up to 10 s
     	timeout tunnel 1h           # WebSockets; clients send a heartbeat every 30 s, and edges close idle ones
     	timeout client-fin 5s       # for clients that disappear while their connection closes
@@ -56,10 +59,14 @@ data:
     	bind "${LISTEN}"
     	# bind :443 ssl crt /etc/haproxy/certs/ alpn http/1.1
     
-    	# Replace headers that clients could forge.
+    	# Only a trusted proxy can report the address and the scheme of a client.
+    .if strneq("${TRUSTED_PROXIES}","")
+    	http-request set-var(txn.trusted) bool(true) if { src "${TRUSTED_PROXIES[*]}" }
+    .endif
+    	acl trusted var(txn.trusted) -m bool
+    	http-request set-src "req.hdr_ip(X-Forwarded-For,-${TRUSTED_HOPS})" if trusted
     	http-request set-header X-Forwarded-For %[src]
-    	http-request set-header X-Forwarded-Proto https if { ssl_fc }
-    	http-request set-header X-Forwarded-Proto http unless { ssl_fc }
+    	http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless trusted { req.hdr(X-Forwarded-Proto) -m found }
     	http-request disable-l7-retry unless METH_GET   # never repeat a push over long-poll
     	default_backend edges
     
@@ -144,30 +151,37 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "c33db539e468c1fc"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "5f7ff046a0c3a214"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # After SIGUSR1, HAProxy accepts no new connections, and keeps the existing ones until
-      # the end of this time.
-      terminationGracePeriodSeconds: 300
       securityContext:
+        runAsGroup: 99
         runAsNonRoot: true
         runAsUser: 99
-        runAsGroup: 99
-        seccompProfile: {type: RuntimeDefault}
-        sysctls: [{name: net.ipv4.ip_local_port_range, value: "1024 65535"}]   # one port for each client
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_local_port_range
+          value: 1024 65535
+      terminationGracePeriodSeconds: 300
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: skein-haproxy}}
-          matchLabelKeys: [pod-template-hash]   # during an update, pods of the old version do not count
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app.kubernetes.io/name: skein-haproxy}}
-          matchLabelKeys: [pod-template-hash]   # during an update, pods of the old version do not count
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: skein-haproxy
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/name: skein-haproxy
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: haproxy
           image: haproxy:3.2

@@ -8,9 +8,26 @@
 {{ (first .).Values.image.prefix }}skein-{{ last . }}:{{ (first .).Values.image.tag | default (first .).Chart.AppVersion }}
 {{- end }}
 
-{{/* The fields of a pod, without containers and volumes. */}}
+{{/* Prints the YAML of the first argument. The fields of the second one replace its fields. */}}
+{{- define "skein.override" -}}
+{{- $fields := first . | fromYaml }}
+{{- range $key, $value := last . }}{{ $_ := set $fields $key $value }}{{ end }}
+{{- toYaml $fields }}
+{{- end }}
+
+{{/* The fields of a pod, without containers. */}}
 {{- define "skein.pod" -}}
+{{- $values := index (first .).Values (last .) }}{{ $pod := $values.pod | default dict }}
+{{- include "skein.override" (list (include "skein.podDefaults" .) (omit $pod "volumes")) }}
+{{- with concat (include "skein.volumes" . | fromYamlArray) ($values.volumes | default list) ($pod.volumes | default list) }}
+volumes:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "skein.podDefaults" -}}
 {{- $root := first . }}{{ $name := last . -}}
+terminationGracePeriodSeconds: {{ eq $name "edge" | ternary (include "skein.drain" $root | add 32) 60 }}
 serviceAccountName: skein-{{ $name }}
 automountServiceAccountToken: {{ or (eq $name "presence") (eq $root.Values.discovery "kubernetes") }}
 enableServiceLinks: false
@@ -21,9 +38,6 @@ securityContext:
   fsGroup: 65532   # reads the certificates
   seccompProfile: {type: RuntimeDefault}
 {{ include "skein.spread" $name }}
-{{- with (index $root.Values $name).pod }}
-{{ toYaml . }}
-{{- end }}
 {{- end }}
 
 {{/* Distributes the pods of one version over zones, and over the nodes of a zone. */}}
@@ -38,12 +52,13 @@ topologySpreadConstraints:
   {{- end }}
 {{- end }}
 
-{{/* The environment from the settings. */}}
-{{- define "skein.env" -}}
-{{- $root := first . }}{{ $values := index $root.Values (last .) -}}
+{{/* The variables of every service. */}}
+{{- define "skein.identity" -}}
+- name: POD_IP
+  valueFrom: {fieldRef: {fieldPath: status.podIP}}
 - name: SKEIN_ID
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
-{{- if eq $root.Values.tls "insecure" }}
+{{- if eq .Values.tls "insecure" }}
 - {name: SKEIN_INSECURE, value: "true"}
 {{- else }}
 - {name: SKEIN_TLS_CERT, value: /etc/skein/tls/tls.crt}
@@ -51,12 +66,6 @@ topologySpreadConstraints:
 - {name: SKEIN_TLS_CA, value: /etc/skein/tls/ca.crt}
 # Services connect to pods by IP address, so all certificates contain one common name.
 - {name: SKEIN_TLS_SERVER_NAME, value: skein.internal}
-{{- end }}
-{{- range $option, $value := merge (dict) $values.settings $root.Values.settings }}
-- {name: SKEIN_{{ $option | replace "-" "_" | upper }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
-{{- end }}
-{{- with $values.env }}
-{{ toYaml . }}
 {{- end }}
 {{- end }}
 
@@ -67,16 +76,16 @@ topologySpreadConstraints:
 {{- else -}}
 - {name: SKEIN_JOIN, value: "skein-router-gossip:7946,skein-presence-gossip:7946"}
 {{- end }}
-- name: POD_IP
-  valueFrom: {fieldRef: {fieldPath: status.podIP}}
 - {name: SKEIN_GOSSIP, value: "[$(POD_IP)]:7946"}   # IPv6 addresses need the brackets
 - name: SKEIN_GOSSIP_KEYS
   valueFrom: {secretKeyRef: {name: skein-gossip, key: keys}}
 {{- end }}
 
-{{/* Probes, resources and rights of a container. */}}
+{{/* Environment, probes, resources and rights of a container. */}}
 {{- define "skein.container" -}}
-{{- $root := first . -}}
+{{- $values := index (first .).Values (last .) -}}
+env:
+  {{- include "skein.env" . | nindent 2 }}
 # A busy process needs time to respond. A failed probe would move its load to other processes.
 startupProbe:
   httpGet: {path: /healthz, port: admin}
@@ -94,27 +103,38 @@ livenessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 resources:
-  {{- toYaml (index $root.Values (last .)).resources | nindent 2 }}
+  {{- toYaml $values.resources | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
-{{- if ne $root.Values.tls "insecure" }}
+{{- with concat (include "skein.mounts" . | fromYamlArray) ($values.volumeMounts | default list) }}
 volumeMounts:
-  - {name: tls, mountPath: /etc/skein/tls, readOnly: true}
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "skein.mounts" -}}
+{{- if ne (first .).Values.tls "insecure" }}
+- {name: tls, mountPath: /etc/skein/tls, readOnly: true}
+{{- end }}
+{{- range $i, $secret := (index (first .).Values (last .)).secrets }}
+- {name: secret-{{ $i }}, mountPath: /etc/skein/secrets/{{ $secret }}, readOnly: true}
 {{- end }}
 {{- end }}
 
 {{- define "skein.volumes" -}}
-{{- if ne (first .).Values.tls "insecure" -}}
-volumes:
-  # The keys have the names that cert-manager uses. Skein reads the files again when
-  # Kubernetes updates them.
-  - name: tls
-    secret:
-      secretName: skein-{{ last . }}-tls
-      defaultMode: 0440
-      items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+{{- if ne (first .).Values.tls "insecure" }}
+# The keys have the names that cert-manager uses. Skein reads the files again when
+# Kubernetes updates them.
+- name: tls
+  secret:
+    secretName: skein-{{ last . }}-tls
+    defaultMode: 0440
+    items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
+{{- end }}
+{{- range $i, $secret := (index (first .).Values (last .)).secrets }}
+- {name: secret-{{ $i }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
 {{- end }}
 {{- end }}
 
@@ -149,6 +169,9 @@ spec:
   selector: {app.kubernetes.io/name: skein-{{ $name }}}
   ports:
     - {name: grpc, port: {{ eq $name "router" | ternary 5000 6000 }}, targetPort: grpc, appProtocol: {{ eq $root.Values.tls "insecure" | ternary "kubernetes.io/h2c" "https" }}}
+    {{- if eq $name "router" }}
+    - {name: api, port: 5002, targetPort: api}   # it needs the setting http
+    {{- end }}
 ---
 # The addresses of all pods, because members connect to each other before they are ready.
 apiVersion: v1

@@ -1,18 +1,62 @@
+{{- define "skein.edge.env" -}}
+- {name: SKEIN_LISTEN, value: ":4000"}
+- {name: SKEIN_ADMIN, value: ":4001"}
+- {name: SKEIN_AGENT, value: ":4002"}
+{{- if eq .Values.discovery "kubernetes" }}
+- {name: SKEIN_ROUTERS, value: "kubernetes:app.kubernetes.io/name=skein-router:5000"}
+{{- else }}
+- {name: SKEIN_ROUTERS, value: "skein-router:5000"}
+{{- end }}
+- {name: SKEIN_ADVERTISE, value: "[$(POD_IP)]:4000"}   # for Envoy
+- name: SKEIN_REVISION   # during an update, clients move to edges that do not restart again
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
+- {name: SKEIN_DRAIN_DELAY, value: {{ .Values.edge.drainDelay }}s}
+- {name: SKEIN_DRAIN_SPREAD, value: {{ .Values.edge.drainSpread }}s}
+{{- if not (dig "limits" "cpu" "" .Values.edge.resources) }}
+# Without a CPU limit, Go would use all cores of the node, and high-cpu would have no effect.
+- name: GOMAXPROCS
+  valueFrom: {resourceFieldRef: {resource: requests.cpu}}   # rounded up
+{{- end }}
+{{- end -}}
+
+{{- /*
+The number of edges, or nothing. With autoscaling, a manifest should have no number, because a
+rollback would restore it. But removing the number of the previous manifest leaves one edge,
+unless Helm applies on the server and the autoscaler has written the field. Until then, the
+manifest repeats the current number.
+*/}}
+{{- define "skein.edge.replicas" -}}
+{{- if not .Values.autoscaling.enabled }}
+  {{- .Values.edge.replicas }}
+{{- else }}{{ with lookup "apps/v1" "Deployment" .Release.Namespace "skein-edge" }}
+  {{- $removed := dig "annotations" "skein-mesh.io/replicas" "" .metadata }}
+  {{- $applied := false }}{{ $scaled := false }}
+  {{- range .metadata.managedFields }}
+    {{- $applied = or $applied (and (eq .operation "Apply") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:selector")) }}
+    {{- $scaled = or $scaled (eq (get . "subresource") "scale") }}
+  {{- end }}
+  {{- if not (or $removed (and $applied $scaled)) }}{{ .spec.replicas }}{{ end }}
+{{- end }}{{ end }}
+{{- end -}}
+
 # Edges serve client connections.
 {{- $edge := .Values.edge }}
-{{- $drain := add $edge.drainDelay $edge.drainSpread 5 }}
+{{- $drain := include "skein.drain" . }}
+{{- $checkedPort := .Values.haproxy.enabled | ternary "skein.fixedPort" "skein.port" }}
+{{- $replicas := include "skein.edge.replicas" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: skein-edge
   labels: {{ include "skein.labels" "edge" }}
+  {{- if not $replicas }}
+  annotations: {skein-mesh.io/replicas: autoscaler}
+  {{- end }}
 spec:
-  {{- if not .Values.autoscaling.enabled }}
-  replicas: {{ $edge.replicas }}
-  {{- else }}{{ with lookup "apps/v1" "Deployment" .Release.Namespace "skein-edge" }}
-  replicas: {{ .spec.replicas }}   # without this number, Kubernetes would reduce a fleet that begins to use autoscaling to one edge
-  {{- end }}{{ end }}
-  # A drain takes up to {{ $drain }} s: SKEIN_DRAIN_DELAY, SKEIN_DRAIN_SPREAD and drain-wait (5 s). The next
+  {{- with $replicas }}
+  replicas: {{ . }}
+  {{- end }}
+  # A drain takes up to {{ $drain }} s: drain-delay, drain-spread and drain-wait. The next
   # edge stops after minReadySeconds, so that only one edge drains at a time.
   minReadySeconds: {{ add $drain 12 }}
   selector: {matchLabels: {app.kubernetes.io/name: skein-edge}}
@@ -22,44 +66,18 @@ spec:
     metadata:
       labels: {{ include "skein.labels" "edge" }}
     spec:
-      terminationGracePeriodSeconds: {{ add $drain 32 }}
       {{- include "skein.pod" (list $ "edge") | nindent 6 }}
       containers:
         - name: edge
           image: {{ include "skein.image" (list $ "edge") }}
-          env:
-            - {name: SKEIN_LISTEN, value: ":4000"}
-            - {name: SKEIN_ADMIN, value: ":4001"}
-            - {name: SKEIN_AGENT, value: ":4002"}
-            {{- if eq .Values.discovery "kubernetes" }}
-            - {name: SKEIN_ROUTERS, value: "kubernetes:app.kubernetes.io/name=skein-router:5000"}
-            {{- else }}
-            - {name: SKEIN_ROUTERS, value: "skein-router:5000"}
-            {{- end }}
-            - name: POD_IP
-              valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            - {name: SKEIN_ADVERTISE, value: "[$(POD_IP)]:4000"}   # for Envoy
-            - name: SKEIN_REVISION   # during an update, clients move to edges that do not restart again
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
-            - {name: SKEIN_DRAIN_DELAY, value: {{ $edge.drainDelay }}s}
-            - {name: SKEIN_DRAIN_SPREAD, value: {{ $edge.drainSpread }}s}
-            {{- if not (dig "limits" "cpu" "" $edge.resources) }}
-            # Without a CPU limit, Go would use all cores of the node, and high-cpu would have no effect.
-            - name: GOMAXPROCS
-              valueFrom: {resourceFieldRef: {resource: requests.cpu}}   # rounded up
-            {{- end }}
-            {{- include "skein.env" (list $ "edge") | nindent 12 }}
           ports:
-            - {name: clients, containerPort: 4000}
-            - {name: admin, containerPort: 4001}
-            - {name: agent, containerPort: 4002}
+            - {name: clients, containerPort: {{ include "skein.fixedPort" (list $ "edge" "listen" 4000) }}}
+            - {name: admin, containerPort: {{ include $checkedPort (list $ "edge" "admin" 4001) }}}
+            - {name: agent, containerPort: {{ include $checkedPort (list $ "edge" "agent" 4002) }}}
           lifecycle:
             preStop:
               httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
           {{- include "skein.container" (list $ "edge") | nindent 10 }}
-      {{- with include "skein.volumes" (list $ "edge") }}
-      {{- . | nindent 6 }}
-      {{- end }}
 ---
 # For clients, behind an Ingress, a Gateway or a load balancer.
 apiVersion: v1

@@ -35,13 +35,16 @@ spec:
     - from:   # pods of backends and operators with this label, in namespaces with this label
         - namespaceSelector: {matchLabels: {skein-mesh.io/backends: "true"}}
           podSelector: {matchLabels: {skein-mesh.io/backend: "true"}}
-      ports: [{port: grpc}]
+      ports: [{port: grpc}{{ if eq . "router" }}, {port: api}{{ end }}]
     - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: skein-router}}}, {podSelector: {matchLabels: {app.kubernetes.io/name: skein-presence}}}]
       ports: [{port: gossip-tcp}, {port: gossip-udp, protocol: UDP}]
     - from:   # namespaces that scrape metrics
         - {namespaceSelector: {matchLabels: {skein-mesh.io/monitoring: "true"}}}
       ports: [{port: admin}]
 {{- if eq . "presence" }}
+    - from:   # Envoy, for the edges and their weights
+        - namespaceSelector: {matchLabels: {skein-mesh.io/balancers: "true"}}
+      ports: [{port: grpc}]
     - ports: [{port: dashboard}]   # it has a login, and is closed by default
 {{- end }}
 {{- end }}

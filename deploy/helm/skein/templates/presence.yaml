@@ -1,3 +1,12 @@
+{{- define "skein.presence.env" -}}
+{{ include "skein.gossip" . }}
+- {name: SKEIN_GRPC, value: ":6000"}
+- {name: SKEIN_GRPC_ADVERTISE, value: "[$(POD_IP)]:6000"}
+- {name: SKEIN_ADMIN, value: ":6001"}
+# When you scale edges down, Kubernetes removes those with the fewest connections.
+- {name: SKEIN_KUBERNETES_DELETION_COST, value: "true"}
+{{- end -}}
+
 # Presence instances track online users and balance the connections.
 apiVersion: apps/v1
 kind: Deployment
@@ -14,29 +23,17 @@ spec:
     metadata:
       labels: {{ include "skein.labels" "presence" }}
     spec:
-      terminationGracePeriodSeconds: 60
       {{- include "skein.pod" (list $ "presence") | nindent 6 }}
       containers:
         - name: presence
           image: {{ include "skein.image" (list $ "presence") }}
-          env:
-            {{- include "skein.gossip" $ | nindent 12 }}
-            - {name: SKEIN_GRPC, value: ":6000"}
-            - {name: SKEIN_GRPC_ADVERTISE, value: "[$(POD_IP)]:6000"}
-            - {name: SKEIN_ADMIN, value: ":6001"}
-            # When you scale edges down, Kubernetes removes those with the fewest connections.
-            - {name: SKEIN_KUBERNETES_DELETION_COST, value: "true"}
-            {{- include "skein.env" (list $ "presence") | nindent 12 }}
           ports:
-            - {name: grpc, containerPort: 6000}
-            - {name: admin, containerPort: 6001}
-            - {name: dashboard, containerPort: 6002}
-            - {name: gossip-tcp, containerPort: 7946}
+            - {name: grpc, containerPort: {{ include "skein.fixedPort" (list $ "presence" "grpc" 6000) }}}
+            - {name: admin, containerPort: {{ include "skein.port" (list $ "presence" "admin" 6001) }}}
+            - {name: dashboard, containerPort: {{ include "skein.port" (list $ "presence" "dashboard" 6002) }}}
+            - {name: gossip-tcp, containerPort: {{ include "skein.fixedPort" (list $ "presence" "gossip" 7946) }}}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
           {{- include "skein.container" (list $ "presence") | nindent 10 }}
-      {{- with include "skein.volumes" (list $ "presence") }}
-      {{- . | nindent 6 }}
-      {{- end }}
 ---
 {{ include "skein.services" (list $ "presence") }}
 ---

@@ -1,3 +1,10 @@
+{{- define "skein.router.env" -}}
+{{ include "skein.gossip" . }}
+- {name: SKEIN_GRPC, value: ":5000"}
+- {name: SKEIN_GRPC_ADVERTISE, value: "[$(POD_IP)]:5000"}
+- {name: SKEIN_ADMIN, value: ":5001"}
+{{- end -}}
+
 # Routers deliver messages between edges.
 apiVersion: apps/v1
 kind: Deployment
@@ -14,26 +21,17 @@ spec:
     metadata:
       labels: {{ include "skein.labels" "router" }}
     spec:
-      terminationGracePeriodSeconds: 60
       {{- include "skein.pod" (list $ "router") | nindent 6 }}
       containers:
         - name: router
           image: {{ include "skein.image" (list $ "router") }}
-          env:
-            {{- include "skein.gossip" $ | nindent 12 }}
-            - {name: SKEIN_GRPC, value: ":5000"}
-            - {name: SKEIN_GRPC_ADVERTISE, value: "[$(POD_IP)]:5000"}
-            - {name: SKEIN_ADMIN, value: ":5001"}
-            {{- include "skein.env" (list $ "router") | nindent 12 }}
           ports:
-            - {name: grpc, containerPort: 5000}
-            - {name: admin, containerPort: 5001}
-            - {name: gossip-tcp, containerPort: 7946}
+            - {name: grpc, containerPort: {{ include "skein.fixedPort" (list $ "router" "grpc" 5000) }}}
+            - {name: admin, containerPort: {{ include "skein.port" (list $ "router" "admin" 5001) }}}
+            - {name: api, containerPort: {{ include "skein.port" (list $ "router" "http" 5002) }}}
+            - {name: gossip-tcp, containerPort: {{ include "skein.fixedPort" (list $ "router" "gossip" 7946) }}}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
           {{- include "skein.container" (list $ "router") | nindent 10 }}
-      {{- with include "skein.volumes" (list $ "router") }}
-      {{- . | nindent 6 }}
-      {{- end }}
 ---
 {{ include "skein.services" (list $ "router") }}
 ---

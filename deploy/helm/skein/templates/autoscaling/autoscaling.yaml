@@ -21,5 +21,5 @@ spec:
       policies: [{type: Percent, value: 50, periodSeconds: 60}, {type: Pods, value: 2, periodSeconds: 60}]
     scaleDown:
       stabilizationWindowSeconds: 900   # short pauses in the traffic must not move clients
-      policies: [{type: Pods, value: 1, periodSeconds: {{ max 180 (add .Values.edge.drainDelay .Values.edge.drainSpread 17) }}}]
+      policies: [{type: Pods, value: 1, periodSeconds: {{ max 180 (include "skein.drain" . | add 12) }}}]
 {{- end }}

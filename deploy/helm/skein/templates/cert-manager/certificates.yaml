@@ -12,7 +12,14 @@ metadata:
 spec:
   secretName: skein-{{ $name }}-tls
   commonName: skein-{{ $name }}
-  dnsNames: [skein.internal{{ if has $name (list "router" "presence") }}, skein-{{ $name }}{{ end }}]
+  dnsNames:
+    - skein.internal
+    {{- if has $name (list "router" "presence") }}
+    - skein-{{ $name }}
+    {{- end }}
+    {{- if and (eq $name "router") (include "skein.option" (list $ "router" "http")) }}
+    - skein-router.{{ $.Release.Namespace }}.svc   # HTTP clients verify the name in the URL
+    {{- end }}
   usages: [digital signature, server auth, client auth]
   duration: 720h         # 30 days
   renewBefore: 240h

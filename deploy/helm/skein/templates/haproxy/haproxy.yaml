@@ -1,5 +1,20 @@
+{{- define "skein.haproxy.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+# After SIGUSR1, HAProxy accepts no new connections, and keeps the existing ones until
+# the end of this time.
+terminationGracePeriodSeconds: 300
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 99
+  runAsGroup: 99
+  seccompProfile: {type: RuntimeDefault}
+  sysctls: [{name: net.ipv4.ip_local_port_range, value: "1024 65535"}]   # one port for each client
+{{ include "skein.spread" "haproxy" }}
+{{- end }}
+
 {{- if .Values.haproxy.enabled }}
-{{- $haproxy := .Values.haproxy }}
+{{- $haproxy := .Values.haproxy }}{{ $pod := $haproxy.pod | default dict }}
 {{- $config := .Files.Get "files/http.cfg" }}
 # HAProxy in front of the edges.
 apiVersion: apps/v1
@@ -18,21 +33,7 @@ spec:
       labels: {{ include "skein.labels" "haproxy" }}
       annotations: {skein-mesh.io/config: {{ sha256sum $config | trunc 16 | quote }}}   # a new configuration replaces the pods
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      # After SIGUSR1, HAProxy accepts no new connections, and keeps the existing ones until
-      # the end of this time.
-      terminationGracePeriodSeconds: 300
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 99
-        runAsGroup: 99
-        seccompProfile: {type: RuntimeDefault}
-        sysctls: [{name: net.ipv4.ip_local_port_range, value: "1024 65535"}]   # one port for each client
-      {{- include "skein.spread" "haproxy" | nindent 6 }}
-      {{- with $haproxy.pod }}
-      {{- toYaml . | nindent 6 }}
-      {{- end }}
+      {{- include "skein.override" (list (include "skein.haproxy.pod" .) (omit $pod "volumes")) | nindent 6 }}
       containers:
         - name: haproxy
           image: {{ $haproxy.image }}
@@ -43,6 +44,10 @@ spec:
             # HAProxy does not use the search domains of the cluster, so it needs the full name.
             - {name: EDGES, value: skein-edges.$(NAMESPACE).svc.{{ $haproxy.clusterDomain }}}
             - {name: MAXCONN, value: {{ $haproxy.maxClients | int | quote }}}
+            {{- with $haproxy.trustedProxies }}
+            - {name: TRUSTED_PROXIES, value: {{ join " " . | quote }}}
+            - {name: TRUSTED_HOPS, value: {{ $haproxy.trustedHops | default 1 | quote }}}
+            {{- end }}
           ports:
             - {name: clients, containerPort: 8080}
           lifecycle:
@@ -64,6 +69,9 @@ spec:
       volumes:
         - name: config
           configMap: {name: skein-haproxy}
+        {{- with $pod.volumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 ---
 # For clients.
 apiVersion: v1

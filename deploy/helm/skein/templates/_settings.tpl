@@ -1,0 +1,70 @@
+{{/* The first arguments of these templates are the root context and the name of a service. */}}
+
+{{/* The options of a service as JSON. The function merge would ignore false and 0. */}}
+{{- define "skein.settings" -}}
+{{- $root := first . }}{{ $all := dict }}
+{{- range list $root.Values.settings (index $root.Values (index . 1)).settings }}
+  {{- range $option, $value := . }}
+    {{- $_ := set $all (replace "_" "-" $option) (kindIs "invalid" $value | ternary "" $value) }}
+  {{- end }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* The environment. Settings replace the variables of the chart, and env replaces both. */}}
+{{- define "skein.env" -}}
+{{- $root := first . }}{{ $name := last . }}
+{{- $all := concat (include (printf "skein.%s.env" $name) $root | fromYamlArray) (include "skein.identity" $root | fromYamlArray) }}
+{{- range $option, $value := include "skein.settings" . | fromJson }}
+  {{- $variable := dict "name" (print "SKEIN_" $option | replace "-" "_" | upper) }}
+  {{- if kindIs "map" $value }}
+    {{- $_ := set $variable "valueFrom" $value }}
+  {{- else }}
+    {{- $_ := set $variable "value" (kindIs "string" $value | ternary $value (toJson $value)) }}
+  {{- end }}
+  {{- $all = append $all $variable }}
+{{- end }}
+{{- /* A text can use $(NAME) only after NAME, so the texts come last. */}}
+{{- $seen := dict }}{{ $references := list }}{{ $texts := list }}
+{{- range concat $all ((index $root.Values $name).env | default list) | reverse }}
+  {{- if not (hasKey $seen .name) }}
+    {{- $_ := set $seen .name true }}
+    {{- if .valueFrom }}{{ $references = prepend $references . }}{{ else }}{{ $texts = prepend $texts . }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- concat $references $texts | toYaml }}
+{{- end }}
+
+{{/* The text of the option in the third argument, or nothing if the chart does not know it. */}}
+{{- define "skein.option" -}}
+{{- $variable := print "SKEIN_" (index . 2) | replace "-" "_" | upper }}
+{{- range include "skein.env" (slice . 0 2) | fromYamlArray }}
+  {{- if eq .name $variable }}{{ get . "value" }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The port of the option in the third argument. The fourth one is its default. */}}
+{{- define "skein.port" -}}
+{{ include "skein.option" . | regexFind ":[0-9]+$" | trimPrefix ":" | default (last .) }}
+{{- end }}
+
+{{/* The same for a port that other pods rely on. */}}
+{{- define "skein.fixedPort" -}}
+{{- if ne (include "skein.port" . | int) (last .) }}
+  {{- fail (printf "the option %s of %s must keep the port %d, because other pods connect to it" (index . 2) (index . 1) (last .)) }}
+{{- end }}
+{{- last . }}
+{{- end }}
+
+{{/* The longest drain of an edge in seconds, rounded up. The argument is the root context. */}}
+{{- define "skein.drain" -}}
+{{- $end := toDate "2006-01-02Z07" "1970-01-01Z" | dateModify "999ms" }}
+{{- range $option, $default := dict "drain-delay" .Values.edge.drainDelay "drain-spread" .Values.edge.drainSpread "drain-wait" 5 }}
+  {{- $time := include "skein.option" (list $ "edge" $option) | default (print $default "s") }}
+  {{- if not (regexMatch "^(0|([0-9.]+(h|m|s|ms))+)$" $time) }}
+    {{- fail (printf "the option %s is %q; write it like 45s or 1m30s, because the chart calculates with it" $option $time) }}
+  {{- end }}
+  {{- $end = mustDateModify $time $end }}
+{{- end }}
+{{- unixEpoch $end }}
+{{- end }}
