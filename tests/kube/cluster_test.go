@@ -58,16 +58,17 @@ func startCluster(t *testing.T) *cluster {
 	c.write(t, "tokens", []byte("admin,admin,admin,system:masters\n"))
 	key := c.write(t, "accounts.key", newKey(t))
 
-	c.start(t, "server", "--data-dir", filepath.Join(c.dir, "etcd"), "--unsafe-no-fsync")
+	c.start(t, "etcd", "--data-dir", filepath.Join(c.dir, "etcd"), "--unsafe-no-fsync")
 	c.start(t, "kube-apiserver", "--etcd-servers", "http://127.0.0.1:2379", "--advertise-address", namespaces.Gateway, "--secure-port", "443",
 		"--cert-dir", c.dir, "--service-cluster-ip-range", services, "--authorization-mode", "RBAC", "--token-auth-file", filepath.Join(c.dir, "tokens"),
 		"--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key, "--service-account-signing-key-file", key)
 	authority := filepath.Join(c.dir, "apiserver.crt")
 	process.Eventually(t, 2*time.Minute, "the API server is ready", func() bool {
-		out, _ := c.command(t, "kubectl", "get", "--raw", "/readyz").Output()
+		out, _ := c.command(t, tools(), "kubectl", "get", "--raw", "/readyz").Output()
 		return string(out) == "ok"
 	})
-	c.start(t, "cluster", filepath.Join(c.dir, "kubeconfig")) // the controllers
+	c.start(t, "kube-controller-manager", "--kubeconfig", filepath.Join(c.dir, "kubeconfig"), "--root-ca-file", authority, "--leader-elect=false",
+		"--secure-port=0", "--controllers", "deployment,replicaset,serviceaccount,root-ca-cert-publisher,endpointslice,horizontalpodautoscaling")
 
 	c.config = rest.Config{Host: "https://" + apiServer, BearerToken: "admin", TLSClientConfig: rest.TLSClientConfig{CAFile: authority}, QPS: -1}
 	api, err := dynamic.NewForConfig(&c.config)
@@ -102,17 +103,17 @@ func (c *cluster) write(t *testing.T, name string, data []byte) string {
 	return path
 }
 
-// start starts a program of Kubernetes that make kube has built.
+// start starts a program of Kubernetes.
 func (c *cluster) start(t *testing.T, program string, args ...string) {
 	t.Helper()
-	process.New(t, program, process.Built(t, "kube/"+program), "", args...).Launch(t)
+	process.New(t, program, tools(), "", append([]string{program}, args...)...).Launch(t)
 }
 
 // command prepares a command in the folder of the cluster. skein is in its PATH.
 func (c *cluster) command(t *testing.T, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	path := filepath.Dir(process.Built(t, "skein")) + ":" + os.Getenv("PATH")
-	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + path, "HOME=" + c.dir, "KUBECONFIG=" + filepath.Join(c.dir, "kubeconfig"), name}, args...)...)
+	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + path, "KUBECACHEDIR=" + c.dir, "KUBECONFIG=" + filepath.Join(c.dir, "kubeconfig"), name}, args...)...)
 	cmd.Dir = c.dir
 	return cmd
 }
@@ -120,8 +121,17 @@ func (c *cluster) command(t *testing.T, name string, args ...string) *exec.Cmd {
 // kubectl runs a command in the namespace of the fleet, and returns its output.
 func (c *cluster) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
-	return c.run(t, "kubectl", append([]string{"-n", "skein"}, args...)...)
+	return c.tool(t, "kubectl", "skein", args...)
 }
+
+// tool runs kubectl or Helm, and returns its output.
+func (c *cluster) tool(t *testing.T, name, namespace string, args ...string) string {
+	t.Helper()
+	return c.run(t, tools(), append([]string{name, "-n", namespace}, args...)...)
+}
+
+// tools returns the script that runs the pinned version of a tool.
+func tools() string { return filepath.Join(process.Root(), ".ci/tool") }
 
 // run runs a command that must succeed, and returns its output.
 func (c *cluster) run(t *testing.T, name string, args ...string) string {

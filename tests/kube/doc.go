@@ -1,6 +1,6 @@
 // Package kube runs a fleet in a Kubernetes cluster, and updates it while clients are
 // connected. etcd, the API server and the controllers are those of Kubernetes. The manifests
-// come from deploy/kubernetes.
+// come from deploy/kubernetes and deploy/helm.
 //
 // The package replaces the scheduler, the kubelet and the container runtime: [node] runs the
 // containers of each pod as processes with their own network address and root folder. It

@@ -48,15 +48,17 @@ type fleet struct{ *node }
 // TestFleet installs a fleet like docs/kubernetes.md, and changes it while clients are
 // connected.
 func TestFleet(t *testing.T) {
-	f := install(t)
+	f := prepare(t)
+	f.kubectl(t, "apply", "-f", f.write(t, "fleet.yaml", kustomize(t)))
+	f.awaitAvailable(t)
 	t.Run("accounts", f.testAccounts)
 	t.Run("update", f.testUpdate)
 	t.Run("unreachable router", f.testUnreachableRouter)
 	t.Run("scale down", f.testScaleDown)
 }
 
-// install starts a cluster with a fleet, and waits until all pods are available.
-func install(t *testing.T) *fleet {
+// prepare starts a cluster with the namespace and the keys of a fleet.
+func prepare(t *testing.T) *fleet {
 	t.Helper()
 	c := startCluster(t)
 	f := &fleet{startNode(t, c)}
@@ -69,12 +71,15 @@ func install(t *testing.T) *fleet {
 	f.follow(t, "kubectl create namespace skein")
 	f.kubectl(t, "label", "namespace", "skein", "pod-security.kubernetes.io/enforce=restricted")
 	f.follow(t, "mkdir -p certs")
-	manifests := f.write(t, "fleet.yaml", kustomize(t))
-	f.kubectl(t, "apply", "-f", manifests)
+	return f
+}
+
+// awaitAvailable waits until all pods are up to date and available.
+func (f *fleet) awaitAvailable(t *testing.T) {
+	t.Helper()
 	for _, name := range []string{"skein-router", "skein-presence", "skein-edge", "skein-haproxy"} {
 		f.kubectl(t, "rollout", "status", "deployment/"+name, "--timeout=5m")
 	}
-	return f
 }
 
 // kustomize returns the manifests of the fleet.
@@ -108,7 +113,7 @@ func (f *fleet) follow(t *testing.T, begin string) {
 	if block == nil {
 		t.Fatalf("docs/kubernetes.md has no commands that begin with %q", begin)
 	}
-	f.run(t, "sh", "-ec", string(block[1]))
+	f.run(t, "sh", "-ec", `kubectl() { "$0" kubectl "$@"; }; `+string(block[1]), tools())
 }
 
 func (f *fleet) logPods(t *testing.T) {

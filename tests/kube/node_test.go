@@ -28,9 +28,9 @@ const nodeName = "node-1"
 
 // maxPods is the number of pods that can run during a test. No pod gets the address of an
 // earlier one.
-const maxPods = 24
+const maxPods = 32
 
-// node replaces the scheduler and the kubelet: it runs every pod of the cluster.
+// node replaces the scheduler and the kubelet: it runs every pod of the namespace skein.
 type node struct {
 	*cluster
 
@@ -72,10 +72,10 @@ func startNode(t *testing.T, c *cluster) *node {
 	}
 	informer := cache.NewSharedInformer(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			return c.api.Resource(resource("pods")).List(ctx, options)
+			return c.api.Resource(resource("pods")).Namespace("skein").List(ctx, options)
 		},
 		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
-			return c.api.Resource(resource("pods")).Watch(ctx, options)
+			return c.api.Resource(resource("pods")).Namespace("skein").Watch(ctx, options)
 		},
 	}, &unstructured.Unstructured{}, 0)
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: n.observe, UpdateFunc: func(_, latest any) { n.observe(latest) }})

@@ -1,0 +1,86 @@
+//go:build e2e
+
+package kube
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/traffic"
+)
+
+// values completes deploy/helm/application.yaml.
+const values = `
+image: {tag: local}
+autoscaling: {enabled: true, minReplicas: 2}
+haproxy: {enabled: true, replicas: 1, maxClients: 5000}
+edge: {settings: {drain-spread: 3s, check-origin: ["https://a.example", "https://b.example"]}}
+router: {replicas: 2, settings: {http: ":5002"}}
+`
+
+func chart() string { return process.Root() + "/deploy/helm/skein" }
+
+// TestHelm installs an application with Helm, and replaces every process by an upgrade and by
+// a rollback. Clients miss no message, and the number of edges stays the same.
+func TestHelm(t *testing.T) {
+	f := prepare(t)
+	app := f.startApplication(t)
+	upgrade := []string{"upgrade", "--install", "skein", chart(), "-f", chart() + "/../application.yaml", "-f", f.write(t, "values.yaml", []byte(values))}
+	f.tool(t, "helm", "skein", upgrade...)
+	process.Eventually(t, time.Minute, "the autoscaler has started its minimum", func() bool { return len(f.of("skein-edge")) == 2 })
+	f.kubectl(t, "scale", "deployment/skein-edge", "--replicas=3") // the autoscaler has no metrics here
+	f.awaitAvailable(t)
+	app.check(t, "installed")
+
+	run := traffic.Start(t, "--resume", "--via", "socket", "--edge", f.addresses("skein-haproxy", "8080"), "--topic-prefix", "room:",
+		"--socket-params", "token="+app.token(t, "verify"), "--subscribers", "30", "--topics", "6", "--rate", "10")
+	for _, command := range [][]string{append(upgrade, "--set", "settings.log-level=warn"), {"rollback", "skein"}} {
+		old := slices.Concat(f.of("skein-edge"), f.of("skein-router"), f.of("skein-presence"))
+		f.tool(t, "helm", "skein", command...)
+		f.awaitAvailable(t)
+		f.awaitStopped(t, old)
+		if n := len(f.of("skein-edge")); n != 3 {
+			t.Errorf("%d edges after the %s, want 3", n, command[0])
+		}
+		app.check(t, command[0])
+	}
+	traffic.MissedNothing(t, run.Finish(t))
+}
+
+// TestHelmKeepsTheNumberOfEdges runs commands of Helm while the number of edges changes. Without
+// server-side, Helm patches objects like its version 3.
+func TestHelmKeepsTheNumberOfEdges(t *testing.T) {
+	c := startCluster(t)
+	for i, history := range []struct {
+		serverSide bool
+		steps      string
+	}{
+		{true, "auto 5 auto 7 rollback"},
+		{false, "auto 5 auto 7 rollback"},
+		{true, "fixed auto auto 5 auto 7 auto 9 rollback"},
+		{false, "fixed auto auto 5 auto 7 auto"},
+	} {
+		namespace, want := fmt.Sprint("fleet-", i), ""
+		for n, step := range strings.Fields(history.steps) {
+			switch step {
+			case "auto", "fixed":
+				c.tool(t, "helm", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(),
+					fmt.Sprint("--server-side=", history.serverSide), "--set", fmt.Sprint("autoscaling.minReplicas=1,autoscaling.enabled=", step == "auto"))
+			case "rollback":
+				c.tool(t, "helm", namespace, "rollback", "skein")
+			default:
+				c.tool(t, "kubectl", namespace, "scale", "deployment/skein-edge", "--replicas", step)
+				want = step
+			}
+			got := c.tool(t, "kubectl", namespace, "get", "deployment/skein-edge", "-o", "jsonpath={.spec.replicas}")
+			if n > 0 && got != want {
+				t.Errorf("%+v: %s edges after step %d, want %s", history, got, n+1, want)
+			}
+			want = got
+		}
+	}
+}
