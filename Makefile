@@ -25,7 +25,7 @@ chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1
 faults: ## test random faults in virtual time, up to a second each: make faults SEEDS=2000 FIRST=1000 RUN=Continuity
 	$(go) -C tests/cluster test -count 1 -timeout 24h -run '$(or $(RUN),Faults)' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0)
 
-kube: ## update a fleet in a Kubernetes cluster on this machine; the first build takes long
+kube: ## test Helm and Kustomize in a cluster on this machine, and Caddy and Traefik; needs micromamba
 	@.ci/kube $(ARGS)
 
 build: ## build bin/skein, bin/skein-edge, bin/skein-router and bin/skein-presence

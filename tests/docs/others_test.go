@@ -27,6 +27,7 @@ var elsewhere = []struct {
 	{ref{"docs/kubernetes.md", "cat >values.yaml"}, "tests/deploy/docs_test.go", "TestKubernetesDocsFleets"},
 	{ref{"docs/kubernetes.md", "mkdir -p fleet"}, "tests/deploy/docs_test.go", "TestKubernetesDocsFleets"},
 	{ref{"docs/kubernetes.md", "kubectl -n skein apply view-last-applied"}, "tests/deploy/docs_test.go", "TestKubernetesDocsAutoscaling"},
+	{ref{"docs/kubernetes.md", "skein keys token"}, "tests/kube/helm_test.go", "TestHelm"},
 	{ref{"docs/kubernetes.md", "mkdir -p certs"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/kubernetes.md", "sk() {"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/security.md", "mkdir -p certs"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
