@@ -23,7 +23,7 @@ func sendAddress(_ context.Context, r *http.Request) metadata.MD {
 func restoreAddress(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	for _, text := range metadata.ValueFromIncomingContext(ctx, addressMetadata) {
 		if address, err := netip.ParseAddrPort(text); err == nil {
-			ctx = peer.NewContext(ctx, &peer.Peer{Addr: net.TCPAddrFromAddrPort(address)})
+			return handler(peer.NewContext(ctx, &peer.Peer{Addr: net.TCPAddrFromAddrPort(address)}), req)
 		}
 	}
 	return handler(ctx, req)
