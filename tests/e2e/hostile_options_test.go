@@ -174,7 +174,8 @@ func pushFlood(t *testing.T, f *fleet) {
 }
 
 func hostilePresence(t *testing.T, f *fleet) {
-	for _, params := range []any{
+	const oversized = 2 // the first ones
+	for i, params := range []any{
 		map[string]any{"user_id": strings.Repeat("u", 100_000)},
 		map[string]any{"user_id": "big", "meta": map[string]string{"a": strings.Repeat("m", 200_000)}},
 		map[string]any{"user_id": []int{1}, "meta": "none"},
@@ -182,8 +183,8 @@ func hostilePresence(t *testing.T, f *fleet) {
 		[]string{"no", "params"},
 	} {
 		c := connect(t, f.edges[0], nil)
-		if err := c.push("presence:hostile", "phx_join", params); err != nil {
-			t.Errorf("a join was rejected: %v", err)
+		if err := c.push("presence:hostile", "phx_join", params); (err != nil) != (i < oversized) {
+			t.Errorf("join %d: %v", i, err)
 		}
 	}
 }

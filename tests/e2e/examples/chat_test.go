@@ -51,6 +51,10 @@ func start(t *testing.T, folder string, command ...string) *chat {
 		}
 		return err == nil && strings.Contains(p.Output.String(), "serving the chat")
 	})
+	process.Eventually(t, time.Minute, "the router has connected to the backend", func() bool {
+		_, r := enter(t, a[0], "room:lobby", map[string]string{})
+		return r.Response.Reason != "unavailable"
+	})
 	return &chat{p, a[0], a[3]}
 }
 
