@@ -133,8 +133,8 @@ func (c *Channel) Push(event string, payload []byte) {
 func (c *Channel) Failed() {
 	if c.state.Load() == joined {
 		c.session.shared.counts.add(failed)
-		c.session.conn.Send(c.errorFrame(reason(channel.ErrUnavailable)))
 		c.state.Store(gone)
+		c.session.conn.Send(c.errorFrame(reason(channel.ErrUnavailable)))
 		c.notifyEnded(LeftLost)
 		c.reconnect(LeftLost)
 	}
@@ -158,8 +158,8 @@ func (c *Channel) post(frames []wsframe.Frame) {
 // notified.
 func (c *Channel) end(why LeaveReason, last ...wsframe.Frame) bool {
 	ended := c.session.shared.Hub.Leave(c.topic, c, func() {
+		c.state.Store(gone) // first, because the client can react to the frames immediately
 		c.post(last)
-		c.state.Store(gone) // not earlier, because the reader could then reply to the next message first
 	})
 	if ended {
 		c.notifyEnded(why)

@@ -346,6 +346,8 @@ func (s *Session) find(topic string) *Channel {
 		if c.state.Load() != gone {
 			return c
 		}
+		// The last frames of c are sent under the hub's lock. No reply may overtake them.
+		s.shared.Hub.BetweenDeliveries(c.topic, c, func() {})
 		s.remove(c)
 		return nil
 	}
