@@ -3,14 +3,18 @@ package telemetry
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 )
 
 // contextSize is the size of a trace context on the wire: 16 bytes trace id, 8
-// span id, 1 flags.
+// span id, 1 flags. The text of tracestate follows.
 const contextSize = 16 + 8 + 1
+
+// maxState is the size of tracestate that W3C Trace Context asks to pass on.
+const maxState = 512
 
 // Bytes returns the trace context of ctx in the format of a broadcast. It returns nil if
 // the trace is not sampled, so that such messages carry no context.
@@ -20,21 +24,26 @@ func Bytes(ctx context.Context) []byte {
 		return nil
 	}
 	traceID, spanID := span.TraceID(), span.SpanID()
-	b := make([]byte, 0, contextSize)
+	state := span.TraceState().String()
+	for len(state) > maxState { // the last entries are the oldest
+		state = state[:max(strings.LastIndexByte(state, ','), 0)]
+	}
+	b := make([]byte, 0, contextSize+len(state))
 	b = append(b, traceID[:]...)
 	b = append(b, spanID[:]...)
-	return append(b, byte(span.TraceFlags()))
+	return append(append(b, byte(span.TraceFlags())), state...)
 }
 
 // Context returns ctx with the trace context that [Bytes] encoded. It returns ctx itself
 // if b is nil or malformed.
 func Context(ctx context.Context, b []byte) context.Context {
-	if len(b) != contextSize {
+	if len(b) < contextSize {
 		return ctx
 	}
 	config := trace.SpanContextConfig{TraceFlags: trace.TraceFlags(b[24]), Remote: true}
 	copy(config.TraceID[:], b)
 	copy(config.SpanID[:], b[16:])
+	config.TraceState, _ = trace.ParseTraceState(string(b[contextSize:])) // an invalid state does not end the trace
 	span := trace.NewSpanContext(config)
 	if !span.IsValid() {
 		return ctx

@@ -81,7 +81,8 @@ func (r TopicRatio) matches(topic string) bool {
 // called concurrently.
 type Sampling struct {
 	// Static after construction.
-	ratio float64
+	ratio         float64
+	ignoresParent bool // the trace id alone decides, in every process
 
 	topics atomic.Pointer[[]TopicRatio] // in the order of precedence; nil if there are none
 
@@ -209,6 +210,9 @@ func (c choice) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingRes
 
 // sampler returns the sampler that a tracer provider needs for [Tracer.Begin].
 func (s *Sampling) sampler() sdktrace.Sampler {
+	if s.ignoresParent {
+		return sdktrace.TraceIDRatioBased(s.ratio)
+	}
 	return sdktrace.ParentBased(choice{sdktrace.TraceIDRatioBased(s.ratio)})
 }
 

@@ -2,7 +2,7 @@
 // process. It sets no global variables, so that several services can run in one process.
 //
 // Logs are JSON lines with the trace id of their context. Metrics are available at
-// /metrics. Traces are only exported if an OTLP endpoint is configured.
+// /metrics. Traces and metrics go to a collector if the options or the OTEL_* variables name one.
 package telemetry
 
 import (
@@ -11,13 +11,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	prometheusexporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/metric"
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
@@ -27,7 +26,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
@@ -40,8 +38,8 @@ const flushTime = 2 * time.Second
 // Config contains the options for logs, traces and the admin port.
 type Config struct {
 	LogLevel     slog.Level `conf:"log-level"     usage:"minimum level of log lines: debug, info, warn or error"`
-	OTLPEndpoint string     `conf:"otlp-endpoint" usage:"URL of an OTLP gRPC collector for traces, such as http://127.0.0.1:4317; if it is empty, OTEL_EXPORTER_OTLP_ENDPOINT is used, and without both no traces are recorded"`
-	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them"`
+	OTLPEndpoint string     `conf:"otlp-endpoint" usage:"URL of an OTLP collector for traces, such as http://127.0.0.1:4317 for gRPC or port 4318 for HTTP; if it is empty, the OTEL_* variables decide, and without them no traces are recorded"`
+	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them. OTEL_TRACES_SAMPLER replaces the default"`
 	TraceTopics  []string   `conf:"trace-topics"  usage:"share of new traces that are recorded for some topics, each TOPIC=RATIO, such as room:*=0.5; skein trace changes them temporarily"`
 
 	AllowedHosts hostcheck.Names `conf:"allowed-hosts" usage:"host names in URLs of the admin port, and of a router's HTTP API without api-keys, such as metrics.example.com; IP addresses, names without a dot and private names (.svc, .internal, .local) always work"`
@@ -57,6 +55,9 @@ func (c Config) Validate() error {
 	var errs []error
 	if !(c.TraceRatio >= 0 && c.TraceRatio <= 1) { // false for NaN, too
 		errs = append(errs, fmt.Errorf("trace-ratio: %v is not between 0 and 1", c.TraceRatio))
+	}
+	if _, err := parseEndpoint(c.OTLPEndpoint, false); err != nil && c.OTLPEndpoint != "" {
+		errs = append(errs, fmt.Errorf("otlp-endpoint: %w", err))
 	}
 	_, err := parseTopicRatios(c.TraceTopics)
 	return errors.Join(append(errs, err, c.AllowedHosts.Validate())...)
@@ -114,21 +115,25 @@ func New(ctx context.Context, cfg Config, id Identity, stderr io.Writer) (*Telem
 		Hosts:    cfg.AllowedHosts,
 		registry: prometheus.NewRegistry(),
 	}
-	res := resource.NewSchemaless(
+	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", id.Service),
 		attribute.String("service.instance.id", id.ID),
 		attribute.String("service.version", id.Version),
-	)
-	if err := t.startMetrics(res); err != nil {
+	), resource.WithFromEnv())
+	if err != nil {
+		t.Log.WarnContext(ctx, "a part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
+	}
+	env := readEnvironment(cfg)
+	if err := t.startMetrics(ctx, env.metrics, res); err != nil {
 		return nil, err
 	}
-	if err := t.startTraces(ctx, cfg, res); err != nil {
+	if err := t.startTraces(ctx, cfg, env, res); err != nil {
 		return nil, err
 	}
 	return t, nil
 }
 
-func (t *Telemetry) startMetrics(res *resource.Resource) error {
+func (t *Telemetry) startMetrics(ctx context.Context, to target, res *resource.Resource) error {
 	exporter, err := prometheusexporter.New(
 		prometheusexporter.WithRegisterer(t.registry), prometheusexporter.WithoutScopeInfo())
 	if err != nil {
@@ -140,8 +145,15 @@ func (t *Telemetry) startMetrics(res *resource.Resource) error {
 	if err != nil {
 		return fmt.Errorf("process metrics: %w", err)
 	}
-	provider := sdkmetric.NewMeterProvider(
-		sdkmetric.WithReader(exporter), sdkmetric.WithResource(res), sdkmetric.WithView(secondsView()))
+	options := []sdkmetric.Option{sdkmetric.WithReader(exporter), sdkmetric.WithResource(res), sdkmetric.WithView(secondsView())}
+	if to.url != "" {
+		otlp, err := newMetricExporter(ctx, to, t.Log)
+		if err != nil {
+			return err
+		}
+		options = append(options, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(otlp)))
+	}
+	provider := sdkmetric.NewMeterProvider(options...)
 	t.meters, t.Meter = provider, provider.Meter(scope)
 	t.flush = append(t.flush, provider.Shutdown)
 	return nil
@@ -163,43 +175,40 @@ func secondsView() sdkmetric.View {
 
 // startTraces creates spans of calls even without an exporter. They provide the ids for
 // log lines, but are not recorded.
-func (t *Telemetry) startTraces(ctx context.Context, cfg Config, res *resource.Resource) error {
+func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environment, res *resource.Resource) error {
 	topics, err := parseTopicRatios(cfg.TraceTopics)
 	if err != nil {
 		return err
 	}
-	if t.Sampling, err = NewSampling(cfg.TraceRatio, topics...); err != nil {
+	if t.Sampling, err = NewSampling(env.ratio, topics...); err != nil {
 		return err
 	}
+	t.Sampling.ignoresParent = env.ignoresParent
 	sampler := sdktrace.ParentBased(sdktrace.NeverSample())
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
-	endpoint := endpointOf(cfg)
-	if endpoint != "" {
-		exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(endpoint))
+	if env.traces.url != "" {
+		exporter, err := newSpanExporter(ctx, env.traces, t.Log)
 		if err != nil {
-			return fmt.Errorf("traces to %s: %w", conf.Redact(endpoint), err)
+			return err
 		}
 		sampler = t.Sampling.sampler()
-		options = append(options, sdktrace.WithBatcher(loggedExporter{exporter, t.Log}))
+		options = append(options, sdktrace.WithBatcher(exporter))
 	}
 	provider := sdktrace.NewTracerProvider(append(options, sdktrace.WithSampler(sampler))...)
 	t.tracers = provider
-	if endpoint != "" {
+	if env.traces.url != "" {
 		t.Tracer = Tracer{provider.Tracer(scope), t.Sampling}
 	}
 	t.flush = append(t.flush, provider.Shutdown)
 	return nil
 }
 
-// endpointOf also reads the environment variables of the OpenTelemetry specification.
-func endpointOf(cfg Config) string {
-	if cfg.OTLPEndpoint != "" {
-		return cfg.OTLPEndpoint
-	}
-	if traces := os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"); traces != "" {
-		return traces
-	}
-	return os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT")
+// WithoutCallSpans returns a copy whose [Telemetry.TracerProvider] only passes contexts on. It is
+// for gRPC calls within one process.
+func (t *Telemetry) WithoutCallSpans() *Telemetry {
+	quiet := *t
+	quiet.tracers = tracenoop.NewTracerProvider()
+	return &quiet
 }
 
 // TracerProvider returns the provider of [Telemetry.Tracer].
@@ -215,26 +224,11 @@ func (t *Telemetry) Run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTime)
 	defer cancel()
 	var errs []error
-	for _, f := range t.flush {
+	for _, f := range slices.Backward(t.flush) { // spans first
 		errs = append(errs, f(ctx))
 	}
 	if err := errors.Join(errs...); err != nil {
 		t.Log.WarnContext(ctx, "telemetry was not flushed", "error", err)
-	}
-	return nil
-}
-
-// loggedExporter logs export errors. OpenTelemetry's global handler would print them to
-// stderr in another format.
-type loggedExporter struct {
-	sdktrace.SpanExporter
-	log *slog.Logger
-}
-
-// ExportSpans implements [sdktrace.SpanExporter].
-func (e loggedExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
-	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
-		e.log.WarnContext(ctx, "spans were not exported", "spans", len(spans), "error", err)
 	}
 	return nil
 }

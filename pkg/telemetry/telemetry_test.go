@@ -64,7 +64,7 @@ func FuzzContext(f *testing.F) {
 	f.Add(make([]byte, 25))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		again := Bytes(Context(context.Background(), b))
-		if again != nil && !bytes.Equal(again, b) {
+		if again != nil && !bytes.Equal(again[:contextSize], b[:contextSize]) {
 			t.Errorf("%x became %x", b, again)
 		}
 	})

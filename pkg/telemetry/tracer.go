@@ -43,7 +43,7 @@ func (t Tracer) Begin(ctx context.Context, topic, name string, kind trace.SpanKi
 	}
 	parent := trace.SpanContextFromContext(ctx)
 	var links []trace.Link
-	if !parent.IsSampled() {
+	if !parent.IsSampled() && !t.sampling.ignoresParent {
 		if !t.sampling.begins(topic, parent.IsValid()) {
 			return ctx, nil
 		}
@@ -52,11 +52,32 @@ func (t Tracer) Begin(ctx context.Context, topic, name string, kind trace.SpanKi
 		}
 		ctx = choose(ctx)
 	}
-	var about []attribute.KeyValue
-	if topic != "" {
-		about = []attribute.KeyValue{TopicKey.String(topic)}
+	ctx, span := t.spans.Start(ctx, name, trace.WithSpanKind(kind), trace.WithLinks(links...)) //nolint:spancheck // the caller ends the span
+	if !span.IsRecording() {
+		return ctx, nil //nolint:spancheck // it needs no end
 	}
-	return t.spans.Start(ctx, name, trace.WithSpanKind(kind), trace.WithLinks(links...), trace.WithAttributes(about...)) //nolint:spancheck // the caller ends the span
+	describe(span, topic, kind)
+	return ctx, span
+}
+
+// describe adds the topic, and the attributes by which tools recognize messaging.
+func describe(span trace.Span, topic string, kind trace.SpanKind) {
+	if topic == "" {
+		return
+	}
+	span.SetAttributes(TopicKey.String(topic))
+	var name, operation string
+	switch kind {
+	case trace.SpanKindProducer:
+		name, operation = "publish", "send"
+	case trace.SpanKindConsumer:
+		name, operation = "deliver", "process"
+	default:
+		return
+	}
+	span.SetAttributes(
+		attribute.String("messaging.system", "skein"), attribute.String("messaging.destination.name", topic),
+		attribute.String("messaging.operation.name", name), attribute.String("messaging.operation.type", operation))
 }
 
 // Continue starts a span within the trace that [Bytes] encoded, and returns the bytes of

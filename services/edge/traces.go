@@ -2,6 +2,7 @@ package edge
 
 import (
 	"context"
+	"net/http"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -35,7 +36,7 @@ func (e *Edge) within(ctx context.Context, r *handshake.Request) context.Context
 		return ctx
 	}
 	if value := r.Params.Get(paramTrace); value != "" {
-		return telemetry.FromTraceparent(ctx, value)
+		return telemetry.FromHeader(ctx, http.Header{"Traceparent": {value}, "Tracestate": {r.Params.Get("tracestate")}})
 	}
 	return telemetry.FromHeader(ctx, r.Header)
 }

@@ -18,29 +18,30 @@ import (
 // collector is a running OpenTelemetry Collector.
 type collector struct {
 	endpoint string // address for OTLP over gRPC
-	file     string // file with the received traces
+	http     string // address for OTLP over HTTP
+	file     string // file with the received traces; that with metrics has the suffix .metrics
 }
 
 // startCollector builds and starts the collector.
 func startCollector(t *testing.T) collector {
 	t.Helper()
 	dir := t.TempDir()
-	build := exec.Command("go", "build", "-o", filepath.Join(dir, "collector"), ".")
+	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", filepath.Join(dir, "collector"), ".")
 	build.Dir = filepath.Join(process.Root(), ".ci", "tools", "collector")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the collector: %v\n%s", err, out)
 	}
-	address := process.Addresses(t, 1)[0]
-	c := collector{"http://" + address, filepath.Join(dir, "traces.json")}
+	a := process.Addresses(t, 2)
+	c := collector{"http://" + a[0], "http://" + a[1], filepath.Join(dir, "traces.json")}
 	config := filepath.Join(dir, "config.yaml")
 	err := os.WriteFile(config, fmt.Appendf(nil, `
-receivers: {otlp: {protocols: {grpc: {endpoint: %q}}}}
-exporters: {file: {path: %q, flush_interval: 100ms}}
+receivers: {otlp: {protocols: {grpc: {endpoint: %q}, http: {endpoint: %q}}}}
+exporters: {file: {path: %q, flush_interval: 100ms}, file/metrics: {path: %q, flush_interval: 100ms}}
 service:
   telemetry: {metrics: {level: none}}
-  pipelines: {traces: {receivers: [otlp], exporters: [file]}}
-`, address, c.file), 0o600)
+  pipelines: {traces: {receivers: [otlp], exporters: [file]}, metrics: {receivers: [otlp], exporters: [file/metrics]}}
+`, a[0], a[1], c.file, c.file+".metrics"), 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,11 +56,12 @@ service:
 
 // span is one span that the collector received.
 type span struct {
-	TraceID, SpanID, ParentSpanID, Name string
-	Kind                                int
-	Attributes                          []attribute
+	TraceID, SpanID, ParentSpanID, Name, TraceState string
+	Kind                                            int
+	Attributes                                      []attribute
 
-	process string // id of the process, followed by the constant calling for a client span
+	resource []attribute
+	process  string // id of the process, followed by the constant calling for a client span
 }
 
 // calling distinguishes the client span of a call from its server span, because both have
@@ -104,6 +106,7 @@ func (c collector) spans(t *testing.T) []span {
 		for _, r := range batch.ResourceSpans {
 			for _, scope := range r.ScopeSpans {
 				for _, s := range scope.Spans {
+					s.resource = r.Resource.Attributes
 					s.process = find(r.Resource.Attributes, "service.instance.id")
 					if s.Kind == kindClient {
 						s.process += calling

@@ -58,6 +58,7 @@ func TestTraces(t *testing.T) {
 	t.Run("sampled topic", func(t *testing.T) { watchedTopic(t, c, f) })
 	t.Run("calls of a handler", func(t *testing.T) { handlerTraces(t, c, f) })
 	t.Run("message of a backend", func(t *testing.T) { backendsMessage(t, c, f) })
+	t.Run("standard variables", func(t *testing.T) { standardVariables(t, c) })
 }
 
 // The web page sends the id of its trace. The message passes through three processes.

@@ -91,7 +91,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	options = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(restoreAddress)}, options...)
 	// All callers share one connection, so a limit of streams per connection would
 	// affect all of them.
-	s.grpc = rpc.NewServer(tel, tel.Log, append(options, grpc.MaxConcurrentStreams(math.MaxUint32))...)
+	s.grpc = rpc.NewServer(tel.WithoutCallSpans(), tel.Log, append(options, grpc.MaxConcurrentStreams(math.MaxUint32))...)
 	routerv1.RegisterRouterServiceServer(s.grpc, services.Router)
 	presencev1.RegisterPresenceServiceServer(s.grpc, services.Presence)
 	var err error
@@ -105,7 +105,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 		return nil, err
 	}
 	s.http = &http.Server{
-		Handler:           &screen{next: handler, access: access, hosts: tel.Hosts},
+		Handler:           &screen{next: traced(handler, tel), access: access, hosts: tel.Hosts},
 		ReadHeaderTimeout: headerTime,
 		IdleTimeout:       idleTime,
 		MaxHeaderBytes:    maxHeader,
@@ -119,7 +119,8 @@ func newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	gateway := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, newCodec(lines())),
 		runtime.WithMarshalerOption(eventStream, newCodec(events())),
-		runtime.WithIncomingHeaderMatcher(traceHeader),
+		runtime.WithIncomingHeaderMatcher(noHeader),
+		runtime.WithMetadata(sendTrace),
 		runtime.WithMetadata(sendAddress),
 		runtime.WithOutgoingHeaderMatcher(noHeader),
 		runtime.WithOutgoingTrailerMatcher(noHeader),
@@ -149,18 +150,7 @@ func newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	return mux, nil
 }
 
-// traceHeader selects the headers that are forwarded as gRPC metadata. The gateway
-// always forwards Authorization, too.
-func traceHeader(header string) (string, bool) {
-	switch header {
-	case "Traceparent":
-		return "traceparent", true
-	case "Tracestate":
-		return "tracestate", true
-	}
-	return "", false
-}
-
+// noHeader forwards no header. The gateway always forwards Authorization.
 func noHeader(string) (string, bool) { return "", false }
 
 // Run serves requests until ctx ends. Requests in flight then have one second to finish.

@@ -93,7 +93,7 @@ type Broadcast struct {
 	// subscriber receives it.
 	Except *Connection `protobuf:"bytes,5,opt,name=except,proto3" json:"except,omitempty"`
 	// Trace is the W3C trace context in binary form: 16 bytes of trace id, 8 of span id, 1
-	// of flags. It is set only in sampled messages.
+	// of flags, then the text of tracestate. It is set only in sampled messages.
 	Trace []byte `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
 	// PublishedUs is the time when the first edge or router of the fleet received the
 	// message, by its own clock, in microseconds since 1970. It is 0 if the time is

@@ -1,0 +1,158 @@
+package telemetry
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+)
+
+// The signals, as the variables of OpenTelemetry name them.
+const (
+	traces  = "TRACES"
+	metrics = "METRICS"
+)
+
+// target is where one signal goes. The zero value exports nothing.
+type target struct {
+	url  string
+	http bool // otherwise gRPC
+}
+
+// environment combines the options with those variables of OpenTelemetry that its SDK leaves
+// to the program. As the specification requires, an invalid variable only causes a warning.
+type environment struct {
+	traces, metrics target
+	ratio           float64
+	ignoresParent   bool // the sampler decides by the trace id alone
+	warnings        []conf.Warning
+}
+
+// Warnings returns the variables of OpenTelemetry that have no effect.
+func (c Config) Warnings() []conf.Warning { return readEnvironment(c).warnings }
+
+func readEnvironment(cfg Config) *environment {
+	e := &environment{ratio: cfg.TraceRatio}
+	if e.choice("OTEL_SDK_DISABLED", "true", "false") == "true" && cfg.OTLPEndpoint == "" {
+		return e
+	}
+	e.traces, e.metrics = e.target(traces, cfg.OTLPEndpoint), e.target(metrics, "")
+	e.list("OTEL_LOGS_EXPORTER", "none", "console")
+	e.list("OTEL_PROPAGATORS", "tracecontext")
+	e.readSampler(cfg)
+	return e
+}
+
+func (e *environment) warn(name, text, fix string) {
+	e.warnings = append(e.warnings, conf.Warning{Option: name, Text: text, Fix: fix})
+}
+
+// list returns the supported items of a variable. Platforms set such lists for all programs, so
+// other items are no finding of skein doctor.
+func (e *environment) list(name string, supported ...string) []string {
+	var items []string
+	for item := range strings.FieldsSeq(strings.ReplaceAll(strings.ToLower(os.Getenv(name)), ",", " ")) {
+		if slices.Contains(supported, item) {
+			items = append(items, item)
+			continue
+		}
+		e.warnings = append(e.warnings, conf.Warning{
+			Option: name, Text: fmt.Sprintf("%q is not supported, and is ignored", item), Fix: "Use " + strings.Join(supported, " or ") + ".", Minor: true,
+		})
+	}
+	return items
+}
+
+// choice returns a variable if its value is supported, and otherwise "".
+func (e *environment) choice(name string, supported ...string) string {
+	return cmp.Or(e.list(name, supported...)...)
+}
+
+// otlpVariable returns the name of the variable for one signal if it is set, or else the general name.
+func otlpVariable(signal, setting string) (name string, specific bool) {
+	if name = "OTEL_EXPORTER_OTLP_" + signal + "_" + setting; os.Getenv(name) != "" {
+		return name, true
+	}
+	return "OTEL_EXPORTER_OTLP_" + setting, false
+}
+
+// target returns the target of a signal. option takes precedence over the variables.
+func (e *environment) target(signal, option string) target {
+	exporters, supported := "OTEL_"+signal+"_EXPORTER", []string{"otlp", "none"}
+	if signal == metrics {
+		supported = append(supported, "prometheus")
+	}
+	requested := slices.Contains(e.list(exporters, supported...), "otlp")
+	name, _ := otlpVariable(signal, "PROTOCOL")
+	protocol := e.choice(name, "grpc", "http/protobuf")
+	name, _ = otlpVariable(signal, "INSECURE")
+	insecure := e.choice(name, "true", "false") == "true"
+	name, complete := otlpVariable(signal, "ENDPOINT")
+	endpoint := strings.TrimSpace(os.Getenv(name))
+	switch {
+	case option != "":
+		endpoint, complete = option, strings.HasSuffix(option, "/v1/traces")
+	case !requested && (endpoint == "" || os.Getenv(exporters) != ""):
+		return target{}
+	case endpoint == "" && protocol == "grpc":
+		endpoint = "http://localhost:4317"
+	case endpoint == "":
+		endpoint = "http://localhost:4318"
+	}
+	u, err := parseEndpoint(endpoint, insecure)
+	if err != nil {
+		e.warn(name, err.Error()+", so nothing is exported to it", "Correct the address.")
+		return target{}
+	}
+	// gRPC is the default of released versions, so only an address that is clearly for HTTP selects that.
+	http := protocol == "http/protobuf" || protocol == "" && (u.Port() == "4318" || u.Port() != "4317" && len(u.Path) > 1)
+	if http && !complete {
+		u = u.JoinPath("v1", strings.ToLower(signal))
+	}
+	return target{url: u.String(), http: http}
+}
+
+// parseEndpoint accepts a URL, or host:port, which uses TLS unless insecure is set.
+func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
+	switch {
+	case strings.Contains(endpoint, "://"):
+	case insecure:
+		endpoint = "http://" + endpoint
+	default:
+		endpoint = "https://" + endpoint
+	}
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Hostname() == "" {
+		return nil, errors.New("is neither a URL, such as http://collector:4317, nor host:port")
+	}
+	return u, nil
+}
+
+func (e *environment) readSampler(cfg Config) {
+	const name, argument = "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"
+	sampler, parentBased := strings.CutPrefix(e.choice(name,
+		"parentbased_traceidratio", "parentbased_always_on", "parentbased_always_off", "traceidratio", "always_on", "always_off"), "parentbased_")
+	if sampler == "" || cfg.TraceRatio != Default().TraceRatio {
+		return
+	}
+	e.ratio, e.ignoresParent = 1, !parentBased
+	switch text := strings.TrimSpace(os.Getenv(argument)); {
+	case sampler == "always_off":
+		e.ratio = 0
+	case sampler == "traceidratio" && text != "":
+		if ratio, err := strconv.ParseFloat(text, 64); err == nil && ratio >= 0 && ratio <= 1 {
+			e.ratio = ratio
+		} else {
+			e.warn(argument, fmt.Sprintf("%q is not a number from 0 to 1, so all traces are recorded", text), "Write a share such as 0.01.")
+		}
+	}
+	if e.ignoresParent && len(cfg.TraceTopics) > 0 {
+		e.warn("trace-topics", "has no effect with "+name+"="+sampler, "Use parentbased_"+sampler+".")
+	}
+}

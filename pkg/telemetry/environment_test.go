@@ -1,0 +1,92 @@
+package telemetry
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// setVariables replaces all variables of OpenTelemetry. "_" abbreviates EXPORTER_OTLP_.
+func setVariables(t *testing.T, list string) {
+	t.Helper()
+	for _, pair := range os.Environ() {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "OTEL_") {
+			t.Setenv(name, "")
+		}
+	}
+	for pair := range strings.FieldsSeq(list) {
+		name, value, _ := strings.Cut("OTEL_"+pair, "=")
+		t.Setenv(strings.Replace(name, "__", "_EXPORTER_OTLP_", 1), value)
+	}
+}
+
+func TestVariablesSelectTheTargets(t *testing.T) {
+	for _, c := range []struct {
+		option, variables string
+		traces, metrics   target
+		warning           string
+	}{
+		{},
+		{variables: "_ENDPOINT=http://c:9", traces: target{"http://c:9", false}, metrics: target{"http://c:9", false}},
+		{variables: "_ENDPOINT=http://c:4318/", traces: target{"http://c:4318/v1/traces", true}, metrics: target{"http://c:4318/v1/metrics", true}},
+		{variables: "_ENDPOINT=https://c/otlp METRICS_EXPORTER=prometheus", traces: target{"https://c/otlp/v1/traces", true}},
+		{variables: "_ENDPOINT=c:4317 TRACES_EXPORTER=none", metrics: target{"https://c:4317", false}},
+		{variables: "_TRACES_ENDPOINT=c:4317 _INSECURE=TRUE", traces: target{"http://c:4317", false}},
+		{variables: "_TRACES_ENDPOINT=http://c/in _PROTOCOL=grpc _TRACES_PROTOCOL=http/protobuf", traces: target{"http://c/in", true}},
+		{variables: "TRACES_EXPORTER=otlp", traces: target{"http://localhost:4318/v1/traces", true}},
+		{variables: "_ENDPOINT=http://c:4317 SDK_DISABLED=true"},
+		{option: "http://own:4317", variables: "_TRACES_ENDPOINT=http://c TRACES_EXPORTER=none", traces: target{"http://own:4317", false}},
+		{variables: "_ENDPOINT=http://", warning: "OTEL_EXPORTER_OTLP_ENDPOINT: is neither"},
+		{variables: "TRACES_EXPORTER=zipkin", warning: `"zipkin" is not supported`},
+		{variables: "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=5%", warning: `"5%" is not a number`},
+	} {
+		t.Run(c.variables, func(t *testing.T) {
+			setVariables(t, c.variables)
+			cfg := Default()
+			cfg.OTLPEndpoint = c.option
+			if e := readEnvironment(cfg); e.traces != c.traces || e.metrics != c.metrics {
+				t.Errorf("traces to %v and metrics to %v", e.traces, e.metrics)
+			}
+			if got := cfg.Warnings(); (got == nil) != (c.warning == "") || !strings.Contains(fmt.Sprint(got), c.warning) {
+				t.Errorf("warnings %v, want %q", got, c.warning)
+			}
+		})
+	}
+}
+
+func TestSamplersOfTheSpecification(t *testing.T) {
+	parent := trace.SpanContextFromContext(sampled())
+	for sampler, want := range map[string][3]bool{ // without a parent, below a recorded one, below another one
+		"always_on":                         {true, true, true},
+		"always_off":                        {},
+		"traceidratio TRACES_SAMPLER_ARG=0": {},
+		"parentbased_always_on":             {true, true, false},
+		"parentbased_always_off":            {false, true, false},
+		"parentbased_traceidratio":          {true, true, false},
+	} {
+		setVariables(t, "TRACES_SAMPLER="+sampler)
+		e := readEnvironment(Default())
+		tracer := NewTracer(&Sampling{ratio: e.ratio, ignoresParent: e.ignoresParent}, tracetest.NewSpanRecorder())
+		for i, above := range []trace.SpanContext{{}, parent, parent.WithTraceFlags(0)} {
+			if _, span := tracer.Begin(trace.ContextWithSpanContext(t.Context(), above), "room:1", "publish", trace.SpanKindProducer); (span != nil) != want[i] {
+				t.Errorf("%s, parent %d: recorded is not %v", sampler, i, want[i])
+			}
+		}
+		if e = readEnvironment(Config{TraceRatio: 0.5}); e.ratio != 0.5 || e.ignoresParent {
+			t.Errorf("%s replaces the option", sampler)
+		}
+	}
+}
+
+func TestLongTraceStateKeepsItsNewestEntries(t *testing.T) {
+	kept := "a=" + strings.Repeat("x", 250) + ",b=" + strings.Repeat("y", 250)
+	state, _ := trace.ParseTraceState(kept + ",oldest=entry")
+	ctx := trace.ContextWithSpanContext(t.Context(), trace.SpanContextFromContext(sampled()).WithTraceState(state))
+	if got := trace.SpanContextFromContext(Context(t.Context(), Bytes(ctx))).TraceState().String(); got != kept {
+		t.Errorf("got %q", got)
+	}
+}
