@@ -1,6 +1,6 @@
 // Package arch checks the rules of the code base: the imports of packages and binaries,
 // the length of files and functions, a comment for every package, the list of goroutines
-// in ARCHITECTURE.md, and the language of comments and documentation.
+// in docs/goroutines.md, and the language of comments and documentation.
 package arch
 
 import (

@@ -13,7 +13,7 @@ import (
 // row matches a row of the goroutine table, and its file in the last column.
 var row = regexp.MustCompile("^\\|.*\\| `([^`]+\\.go)` \\|$")
 
-// TestGoroutineInventory compares ARCHITECTURE.md with the code. The table has one row
+// TestGoroutineInventory compares docs/goroutines.md with the code. The table has one row
 // for each go statement, so that the author of a goroutine has to state when it ends.
 func TestGoroutineInventory(t *testing.T) {
 	var inCode, inTable []string
@@ -28,7 +28,7 @@ func TestGoroutineInventory(t *testing.T) {
 			}
 		}
 	}
-	text, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs/goroutines.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +39,12 @@ func TestGoroutineInventory(t *testing.T) {
 	}
 	for file, n := range count(inCode) {
 		if listed := count(inTable)[file]; listed != n {
-			t.Errorf("%s starts goroutines in %d places, but ARCHITECTURE.md lists %d", file, n, listed)
+			t.Errorf("%s starts goroutines in %d places, but docs/goroutines.md lists %d", file, n, listed)
 		}
 	}
 	for file := range count(inTable) {
 		if !slices.Contains(inCode, file) {
-			t.Errorf("ARCHITECTURE.md lists a goroutine of %s, but this file starts none", file)
+			t.Errorf("docs/goroutines.md lists a goroutine of %s, but this file starts none", file)
 		}
 	}
 }
