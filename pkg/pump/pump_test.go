@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -102,6 +104,29 @@ func answers(out *queue.Queue[uint64], handle func(*request) error) pump.Stream[
 func numbers() *queue.Queue[uint64] { return queue.New(64<<20, func(uint64) int { return 8 }) }
 
 func ignore[M any](*M) error { return nil }
+
+func TestItemsOfABusyStreamDoNotWait(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var received atomic.Int64
+		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
+			return answers(numbers(), func(m *request) error {
+				received.Add(int64(len(m.GetDeliveries())))
+				return nil
+			}).Server(stream.Context(), stream)
+		})
+		s := client(names(), ignore)
+		s.Linger = true
+		go s.Client(t.Context(), c.Peer)
+		for sent := range int64(500) {
+			s.Queue.Add("room:1")
+			synctest.Wait()
+			if got := received.Load(); got != sent+1 {
+				t.Fatalf("%d of %d items have arrived", got, sent+1)
+			}
+			time.Sleep(200 * time.Microsecond) // virtual time
+		}
+	})
+}
 
 func TestBothDirectionsKeepTheirOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

@@ -208,9 +208,11 @@ func (c *core) expireBuffered(f *flow, late time.Time, fx *effects) {
 // newFlow reuses a removed flow if possible, so that a topic with one publish per
 // second does not need an allocation for each.
 func (c *core) newFlow(topic string) *flow {
-	f := &flow{}
+	var f *flow
 	if n := len(c.idle); n > 0 {
 		f, c.idle = c.idle[n-1], c.idle[:n-1]
+	} else {
+		f = &flow{}
 	}
 	f.topic = topic
 	c.flows[topic] = f

@@ -95,6 +95,7 @@ func pack(items []item) *meshv1.AttachResponse {
 	if acks > 0 {
 		m.Acks = make([]*meshv1.PublishAck, 0, acks)
 	}
+	block := make([]meshv1.PublishAck, acks) // one allocation for all
 	for i := range items {
 		switch it := &items[i]; {
 		case it.delivery != nil:
@@ -110,7 +111,9 @@ func pack(items []item) *meshv1.AttachResponse {
 		case it.fence != 0:
 			m.Fence = it.fence
 		default:
-			m.Acks = append(m.Acks, &meshv1.PublishAck{Seq: it.seq, Error: it.refused})
+			ack := &block[len(m.GetAcks())]
+			ack.Seq, ack.Error = it.seq, it.refused
+			m.Acks = append(m.Acks, ack)
 		}
 	}
 	return m
