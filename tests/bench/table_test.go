@@ -19,6 +19,7 @@ import (
 const (
 	payloadBytes = 128
 	idleSockets  = 10_000
+	quietTime    = 4 * time.Second // before memory is measured
 )
 
 var (
@@ -173,27 +174,28 @@ func publishes(t *testing.T, s *server, call backend) []figure {
 }
 
 func connects(t *testing.T, c contender) []figure {
-	each := join(t, c.start(t, setup{}), 64)
+	each := join(t, c.start(t, setup{}), quietTime)
 	return []figure{{"CPU per connect and join, us", each.micros, atMost(1.6)}, {"memory per socket, KB", each.kilobytes, atMost(0.8)}}
 }
 
-// manyEdges spreads the same clients over one edge and over eight.
+// manyEdges spreads the same clients over one edge and over eight. The measurement ends
+// with the last join, because the time of idle processes is not a cost of connects.
 func manyEdges(t *testing.T, c contender) (figures []figure) {
 	if c.folder == "" {
 		return nil
 	}
 	for _, edges := range []int{1, 8} {
-		f := figure{name: fmt.Sprintf("CPU per connect, %d edges, us", edges)}
-		t.Run(fmt.Sprint(edges), func(t *testing.T) { f.value = join(t, c.start(t, setup{edges: edges, routers: 3}), 64).micros })
+		f := figure{name: fmt.Sprintf("CPU per connect, %d edge(s), us", edges)}
+		t.Run(fmt.Sprint(edges), func(t *testing.T) { f.value = join(t, c.start(t, setup{edges: edges, routers: 3}), 0).micros })
 		figures = append(figures, f)
 	}
 	return append(figures, figure{name: "growth; the target is at most 1.3", value: figures[1].value / figures[0].value})
 }
 
 // join runs skein bench join.
-func join(t *testing.T, s *server, concurrency int) cost {
+func join(t *testing.T, s *server, cooldown time.Duration) cost {
 	o := bench.DefaultJoin()
-	o.Edge, o.Pids, o.Sockets, o.Concurrency = s.listen, s.pids(), idleSockets, concurrency
+	o.Edge, o.Pids, o.Sockets, o.Cooldown = s.listen, s.pids(), idleSockets, cooldown
 	report, err := bench.Join(t.Context(), o)
 	check(t, err)
 	return costOf(t, report)
@@ -217,6 +219,6 @@ func authenticated(t *testing.T, c contender, want setup) cost {
 	s := c.start(t, want)
 	return s.measure(t, idleSockets, func() {
 		connect(t, population{Edges: s.listen, Sockets: idleSockets, PerTopic: 1, Joins: 5, Concurrency: 50, Secret: secret, TLS: want.cert != ""})
-		<-time.After(4 * time.Second)
+		<-time.After(quietTime)
 	})
 }
