@@ -117,6 +117,7 @@ func New(c Config) (*Bridge, error) {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
 	b := &Bridge{config: c, hosts: strings.Join(options.InitAddress, ", "), wake: make(chan struct{}, 1)}
+	b.outbox.load.Limit = maxQueued
 	b.database = uint32(options.SelectDB) //nolint:gosec // never negative
 	return b, b.observe(c.Meter)
 }
@@ -137,6 +138,11 @@ func (b *Bridge) Send(group int, item *meshv1.SiteItem) {
 		b.counts.dropped.Add(1)
 	}
 	b.signal()
+}
+
+// Admits returns false if Redis is too slow for the items of this process, and the topic of m is a cause.
+func (b *Bridge) Admits(m *meshv1.Broadcast) bool {
+	return b.outbox.load.Admits(m.GetTopic(), itemBytes+len(m.GetPayload()))
 }
 
 // SendLoss reports to the other sites that they may have missed an item of a group.

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -24,6 +25,8 @@ const (
 
 // outbox turns items into numbered messages.
 type outbox struct {
+	load congestion.Control
+
 	mu     sync.Mutex // guards the fields below
 	groups [ring.Groups]struct {
 		waiting         []*meshv1.SiteItem
@@ -52,6 +55,7 @@ func (o *outbox) add(group int, item *meshv1.SiteItem) bool {
 		return false
 	}
 	o.bytes += size
+	o.load.Add(size)
 	g.waiting = append(g.waiting, item)
 	return true
 }
@@ -84,6 +88,7 @@ func (o *outbox) next(now time.Time) (batch []message) {
 		}
 	}
 	o.bytes -= size
+	o.load.Done(size)
 	return batch
 }
 

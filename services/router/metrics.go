@@ -50,6 +50,7 @@ func observe(meter metric.Meter, x *exchange.Exchange, edges, peers queues) erro
 		for reason, n := range s.Drops {
 			metrics.Int(o, drops, n, "reason", exchange.Drop(reason).String())
 		}
+		metrics.Int(o, drops, s.Congested, "reason", "congested")
 		metrics.Int(o, views, s.Views)
 		metrics.Int(o, attached, s.Edges)
 		metrics.Int(o, interests, s.EdgeInterests)

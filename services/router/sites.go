@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/sites"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
@@ -44,7 +45,10 @@ func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange,
 		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: store, Log: tel.Log,
 		HasHistory: func(topic string) bool { return o.History != nil && o.History(topic) != nil },
 	})
-	o.Bridge = s.state
+	o.Bridge = struct {
+		*sites.Sites
+		fanout.Limited
+	}{s.state, b}
 	s.Exchange = exchange.New(o)
 	return s.Exchange, s, nil
 }

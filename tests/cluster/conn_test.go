@@ -95,7 +95,7 @@ func (c *conn) carry() {
 // bring waits until a chunk is due and the hosts are connected. It returns false if the
 // stream has ended.
 func (c *conn) bring(ch chunk) bool {
-	late := time.NewTimer(time.Until(ch.due))
+	late := time.NewTimer(max(time.Until(ch.due), c.network.transferTime(c.from, c.to, len(ch.data))))
 	defer late.Stop()
 	select {
 	case <-late.C:

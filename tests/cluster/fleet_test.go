@@ -103,6 +103,8 @@ type size struct {
 	bridged bool // there is another site
 
 	events namespace.BackendEvents
+	more   []namespace.Namespace
+	tune   func(*router.Config) // may be nil
 
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
@@ -111,7 +113,7 @@ type size struct {
 func (s size) namespaces() []namespace.Namespace {
 	rooms := namespace.Namespace{Topics: "room:*", History: namespace.History{Size: s.history, TTL: s.ttl}}
 	rooms.SetDefaults()
-	return append(namespace.Default(), rooms)
+	return append(slices.Concat(namespace.Default(), s.more), rooms)
 }
 
 // run starts a fleet in a bubble, waits until it is ready, and calls f. Then it stops the
@@ -244,6 +246,9 @@ func (c *fleet) addRouter(id string) *routerNode {
 	}
 	if c.size.bridged {
 		cfg.Site, cfg.Bridge = c.size.site, "redis://"+firstRedis
+	}
+	if c.size.tune != nil {
+		c.size.tune(&cfg)
 	}
 	deps := router.Deps{
 		Listener: c.network.listen(address), Membership: m, Joined: m.Joined, Dial: c.network.dialer(host.Host()), Telemetry: c.telemetry(id),

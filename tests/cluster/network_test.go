@@ -30,6 +30,7 @@ type network struct {
 	ports     int
 	names     map[string][]string // the addresses of DNS names
 	unplugged map[string]bool
+	capacity  map[[2]string]int // by sender and receiver
 }
 
 // everyHost can be the second host of a cut or reset.
@@ -40,7 +41,7 @@ func newNetwork(seed uint64) *network {
 		ended: make(chan struct{}), random: rand.New(rand.NewPCG(seed, 1)),
 		listeners: map[string]*listener{}, conns: map[*conn]struct{}{},
 		cuts: map[[2]string]bool{}, changed: make(chan struct{}), ports: 40000,
-		names: map[string][]string{}, unplugged: map[string]bool{},
+		names: map[string][]string{}, unplugged: map[string]bool{}, capacity: map[[2]string]int{},
 	}
 }
 
@@ -187,6 +188,22 @@ func (n *network) jitter() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return time.Duration(n.random.IntN(500)) * time.Microsecond
+}
+
+// limit sets the bytes per second of each stream from one host to another; 0 removes the limit.
+func (n *network) limit(from, to string, capacity int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.capacity[[2]string{from, to}] = capacity
+}
+
+func (n *network) transferTime(from, to string, bytes int) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if capacity := n.capacity[[2]string{from, to}]; capacity > 0 {
+		return min(time.Duration(bytes)*time.Second/time.Duration(capacity), 5*time.Second) // then the stream has timed out
+	}
+	return 0
 }
 
 // end cancels all operations that wait because of a cut.

@@ -104,6 +104,10 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	if b.Position.Epoch != 0 && b.Event == "" {
 		return h.deliverInOrder(b)
 	}
+	if b.SkipHistory && b.Event == "" {
+		h.gap(b.Topic)
+		return 0
+	}
 	if b.Validate() != nil {
 		h.counts.dropped[reasonInvalid].Add(1)
 		return 0
@@ -120,6 +124,17 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 		return 0
 	}
 	return h.send(t, b)
+}
+
+// gap handles the notice that broadcasts without a position are lost. In a topic with a history,
+// these are only the events that it skips.
+func (h *Hub) gap(name string) {
+	sh := h.shard(name)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if t := sh.topics[name]; t != nil && t.confirmed && t.feed == nil {
+		h.fail(sh, t)
+	}
 }
 
 // send delivers b to all subscribers except for the excluded connection.

@@ -55,9 +55,10 @@ func (c *core) streamFor(f *flow) *routerStream {
 
 func (c *core) send(f *flow, out *routerStream, p *publish) error {
 	p.message.Seq = out.window.next()
-	if out.out.Push(item{publish: p, size: p.size()}) != nil {
+	if !out.load.Admits(f.topic, p.size()) || out.out.Push(item{publish: p, size: p.size()}) != nil {
 		return channel.ErrOverloaded
 	}
+	out.load.Add(p.size())
 	out.window.push(sentPublish{f, p})
 	f.stream = out
 	f.inFlight++

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -126,16 +127,13 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 // receiver handles the messages of one stream. Owned by the receiving goroutine of the
 // stream.
 type receiver struct {
-	link      *link
-	stream    *routerStream
-	accepted  pump.Accepted
-	next      *meshv1.Position // position of the next delivery
-	confirmed uint64           // number of the last delivery that was confirmed without waiting for the heartbeat
-	fx        effects          // reused
+	link     *link
+	stream   *routerStream
+	accepted pump.Accepted
+	next     *meshv1.Position // position of the next delivery
+	handled  int              // bytes of deliveries since the last confirmation that did not wait for the heartbeat
+	fx       effects          // reused
 }
-
-// confirmEvery limits the number of deliveries that a router keeps for this edge.
-const confirmEvery = 1024
 
 // handle handles the fields of one message in the order of their field numbers.
 func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
@@ -178,7 +176,7 @@ func (r *receiver) begin(next *meshv1.Position) {
 	if r.next == nil && r.stream.inbox.begin(next) {
 		r.link.uplink.core.missed(r.stream, &r.fx)
 	}
-	r.next, r.confirmed = next, next.GetNumber()
+	r.next = next
 }
 
 // deliver sends deliveries to the subscribers and confirms them to the router. After a
@@ -192,10 +190,12 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 		return
 	}
 	r.stream.inbox.take(r.next, deliveries, handle)
-	received := r.next.GetNumber() - 1
-	r.stream.received.Store(received)
-	if received >= r.confirmed+confirmEvery {
-		r.confirmed = received
+	r.stream.received.Store(r.next.GetNumber() - 1)
+	for _, b := range deliveries {
+		r.handled += fixedSize + len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload())
+	}
+	if r.handled >= congestion.Step { // the router measures the speed of this edge
+		r.handled = 0
 		r.stream.push(item{size: fixedSize})
 	}
 }

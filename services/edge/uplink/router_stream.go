@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -18,7 +19,8 @@ type routerStream struct {
 	// calls from the router without a response
 	calls *calls
 
-	received atomic.Uint64 // number of the last delivery
+	load     congestion.Control // of out
+	received atomic.Uint64      // number of the last delivery
 
 	// Owned by the stream's sender until the stream ended, then by the core.
 	sent atomic.Uint64 // seq of the last publish that was passed to gRPC
@@ -59,7 +61,7 @@ type item struct {
 const fixedSize = 32
 
 func newRouterStream(seed bool, limit int, handler Calls) *routerStream {
-	p := &routerStream{seed: seed, out: queue.New(limit, item.cost)}
+	p := &routerStream{seed: seed, out: queue.New(limit, item.cost), load: congestion.Control{Limit: limit}}
 	p.calls = newCalls(handler, p.push)
 	return p
 }
@@ -77,7 +79,9 @@ func (i item) cost() int {
 // skips publishes that have timed out in the queue.
 func (p *routerStream) pack(items []item) *meshv1.AttachRequest {
 	m := &meshv1.AttachRequest{Received: p.received.Load()}
+	bytes := 0
 	for _, it := range items {
+		bytes += it.cost()
 		switch {
 		case it.publish != nil:
 			if !it.publish.fate.CompareAndSwap(queued, sent) {
@@ -98,6 +102,7 @@ func (p *routerStream) pack(items []item) *meshv1.AttachRequest {
 	if n := len(m.GetPublishes()); n > 0 {
 		p.sent.Store(m.GetPublishes()[n-1].GetSeq())
 	}
+	p.load.Done(bytes)
 	p.calls.sent(len(m.GetResponses()))
 	return m
 }

@@ -126,8 +126,8 @@ func explain(o exchange.Outcome) *status.Status {
 		return nil
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
 		return failure(codes.InvalidArgument, notPublished, o.Reason)
-	case o.Error == meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
-		return failure(codes.ResourceExhausted, notPublished, "a queue to the owner of the topic is full")
+	case o.Error == meshv1.PublishError_PUBLISH_ERROR_OVERLOADED && !o.Uncertain:
+		return failure(codes.ResourceExhausted, notPublished, cmp.Or(o.Reason, "a queue to the owner of the topic is full"))
 	case o.Error == meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE && !o.Uncertain:
 		return failure(codes.Unavailable, notPublished, cmp.Or(o.Reason, "the owner of the topic is unreachable"))
 	}

@@ -3,8 +3,8 @@
 //
 // Each stream has two goroutines: the handler of gRPC sends, and a second one receives.
 // All messages to an edge pass through one bounded queue, so a delivery precedes the
-// acknowledgement of its own publish. If the queue is full, new deliveries are dropped
-// and counted. Other messages do not count towards the limit. [Server.Call] has its own
+// acknowledgement of its own publish. overload.go handles an edge that is too slow for its
+// deliveries. Other messages do not count towards the limit. [Server.Call] has its own
 // limits.
 //
 // Deliveries are buffered until the edge confirms them. After a stream breaks, the next
@@ -66,7 +66,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 		First:     &meshv1.AttachResponse{Hello: s.hello},
 		Queue:     p.out,
 		Size:      item.size,
-		Pack:      pack,
+		Pack:      p.pack,
 		Cut:       cut,
 		Heartbeat: func() *meshv1.AttachResponse { return &meshv1.AttachResponse{Heartbeat: true} },
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
@@ -76,15 +76,17 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 
 // edgeStream is the stream of one edge. It implements [exchange.EdgeStream].
 type edgeStream struct {
-	server *Server
-	out    *queue.Queue[item]
-	kick   context.CancelCauseFunc
-	edge   *exchange.Edge   // owned by the receiver after it is set
-	last   *meshv1.Position // last delivery that the edge received on earlier streams; set before Attach
-	kept   *kept            // set during Attach, under the lock of the exchange
-	ended  atomic.Bool      // messages in out are no longer sent
-	order  sync.Mutex       // out and kept must receive the deliveries of all topics in the same order
-	calls  calls
+	server  *Server
+	out     *queue.Queue[item]
+	kick    context.CancelCauseFunc
+	edge    *exchange.Edge   // owned by the receiver after it is set
+	last    *meshv1.Position // last delivery that the edge received on earlier streams; set before Attach
+	kept    *kept            // set during Attach, under the lock of the exchange
+	ended   atomic.Bool      // messages in out are no longer sent
+	order   sync.Mutex       // out and kept must receive the deliveries of all topics in the same order
+	gaps    map[string]bool  // topics with a gap notice in out; guarded by order
+	delayed atomic.Int64     // until when confirmations count as late, in microseconds since 1970
+	calls   calls
 
 	mu   sync.Mutex // held while attaching and detaching
 	over bool
@@ -105,9 +107,10 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	for n, i := range m.GetInterest() {
 		view := x.Interest(p.edge, i)
 		if n == len(m.GetInterest())-1 { // the last acknowledgement covers all
-			p.push(item{interestAck: &meshv1.InterestAck{Seq: i.GetSeq(), View: view}})
+			p.acknowledge(m.GetInterest(), &meshv1.InterestAck{Seq: i.GetSeq(), View: view})
 		}
 	}
+	p.noteDelay(m.GetPublishes())
 	for _, publish := range m.GetPublishes() {
 		x.Publish(exchange.FromEdge, p, publish)
 	}
@@ -182,7 +185,7 @@ func (p *edgeStream) Deliver(b *meshv1.Broadcast) bool {
 		return p.kept.add(b)
 	}
 	if p.out.Push(item{delivery: b}) != nil {
-		return false
+		return p.overflow(b)
 	}
 	p.kept.add(b)
 	return true

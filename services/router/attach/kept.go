@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -14,6 +15,8 @@ type kept struct {
 	session uint64
 	limit   int // in bytes; above it, the oldest deliveries are removed
 
+	load congestion.Control // of the same deliveries
+
 	mu         sync.Mutex          // guards the fields below
 	deliveries []*meshv1.Broadcast // entries before head are removed
 	head       int
@@ -22,7 +25,7 @@ type kept struct {
 }
 
 func newKept(limit int) *kept {
-	return &kept{session: rand.Uint64(), limit: limit, first: 1} //nolint:gosec // only distinguishes sessions
+	return &kept{session: rand.Uint64(), limit: limit, load: congestion.Control{Limit: limit}, first: 1} //nolint:gosec // only distinguishes sessions
 }
 
 // add appends a delivery. It returns false if it removed an unconfirmed delivery. In that
@@ -31,12 +34,14 @@ func (k *kept) add(b *meshv1.Broadcast) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.deliveries = append(k.deliveries, b)
+	before := k.bytes
 	k.bytes += broadcastSize(b)
 	complete := true
 	for k.bytes > k.limit && len(k.deliveries)-k.head > 1 {
 		complete = false
 		k.forget()
 	}
+	k.load.Add(k.bytes - before)
 	k.compact()
 	return complete
 }
@@ -45,9 +50,11 @@ func (k *kept) add(b *meshv1.Broadcast) bool {
 func (k *kept) confirm(number uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	before := k.bytes
 	for k.first <= number && k.head < len(k.deliveries) {
 		k.forget()
 	}
+	k.load.Done(before - k.bytes)
 	k.compact()
 }
 

@@ -48,6 +48,7 @@ type Exchange struct {
 type group struct {
 	mu        sync.Mutex
 	publishes [sources]uint64
+	rejected  uint64
 	delivered fanout.Count
 }
 
@@ -79,7 +80,7 @@ func New(opts Options) *Exchange {
 	x.logs = topiclog.New(logs)
 	x.routes = route.New(route.Config{
 		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Now: opts.Now, Wake: x.wake,
-		HasHistory: x.logs.Has, LogReady: x.logs.Ready, Trace: x.opts.traceForward, Order: x.logs.Append, Done: x.acknowledge,
+		HasHistory: x.logs.Has, LogReady: x.logs.Ready, Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
 	})
 	return x
 }

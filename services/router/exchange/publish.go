@@ -4,6 +4,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -27,6 +28,22 @@ func (x *Exchange) Publish(from Source, origin Origin, m *meshv1.Publish) {
 // topic with a history is not sent without an owner, because it would have no position.
 func (x *Exchange) Forward(in *Inbound, m *meshv1.Publish) {
 	x.Publish(FromPeer, in.origin, m)
+}
+
+// order continues after route. It rejects r if the receivers are congested, unless another site or an
+// earlier owner may have accepted it.
+func (x *Exchange) order(r publish.Request) {
+	b := r.GetBroadcast()
+	admitted := x.audience.Edges.Admits(r.Group, b)
+	if bridge, ok := x.opts.Bridge.(fanout.Limited); ok && admitted && r.GetSite() == "" {
+		admitted = bridge.Admits(b)
+	}
+	if admitted || r.GetSite() != "" || r.Sent || channel.ServerOwns(b.GetEvent(), false) {
+		x.logs.Append(r)
+		return
+	}
+	x.groups[r.Group].rejected++
+	x.acknowledge(r, publish.Outcome{Error: publish.Overloaded, Reason: "the receivers of the topic cannot keep up; publish less, or try again later"})
 }
 
 // deliver continues after route and append. b is the broadcast of r with its position.

@@ -47,10 +47,11 @@ func (x *Exchange) Interests() (groups [ring.Groups]bool) {
 }
 
 // SiteInterrupted reports that publishes of other sites may be lost. Subscribers that resume
-// reload, and backends subscribe again.
+// reload, clients of topics without a history join again, and backends subscribe again.
 func (x *Exchange) SiteInterrupted(group int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.logs.Interrupt(group)
+	x.audience.Edges.Interrupt(group, x.logs.Has)
 	x.audience.Interrupt(group, func(topic string) bool { return x.opts.Store != nil && x.logs.Has(topic) })
 }

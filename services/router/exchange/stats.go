@@ -41,6 +41,7 @@ type Stats struct {
 	Buffered      uint64 // publishes that were buffered, including Parked
 	Parked        uint64 // forwarded publishes that arrived at a router that did not own the topic
 	Views         uint64 // number of adopted views
+	Congested     uint64 // publishes that were rejected, because their receivers are too slow
 	Drops         [Drops]uint64
 
 	Epochs        uint64 // number of histories that began
@@ -70,6 +71,7 @@ func (x *Exchange) Stats() Stats {
 	var c fanout.Count
 	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
 		c.Add(g.delivered)
+		s.Congested += g.rejected
 		for from, n := range g.publishes {
 			s.Publishes[from] += n
 		}

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/queue"
@@ -51,14 +52,15 @@ func (l *link) dial(address string) (*grpc.ClientConn, error) {
 // stream runs one stream on a new connection.
 func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.Accepted) error {
 	x, id := l.mesh.exchange, l.member.ID
-	out, up := &outbound{queue.New(l.mesh.config.QueueBytes, outItem.cost)}, false
+	out, up := &outbound{queue: queue.New(l.mesh.config.QueueBytes, outItem.cost)}, false
+	out.load.Limit = l.mesh.config.QueueBytes
 	l.out.Store(out)
 	defer l.out.Store(nil)
 	err := pump.Stream[outItem, meshv1.PeerRequest, meshv1.PeerResponse]{
 		First:     &meshv1.PeerRequest{Hello: l.mesh.config.Self},
 		Queue:     out.queue,
 		Size:      outItem.size,
-		Pack:      packRequest,
+		Pack:      out.pack,
 		Cut:       cutRequest,
 		Heartbeat: func() *meshv1.PeerRequest { return &meshv1.PeerRequest{Heartbeat: true} },
 		Handle: func(m *meshv1.PeerResponse) error {
@@ -98,18 +100,39 @@ func (l *link) check(hello *meshv1.Hello) error {
 }
 
 // outbound is the queue of one stream to a peer. It implements [exchange.Link].
-type outbound struct{ queue *queue.Queue[outItem] }
+type outbound struct {
+	queue *queue.Queue[outItem]
+	load  congestion.Control
+}
 
 var _ exchange.Link = (*outbound)(nil)
 
 // Forward implements [exchange.Link].
 func (o *outbound) Forward(p *meshv1.Publish) bool {
-	return o.queue.Push(outItem{forward: p}) == nil
+	it := outItem{forward: p}
+	return (p.GetSite() != "" || o.load.Admits(p.GetBroadcast().GetTopic(), it.cost())) && o.push(it)
 }
 
 // Deliver implements [exchange.Link].
 func (o *outbound) Deliver(b *meshv1.Broadcast) bool {
-	return o.queue.Push(outItem{delivery: b}) == nil
+	return o.push(outItem{delivery: b})
+}
+
+func (o *outbound) push(it outItem) bool {
+	if o.queue.Push(it) != nil {
+		return false
+	}
+	o.load.Add(it.cost())
+	return true
+}
+
+func (o *outbound) pack(items []outItem) *meshv1.PeerRequest {
+	bytes := 0
+	for _, it := range items {
+		bytes += it.cost()
+	}
+	o.load.Done(bytes)
+	return packRequest(items)
 }
 
 // Control implements [exchange.Link].

@@ -142,6 +142,7 @@ func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {
 			e.fenced = old.fenced
 			stream.Fence(es.fence)
 		}
+		e.missed = old.missed
 		es.Interests.replace(old, nil)
 	}
 	es.byID[hello.GetId()] = e

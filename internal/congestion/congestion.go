@@ -1,0 +1,124 @@
+// Package congestion keeps a queue short that many topics share. While the consumer is slower
+// than the producers, it rejects the messages of the busiest topics.
+// docs/decisions/0007-full-queues.md has the reasons.
+package congestion
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Step is the number of bytes after which a consumer should report its progress.
+const Step = 32 << 10
+
+const (
+	delay     = 500 * time.Millisecond // the work that may wait in a congested queue
+	period    = 100 * time.Millisecond // minimum time of one measurement
+	stallTime = 2 * time.Second        // a consumer without progress is broken, not slow
+	minWindow = 4 * Step
+	minShares = 8       // a quiet topic uses at most this part of the capacity
+	maxTopics = 1 << 14 // further topics are not counted
+)
+
+// Control watches one queue. All methods may be called concurrently.
+type Control struct {
+	Limit int // of the queue, in bytes
+
+	backlog atomic.Int64
+
+	mu       sync.Mutex // guards the fields below
+	measured time.Time  // end of the last measurement
+	done     int        // bytes since then
+	window   int        // bytes that the consumer handles within delay
+	late     int        // measurements that found more than window, since the consumer caught up
+
+	offered map[string]int // recent bytes by topic, rejected ones included
+	spared  int            // bytes that quiet topics have added above the window
+	aged    time.Time      // when offered was halved and spared was reset
+}
+
+// Add records bytes that entered the queue.
+func (c *Control) Add(bytes int) { c.backlog.Add(int64(bytes)) }
+
+// Done records bytes that the consumer has handled.
+func (c *Control) Done(bytes int) {
+	if bytes == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	backlog, now := int(c.backlog.Add(-int64(bytes))), time.Now()
+	c.done += bytes
+	if elapsed := now.Sub(c.measured); elapsed >= period {
+		c.window = (c.window + int(float64(c.done)*delay.Seconds()/elapsed.Seconds())) / 2
+		c.measured, c.done = now, 0
+		if backlog > max(c.window, minWindow) {
+			c.late++
+		}
+		c.age(now)
+	}
+	if backlog < Step {
+		c.late = 0
+	}
+}
+
+// Admits reports whether a new message should be accepted. A burst and a pause of the consumer
+// cause at most one late measurement, so they may use most of the queue.
+func (c *Control) Admits(topic string, bytes int) bool {
+	backlog := int(c.backlog.Load())
+	if backlog < min(minWindow, c.Limit/2) {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.age(now)
+	quiet := c.quiet(topic)
+	c.offer(topic, bytes)
+	window := max(c.window, minWindow)
+	congested := c.late > 1 && backlog > window || backlog > max(c.Limit/4*3, minWindow)
+	if !congested || now.Sub(c.measured) > stallTime {
+		return true
+	}
+	if !quiet || c.spared > window { // many topics with one message each are load, too
+		return false
+	}
+	c.spared += bytes
+	return true
+}
+
+// Quiet reports whether a topic has lately offered less than its share of the capacity.
+func (c *Control) Quiet(topic string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.offered) > 0 && c.quiet(topic)
+}
+
+func (c *Control) quiet(topic string) bool {
+	return c.offered[topic] <= min(2*max(c.window, minWindow), c.Limit)/max(len(c.offered), minShares)
+}
+
+func (c *Control) offer(topic string, bytes int) {
+	if c.offered == nil {
+		c.offered = map[string]int{}
+	}
+	if len(c.offered) < maxTopics || c.offered[topic] > 0 {
+		c.offered[topic] += bytes
+	}
+}
+
+// age halves the offered bytes for every second that has passed.
+func (c *Control) age(now time.Time) {
+	seconds := int64(now.Sub(c.aged) / time.Second)
+	if seconds <= 0 {
+		return
+	}
+	earlier := c.offered
+	c.offered, c.spared, c.aged = nil, 0, now
+	for topic, bytes := range earlier {
+		if bytes >>= seconds; bytes > 0 {
+			c.offer(topic, bytes)
+		}
+	}
+}
