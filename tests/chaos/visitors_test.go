@@ -89,7 +89,7 @@ func accepted(n int, read func() (string, error)) error {
 		if err != nil {
 			return err
 		}
-		if strings.Contains(text, `"status":"error"`) {
+		if strings.Contains(text, `"status":"error"`) || strings.Contains(text, "phx_error") {
 			return fmt.Errorf("rejected: %s", text)
 		}
 		n -= strings.Count(text, `"status":"ok"`)
