@@ -32,6 +32,7 @@ type Control struct {
 	done     int        // bytes since then
 	window   int        // bytes that the consumer handles within delay
 	late     int        // measurements that found more than window, since the consumer caught up
+	rejected time.Time
 
 	offered map[string]int // recent bytes by topic, rejected ones included
 	spared  int            // bytes that quiet topics have added above the window
@@ -55,10 +56,12 @@ func (c *Control) Done(bytes int) {
 		c.measured, c.done = now, 0
 		if backlog > max(c.window, minWindow) {
 			c.late++
+		} else if backlog < Step && c.late > 1 { // the window has limited the consumer
+			c.window = min(2*max(c.window, minWindow), c.Limit)
 		}
 		c.age(now)
 	}
-	if backlog < Step {
+	if backlog < Step && now.Sub(c.rejected) > time.Second {
 		c.late = 0
 	}
 }
@@ -82,6 +85,7 @@ func (c *Control) Admits(topic string, bytes int) bool {
 		return true
 	}
 	if !quiet || c.spared > window { // many topics with one message each are load, too
+		c.rejected = now
 		return false
 	}
 	c.spared += bytes

@@ -34,8 +34,9 @@ type outbox struct {
 		sent            time.Time // time of that message
 		lost, uncertain bool      // for the next message
 	}
-	bytes int // of all items that wait
-	turn  int // the group with which the next batch begins
+	bytes   int // of all items that wait
+	sending int // bytes of the latest batch, which is done when the next one begins
+	turn    int // the group with which the next batch begins
 }
 
 // message is one message of a group.
@@ -88,7 +89,8 @@ func (o *outbox) next(now time.Time) (batch []message) {
 		}
 	}
 	o.bytes -= size
-	o.load.Done(size)
+	o.load.Done(o.sending)
+	o.sending = size
 	return batch
 }
 

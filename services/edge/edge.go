@@ -155,7 +155,10 @@ func (e *Edge) newParts() error {
 	}
 	e.uplink = uplink.New(uplink.Config{
 		ID: cfg.ID, Incarnation: e.incarnation, Version: version.Version, QueueBytes: int(cfg.UplinkBytes),
-	}, uplink.Deps{Seeds: e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer})
+	}, uplink.Deps{
+		Behind: func() bool { return e.sockets.Behind() },
+		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer,
+	})
 	calling := cfg.callouts()
 	calling.Incarnation = e.incarnation
 	if e.callout, err = callout.New(calling, callout.Deps{Routers: e.uplink, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter}); err != nil {

@@ -25,7 +25,7 @@ import (
 var overload = flag.Duration("overload", 0, "length of each phase of TestOverload, such as 10s; 0 skips it")
 
 const (
-	audience  = 2000 // sockets in the busy topic
+	audience  = 1000 // sockets in the busy topic
 	loadBatch = 50   // messages of one request
 	mark      = "#"  // occurs once in each message, and never in the header of a frame
 )

@@ -10,6 +10,10 @@
 // whether they lost a message. losses_test.go has short scenarios, continuity_test.go combines
 // their faults at random, and resume_test.go adds load.
 //
+// overload_test.go limits the capacity of links. A large fleet needs some GB of memory:
+//
+//	go test -v -run LargeFleet -edges 100 -routers 20
+//
 // A seed selects the faults, but not the schedule of goroutines. To repeat a failure:
 //
 //	go test -run Continuity -first-fault SEED -faults 1 -count 20 -failfast -events

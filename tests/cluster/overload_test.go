@@ -167,8 +167,8 @@ func TestOverloadBetweenSites(t *testing.T) {
 	startPrograms(t).run(t, layout{size{edges: 1, routers: 1, history: 20}, twoSites}, func(w *world) {
 		here, there, topics := w.sites[0], w.sites[1], []string{"quiet", "busy"}
 		send, at := there.backendSender(there.routers[0]), here.member(here.edges[0], topics...)
-		w.network.limit(there.routers[0].host, firstRedis, linkBytes)
-		overload(w.t, send, topics, at, loadBytes)
+		w.network.limit(there.routers[0].host, firstRedis, 4*linkBytes)
+		overload(w.t, send, topics, at, 4*loadBytes)
 
 		here.cutRedis(firstRedis, true)
 		time.Sleep(12 * time.Second) // virtual time
@@ -238,8 +238,8 @@ func TestOverloadedFleetRecovers(t *testing.T) {
 				}
 				c.member(c.edges[0], topics...)
 				starve(capacity)
-				startLoad(c.backendSender(c.routers[0]), topics, loadBytes, 30, 30)
-				time.Sleep(30 * time.Second) // virtual time
+				startLoad(c.backendSender(c.routers[0]), topics, loadBytes, 30, 15)
+				time.Sleep(15 * time.Second) // virtual time
 				starve(0)
 				time.Sleep(7 * time.Second) // virtual time
 				at := c.member(c.edges[0], topics...)

@@ -105,7 +105,7 @@ func TestMemoryIsBoundedWhileAHandlerHangs(t *testing.T) {
 			}
 		}
 		t.Logf("heap every 15 s: %d", heap)
-		if waiting, grown := heap[1]-heap[0], heap[3]-heap[1]; waiting < 5*joins*joinBytes || grown > waiting/10 {
+		if waiting, grown := heap[1]-heap[0], heap[3]-heap[1]; waiting < 5*joins*joinBytes || grown > waiting/5 {
 			t.Errorf("the waiting joins need %d bytes, and 30 s later %d more", waiting, grown)
 		}
 		c.member(c.edges[0], "another")

@@ -2,6 +2,7 @@ package session
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -129,7 +130,10 @@ func (c *Channel) respond(p *pendingPush, do responseEffects) {
 		c.post(do.pushes)
 	})
 	reply, stop, why, err := do.reply, do.stop, do.stopReason, do.err
-	s.publish(do.broadcasts, func() {
+	s.publish(do.broadcasts, func(failure error) {
+		if failure != nil { // ok would hide the loss
+			reply, err = c.version().Refusal(c.ref, p.ref, p.topic, reason(failure)), failure
+		}
 		if reply.Len() > 0 && !p.noReply {
 			c.reply(reply)
 		}
@@ -141,22 +145,23 @@ func (c *Channel) respond(p *pendingPush, do responseEffects) {
 }
 
 // publish publishes all broadcasts. It calls done when the mesh has acknowledged them,
-// which is after this client has received them.
-func (s *Session) publish(all []channel.Broadcast, done func()) {
+// which is after this client has received them. done receives one of their errors.
+func (s *Session) publish(all []channel.Broadcast, done func(error)) {
 	if len(all) == 0 {
-		done()
+		done(nil)
 		return
 	}
 	var left atomic.Int32
+	failures := make([]error, len(all))
 	left.Store(int32(len(all))) //nolint:gosec // of one response
-	for _, b := range all {
+	for i, b := range all {
 		markHistory(s.shared.Namespaces.Of(b.Topic), &b)
 		s.shared.Mesh.Publish(b, func(err error) {
-			if err != nil {
+			if failures[i] = err; err != nil {
 				s.shared.counts.add(broadcastFailed)
 			}
 			if left.Add(-1) == 0 {
-				done()
+				done(cmp.Or(failures...))
 			}
 		})
 	}

@@ -28,6 +28,7 @@ type flusher struct {
 	offset int // bytes of the first frame that were already written
 	gather []byte
 	tally  tally
+	behind int32       // its part of [Server.behind]
 	ring   *uring.Ring // nil if the flusher uses write(2)
 	flight []write
 
@@ -42,7 +43,7 @@ type write struct {
 }
 
 // tally counts the work of a flusher since the last call of count.
-type tally struct{ frames, bytes, writes, stalls int64 }
+type tally struct{ frames, bytes, writes, stalls, long int64 }
 
 func newFlusher(s *Server) *flusher {
 	return &flusher{
@@ -83,8 +84,22 @@ func (f *flusher) run() {
 				}
 			}
 			clear(f.batch)
+			f.setBehind(4*f.tally.long > f.tally.writes)
 			f.count()
 		}
+		f.setBehind(false)
+	}
+}
+
+// setBehind records whether many outboxes stay long although their sockets accept data.
+func (f *flusher) setBehind(behind bool) {
+	var part int32
+	if behind {
+		part = 1
+	}
+	if part != f.behind {
+		f.server.behind.Add(part - f.behind)
+		f.behind = part
 	}
 }
 
@@ -179,6 +194,9 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 		c.broken = true
 		c.nudge()
 	case c.pending(): // other connections are first
+		if !c.out.HasRoom(f.server.backlog) {
+			f.tally.long++
+		}
 		f.mark(c)
 	default:
 		c.drained()

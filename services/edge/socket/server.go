@@ -38,6 +38,7 @@ type Server struct {
 	listenerClosed atomic.Bool  // the listener is closed; open connections stay open
 	draining       atomic.Bool  // permanent: Run is ending
 	delayed        atomic.Int64 // rejections that wait for their delay
+	behind         atomic.Int32 // flushers that cannot keep up
 	load           load
 
 	unlisten func() error           // closes the listener; only the first call has an effect
@@ -51,6 +52,10 @@ type Server struct {
 	serving  sync.WaitGroup // counts the accepted connections
 	engines  []engine
 }
+
+// Behind reports whether frames are queued faster than this process can write them. Clients that
+// do not read have no effect on it.
+func (s *Server) Behind() bool { return s.behind.Load() > 0 }
 
 // engine manages upgraded connections.
 type engine interface {

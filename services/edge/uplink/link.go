@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -197,6 +198,16 @@ func (r *receiver) deliver(deliveries []*meshv1.Broadcast) {
 	if r.handled >= congestion.Step { // the router measures the speed of this edge
 		r.handled = 0
 		r.stream.push(item{size: fixedSize})
+		r.awaitWriters()
+	}
+}
+
+// awaitWriters leaves further deliveries at the router, which can reject publishes. Full outboxes
+// could only close sockets. The wait ends before the stream times out.
+func (r *receiver) awaitWriters() {
+	behind := r.link.uplink.deps.Behind
+	for began := time.Now(); behind != nil && behind() && time.Since(began) < pump.HeartbeatInterval; {
+		<-time.After(time.Millisecond)
 	}
 }
 

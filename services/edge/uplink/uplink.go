@@ -55,7 +55,8 @@ type Deps struct {
 	Log    *slog.Logger
 	Meter  metric.Meter
 	Tracer telemetry.Tracer
-	Calls  Calls // handles the calls of routers; nil if there are none
+	Calls  Calls       // handles the calls of routers; nil if there are none
+	Behind func() bool // reports that the edge cannot write deliveries as fast as they arrive; may be nil
 }
 
 // Local receives the results of an uplink. Its methods must not block.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/pkg/pump"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 )
@@ -21,7 +21,7 @@ func (p *edgeStream) Admits(b *meshv1.Broadcast) bool {
 	if p.ended.Load() || p.kept.load.Admits(b.GetTopic(), broadcastSize(b)) {
 		return true
 	}
-	return time.Now().UnixMicro() < p.delayed.Load() && p.out.Cost() < 4*congestion.Step
+	return time.Now().UnixMicro() < p.delayed.Load() && p.out.Cost() < 2*pump.MaxBatchBytes
 }
 
 // noteDelay detects a congested stream from the edge. Confirmations then arrive late although the
