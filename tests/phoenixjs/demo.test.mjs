@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import { Browser } from "./browser.mjs";
 import { Client, versions } from "./client.mjs";
-import { Fleet } from "./fleet.mjs";
+import { Fleet, run } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
 
-const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", history: {size: 1000}}]` });
+const fleet = new Fleet({ config: `namespaces: [{topics: "room:*", history: {size: 1000}}, {topics: "presence:*", presence: {key: params.user_id, meta: [meta.*]}}]` });
 const browser = new Browser();
 before(async () => {
   await fleet.start();
@@ -46,6 +46,16 @@ test("the other page shows names, typing and reactions", async () => {
   await bob.page.locator(".message").hover();
   await bob.page.locator('.palette button[aria-label="React with 🎉"]').click();
   for (const tab of [alice, bob]) await tab.page.locator(".chip", { hasText: "🎉 1" }).waitFor();
+});
+
+test("backends see the users, and each sender has its own name", async () => {
+  const alice = await open(0, "names");
+  const name = await alice.page.inputValue("#name");
+  const list = ["presence", "presence:names", "-o", "json", "--router", fleet.routers[0].grpc, "--presence", fleet.presence[0].grpc];
+  await eventually("presence lists the user", async () => (await run("skein", list).catch(String)).includes(name));
+  for (const sender of [{ from: "Ada" }, { from: "Bob" }, { name: "Cy" }]) await fleet.publish("room:names", "message", { ...sender, text: "hello" });
+  await eventually("three messages", async () => (await alice.texts()).length === 3);
+  assert.deepEqual(await alice.page.locator(".message:not(.grouped) .who b").allTextContents(), ["Ada", "Bob", "Cy"]);
 });
 
 test("messages are shown as text, not as HTML", async () => {

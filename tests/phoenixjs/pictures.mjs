@@ -24,7 +24,7 @@ class Actor {
   async enter() {
     const client = new Client(versions["1.8.16"], this.edge.socket);
     this.member = await client.join(`room:${room}`, ["message"]);
-    this.member.channel.on("who", () => this.push("here"));
+    await client.join(`presence:${room}`, [], { user_id: this.me.id, meta: this.me });
     return this;
   }
 

@@ -135,11 +135,7 @@ class Page {
     for (const tab of document.querySelectorAll<HTMLButtonElement>("#views button")) {
       tab.addEventListener("click", () => show(tab));
     }
-    // This runs before phoenix.js closes the socket, so the message is still sent.
-    addEventListener("pagehide", () => {
-      this.saveBookmark();
-      this.room?.goodbye();
-    }, { capture: true });
+    addEventListener("pagehide", () => this.saveBookmark());
   }
 
   private probe(): void {

@@ -13,6 +13,12 @@ declare module "phoenix" {
     onError(callback: (reason: unknown) => void): void;
   }
 
+  export class Presence {
+    constructor(channel: Channel);
+    onSync(callback: () => void): void;
+    list<T>(choose: (key: string, entry: { metas: object[] }) => T): T[];
+  }
+
   export interface SocketOptions {
     transport?: new (url: string | URL, protocols?: string | string[]) => WebSocket;
     params?: object;

@@ -4,6 +4,7 @@
 import type { Channel, Socket } from "phoenix";
 import { resume, type Resumption } from "@skein-mesh/client";
 import { backend, clip, newId, parsePerson, type Person } from "./identity";
+import { Online } from "./online";
 
 /** Message is one chat message. */
 export interface Message {
@@ -38,9 +39,6 @@ export interface Listener {
 export const emojis = ["👍", "❤️", "😂", "🎉", "👀"] as const;
 
 export const maxMessage = 2000;
-const maxPeople = 500;
-const announceEvery = 20_000;
-const goneAfter = 150_000; // browsers run the timers of a hidden tab only about once a minute
 const typingEvery = 1500;
 
 /** topicOf returns the topic of a room. */
@@ -50,9 +48,8 @@ export const topicOf = (room: string): string => `room:${room}`;
 export class Room {
   private readonly channel: Channel;
   private readonly resumption: Resumption;
-  private readonly seen = new Map<string, { person: Person; at: number }>();
+  private readonly online: Online;
   private readonly sent = new Map<string, number>();
-  private readonly timers: number[] = [];
   private typedAt = 0;
   private inside = false;
   private resuming = false;
@@ -60,13 +57,11 @@ export class Room {
   /** since is the position of the last message that the page has; null for none. */
   constructor(socket: Socket, readonly name: string, private me: Person, since: string | null, private readonly listener: Listener) {
     this.channel = socket.channel(topicOf(name));
+    this.online = new Online(socket, name, (people) => this.listener.people(people));
     this.resumption = resume(this.channel, { since, onGap: () => this.listener.gap() });
     this.channel.on("message", (payload) => this.onMessage(payload));
     this.channel.on("typing", (payload) => this.onTyping(payload));
     this.channel.on("reaction", (payload) => this.onReaction(payload));
-    this.channel.on("who", (payload) => this.onWho(payload));
-    this.channel.on("here", (payload) => this.meet(payload));
-    this.channel.on("bye", (payload) => this.onBye(payload));
     this.channel.on("probe", (payload) => this.onProbe(payload));
     this.channel.onError(() => this.outside("the room is not available"));
   }
@@ -83,27 +78,20 @@ export class Room {
       .receive("ok", () => this.onJoined())
       .receive("error", (response) => this.outside(reason(response)))
       .receive("timeout", () => this.outside("the edge does not respond"));
-    this.timers.push(setInterval(() => this.beat(), announceEvery));
+    this.online.enter(this.me);
   }
 
-  /** leave announces that this user leaves, and closes the channel. */
+  /** leave closes the channels of the room. */
   leave(): void {
-    this.timers.forEach((timer) => clearInterval(timer));
-    this.goodbye();
     this.inside = false;
+    this.online.leave();
     this.channel.leave();
-  }
-
-  /** goodbye announces that this user leaves. */
-  goodbye(): void {
-    this.pushNow("bye", { from: this.me });
   }
 
   /** introduce changes the user of this tab and announces the change. */
   introduce(person: Person): void {
+    if (person.name !== this.me.name || person.edge !== this.me.edge) this.online.enter(person);
     this.me = person;
-    this.meetPerson(person);
-    this.pushNow("here", { from: person });
   }
 
   /** say sends a message. The page shows it immediately, and its delivery later. */
@@ -174,8 +162,6 @@ export class Room {
 
   private onJoined(): void {
     this.inside = true;
-    this.seen.clear();
-    this.meetPerson(this.me);
     this.listener.joined(null);
     // The missed messages arrive before the reply to this push.
     this.resuming = true;
@@ -183,92 +169,53 @@ export class Room {
       this.resuming = false;
       this.listener.resumed();
     };
-    this.channel.push("who", { from: this.me }).receive("ok", done).receive("error", done).receive("timeout", done);
+    this.channel.push("probe", {}).receive("ok", done).receive("error", done).receive("timeout", done);
   }
 
   private onMessage(payload: unknown): void {
     const message = parseMessage(payload);
     if (!message) return;
-    const sender = this.meet(payload); // null for a backend, which is not a user in the room
+    const sender = senderOf(payload); // null for a backend, which is not a user in the room
     if (sender) this.listener.crossed(sender);
     this.listener.message(message, this.resuming);
     if (message.from.id === this.me.id) this.listener.delivery(message.id, "delivered", this.back(message.id));
   }
 
   private onTyping(payload: unknown): void {
-    const person = this.meet(payload);
+    const person = senderOf(payload);
     if (person && person.id !== this.me.id && !this.resuming) this.listener.typing(person);
   }
 
   private onReaction(payload: unknown): void {
-    const person = this.meet(payload);
+    const person = senderOf(payload);
     const { message, emoji } = payload as Record<string, unknown>;
     if (!person || typeof message !== "string" || !emojis.some((known) => known === emoji)) return;
     this.listener.crossed(person);
     this.listener.reaction(message, emoji as string, person);
   }
 
-  // All users in the room respond to a new user, with random delays.
-  private onWho(payload: unknown): void {
-    const person = this.meet(payload);
-    if (!person || person.id === this.me.id || this.resuming) return;
-    this.timers.push(setTimeout(() => this.pushNow("here", { from: this.me }), Math.random() * 300));
-  }
-
-  private onBye(payload: unknown): void {
-    const person = parsePerson((payload as Record<string, unknown> | null)?.from);
-    if (!person) return;
-    // The message that this tab sent before a reload may arrive after it.
-    if (person.id === this.me.id) return this.pushNow("here", { from: this.me });
-    if (this.seen.delete(person.id)) this.reportPeople();
-  }
-
   private onProbe(payload: unknown): void {
-    const person = this.meet(payload);
+    const person = senderOf(payload);
     if (person) this.listener.crossed(person);
     if (person?.id === this.me.id) this.back(String((payload as Record<string, unknown>).id));
   }
+}
 
-  private meet(payload: unknown): Person | null {
-    const person = parsePerson((payload as Record<string, unknown> | null)?.from);
-    if (person) this.meetPerson(person);
-    return person;
-  }
-
-  private meetPerson(person: Person): void {
-    const known = this.seen.get(person.id)?.person;
-    if (!known && this.seen.size >= maxPeople) return;
-    this.seen.set(person.id, { person, at: Date.now() });
-    if (known?.name !== person.name || known.edge !== person.edge || known.hue !== person.hue) this.reportPeople();
-  }
-
-  private beat(): void {
-    this.pushNow("here", { from: this.me });
-    const limit = Date.now() - goneAfter;
-    for (const [id, { at }] of this.seen) {
-      if (at < limit && id !== this.me.id) this.seen.delete(id);
-    }
-    this.reportPeople();
-  }
-
-  private reportPeople(): void {
-    const others = [...this.seen.values()].map(({ person }) => person).filter(({ id }) => id !== this.me.id);
-    others.sort((a, b) => a.name.localeCompare(b.name) || a.id.localeCompare(b.id));
-    this.listener.people([this.me, ...others]);
-  }
+function senderOf(payload: unknown): Person | null {
+  return parsePerson((payload as Record<string, unknown> | null)?.from);
 }
 
 /**
  * parseMessage checks a message from the network or from storage. Backends only need
- * to send a text, such as {"text": "Hello"}, and optionally a name in "from".
+ * to send a text, such as {"text": "Hello"}, and optionally a name in "from" or "name".
  */
 export function parseMessage(payload: unknown): Message | null {
   if (typeof payload !== "object" || payload === null) return null;
-  const { id, from, text, at } = payload as Record<string, unknown>;
+  const { id, from, name, text, at } = payload as Record<string, unknown>;
   if (typeof text !== "string" || text === "") return null;
   if (id !== undefined && (typeof id !== "string" || id === "" || id.length > 64)) return null;
   const time = typeof at === "number" && Math.abs(at) < 8e15 ? at : Date.now();
-  return { id: id ?? newId(), from: parsePerson(from) ?? backend(from), text: clip(text, maxMessage), at: time };
+  return { id: id ?? newId(), from: parsePerson(from) ?? backend(from ?? name), text: clip(text, maxMessage), at: time };
 }
 
 function reason(response: unknown): string {

@@ -128,7 +128,7 @@ export class Messages {
 
   private row(message: Message): HTMLElement {
     const own = message.from.id === this.me().id;
-    const grouped = this.last?.from.id === message.from.id && message.at - this.last.at < groupWithin;
+    const grouped = this.last?.from.id === message.from.id && this.last.from.name === message.from.name && message.at - this.last.at < groupWithin;
     const time = new Date(message.at);
     const row = el("li", { class: own ? "message own" : "message" });
     if (grouped) row.classList.add("grouped");
