@@ -39,6 +39,9 @@ const (
 	RouterQueue         Check = "router-queue"
 )
 
+// ClientsRejected is found by the overview, which knows the rejections of the last minute.
+const ClientsRejected Check = "clients-rejected"
+
 // Fleet is the state of a fleet at one time.
 type Fleet struct {
 	Routers  []Member

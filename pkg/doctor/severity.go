@@ -27,6 +27,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	NoEdge:               {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeintoofewprocesses"},
 	EdgeSlow:             {fleetv1.Level_LEVEL_TROUBLE, 2 * time.Second, "skeindeliveryslow"},
 	EdgeFull:             {fleetv1.Level_LEVEL_TROUBLE, 2 * time.Second, "skeinedgefull"},
+	ClientsRejected:      {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	UnreachableOwner:     {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeinrouterunreachable"},
 	UnreachablePresence:  {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeinprocessdown"},
 	ViewDisagreement:     {fleetv1.Level_LEVEL_TROUBLE, 2 * usualDelay, "skeinviewsdisagree"},

@@ -30,7 +30,8 @@ type Recent struct {
 
 // tally counts the refusals for one reason.
 type tally struct {
-	byMinute [minutes]uint64 // by minute since 1970, modulo the size
+	byMinute [minutes]uint64   // by minute since 1970, modulo the size
+	totals   map[string]uint64 // since the start, by what was refused
 	latest   time.Time
 	example  string
 	logged   time.Time // the latest line
@@ -54,7 +55,7 @@ func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
 	if r == nil {
 		return
 	}
-	skipped, shown := r.count(reason, time.Now())
+	skipped, shown := r.count(reason, what, time.Now())
 	if !shown {
 		return
 	}
@@ -64,7 +65,7 @@ func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
 
 // count reports whether to log the refusal, and how many refusals were not logged since
 // the last line.
-func (r *Recent) count(reason string, now time.Time) (skipped int, shown bool) {
+func (r *Recent) count(reason, what string, now time.Time) (skipped int, shown bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := r.reasons[reason]
@@ -72,9 +73,10 @@ func (r *Recent) count(reason string, now time.Time) (skipped int, shown bool) {
 		if len(r.reasons) >= maxReasons {
 			return 0, false
 		}
-		t = &tally{}
+		t = &tally{totals: map[string]uint64{}}
 		r.reasons[reason] = t
 	}
+	t.totals[what]++
 	t.advance(now)
 	t.byMinute[now.Unix()/60%minutes]++
 	if now.Sub(t.logged) < perLine {
@@ -108,6 +110,20 @@ func (r *Recent) setExample(reason, what string, args []any) {
 	if t := r.reasons[reason]; t != nil {
 		t.example = what + ": " + strings.TrimSpace(text.String())
 	}
+}
+
+// Totals returns how often [Recent.Add] was called with what, by reason.
+func (r *Recent) Totals(what string) map[string]uint64 {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	totals := map[string]uint64{}
+	for reason, t := range r.reasons {
+		totals[reason] = t.totals[what]
+	}
+	return totals
 }
 
 // List returns the refusals of the last ten minutes, the most frequent reason

@@ -11,6 +11,7 @@ func (e *Edge) activity() *fleetv1.Activity {
 	delivery := e.uplink.Latency()
 	return &fleetv1.Activity{
 		Closed: e.closed(), RejectedJoins: e.rejectedJoins(),
+		RejectedSockets: e.rejections("socket refused"), JoinRejections: e.rejections("join refused"),
 		DeliveryP50Ms: delivery.Quantile(0.5), DeliveryP99Ms: delivery.Quantile(0.99),
 		SlowClients: e.slowest(), Handlers: e.callout.Activity(),
 	}
@@ -48,6 +49,14 @@ func (e *Edge) rejectedJoins() (all reasonCounts) {
 		for reason, n := range m.sessions.RejectedJoins {
 			all.add(reason, n)
 		}
+	}
+	return all
+}
+
+// rejections counts the refusals that the log describes with what.
+func (e *Edge) rejections(what string) (all reasonCounts) {
+	for reason, n := range e.rejected.Totals(what) {
+		all.add(reason, n)
 	}
 	return all
 }

@@ -12,11 +12,13 @@ const (
 	// historyTimeout is longer than the time for which a router waits for the owner of a
 	// topic.
 	historyTimeout = 6 * time.Second
+	// historyMethod names the calls that a router serves without a handler.
+	historyMethod = "history"
 )
 
 // ReadHistory reads a part of the history of a topic. done is called once, from any
 // goroutine, with an error of [session.Backend] if the call failed.
 func (c *Callout) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
-	o := callSpec{method: "history", topic: req.GetTopic(), pool: c.histories, deadline: time.Now().Add(historyTimeout), cost: overhead}
+	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, deadline: time.Now().Add(historyTimeout), cost: overhead}
 	send(c, o, req, client.ReadHistory, done)
 }

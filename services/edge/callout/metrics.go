@@ -86,6 +86,9 @@ func (c *Callout) Activity() []*fleetv1.HandlerCalls {
 	defer m.mu.Unlock()
 	byName := map[string]*fleetv1.HandlerCalls{}
 	for k, n := range m.calls {
+		if k.method == historyMethod {
+			continue
+		}
 		h := byName[k.namespace]
 		if h == nil {
 			h = &fleetv1.HandlerCalls{Namespace: k.namespace}

@@ -36,6 +36,7 @@ const (
 	lineOpened      = "opened"
 	lineClosed      = "closed"
 	lineRejected    = "rejected"
+	lineSockets     = "rejected sockets"
 )
 
 // line contains the values of one measurement. Missing values are NaN.
@@ -175,6 +176,8 @@ func (h *history) fill(s *fleetv1.Series, values func(*line) []float32) {
 			s.Opened = values(l)
 		case lineClosed:
 			s.Closed = append(s.Closed, &fleetv1.ReasonSeries{Reason: name.detail, Rates: values(l)})
+		case lineSockets:
+			s.RejectedSockets = append(s.RejectedSockets, &fleetv1.ReasonSeries{Reason: name.detail, Rates: values(l)})
 		case lineRejected:
 			s.RejectedJoins = append(s.RejectedJoins, &fleetv1.ReasonSeries{Reason: name.detail, Rates: values(l)})
 		}
@@ -182,6 +185,7 @@ func (h *history) fill(s *fleetv1.Series, values func(*line) []float32) {
 	byReason := func(a, b *fleetv1.ReasonSeries) int { return cmp.Compare(a.GetReason(), b.GetReason()) }
 	slices.SortFunc(s.GetClosed(), byReason)
 	slices.SortFunc(s.GetRejectedJoins(), byReason)
+	slices.SortFunc(s.GetRejectedSockets(), byReason)
 	slices.SortFunc(s.GetEdges(), func(a, b *fleetv1.EdgeSeries) int { return cmp.Compare(a.GetEdge(), b.GetEdge()) })
 }
 
@@ -214,6 +218,9 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 	add(lineOpened, "", s.GetOpened())
 	for _, c := range s.GetClosed() {
 		add(lineClosed, c.GetReason(), c.GetRates())
+	}
+	for _, c := range s.GetRejectedSockets() {
+		add(lineSockets, c.GetReason(), c.GetRates())
 	}
 	for _, c := range s.GetRejectedJoins() {
 		add(lineRejected, c.GetReason(), c.GetRates())

@@ -52,7 +52,7 @@ func New(self, version string) *Recorder {
 // Step processes a sample, and returns the overview at this time.
 func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	reported := doctor.Reported(s.Fleet)
-	r.problems.step(s.At, append(reported, doctor.Examine(s.Fleet)...))
+	r.problems.step(s.At, slices.Concat(reported, doctor.Examine(s.Fleet), r.rates.rejections.findings(s.At, s.Fleet.Edges)))
 	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil { // it may be older than all instances
 		r.problems.restore([]*fleetv1.Problem{{Check: string(doctor.PausedRebalancing), Subject: "fleet", Since: since}})
 	}

@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -42,6 +43,8 @@ type rates struct {
 	edges  map[string]*counters              // by id
 	failed map[string]*[failedMinutes]uint64 // failed calls in each of the last minutes, by namespace
 	minute int64                             // of failed
+
+	rejections rejections
 }
 
 // failedMinutes is the time for which failed calls are counted.
@@ -63,7 +66,7 @@ func (r *rates) step(at time.Time, edges []doctor.Edge, h *history) []*fleetv1.H
 		if e.Report == nil {
 			continue
 		}
-		c := r.counters(e.Report)
+		c := r.counters(at, e.Report)
 		latest[e.ID] = c
 		for name, rate := range c.rates {
 			sums[name] += rate
@@ -118,7 +121,7 @@ func (r *rates) failures(namespace string) uint32 {
 
 // counters returns the rates of an edge. If the edge has not reported again since the last
 // sample, its rates have not changed.
-func (r *rates) counters(now *fleetv1.Edge) *counters {
+func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	known := r.edges[now.GetId()]
 	if known == nil {
 		return &counters{report: now}
@@ -132,17 +135,9 @@ func (r *rates) counters(now *fleetv1.Edge) *counters {
 	passed := float64(now.GetUptimeMs()-before.GetUptimeMs()) / 1000
 	c := &counters{report: now, rates: map[lineName]float64{}, calls: map[string]float64{}}
 	c.rates[lineName{lineOpened, ""}] = increase(before.GetOpened(), now.GetOpened()) / passed
-	reasons := func(kind string, before, now []*fleetv1.ReasonCount, group func(string) string) {
-		earlier := map[string]uint64{}
-		for _, b := range before {
-			earlier[b.GetReason()] = b.GetCount()
-		}
-		for _, n := range now {
-			c.rates[lineName{kind, group(n.GetReason())}] += increase(earlier[n.GetReason()], n.GetCount()) / passed
-		}
+	for name, n := range r.reasons(at, before.GetActivity(), now.GetActivity()) {
+		c.rates[name] = n / passed
 	}
-	reasons(lineClosed, before.GetActivity().GetClosed(), now.GetActivity().GetClosed(), closedGroup)
-	reasons(lineRejected, before.GetActivity().GetRejectedJoins(), now.GetActivity().GetRejectedJoins(), rejectedGroup)
 	earlier := map[string]*fleetv1.HandlerCalls{}
 	for _, b := range before.GetActivity().GetHandlers() {
 		earlier[b.GetNamespace()] = b
@@ -156,6 +151,40 @@ func (r *rates) counters(now *fleetv1.Edge) *counters {
 		r.failed[n.GetNamespace()][r.minute%failedMinutes] += uint64(increase(b.GetFailed(), n.GetFailed()))
 	}
 	return c
+}
+
+// reasons returns the closes and rejections between two reports, and remembers the rejections.
+func (r *rates) reasons(at time.Time, before, now *fleetv1.Activity) map[lineName]float64 {
+	counts := map[lineName]float64{}
+	for reason, n := range increases(before.GetClosed(), now.GetClosed()) {
+		counts[lineName{lineClosed, closedGroup(reason)}] += n
+	}
+	for reason, n := range increases(before.GetRejectedJoins(), now.GetRejectedJoins()) {
+		counts[lineName{lineRejected, rejectedGroup(reason)}] += n
+	}
+	for reason, n := range increases(before.GetRejectedSockets(), now.GetRejectedSockets()) {
+		counts[lineName{lineSockets, socketGroup(reason)}] += n
+		r.rejections.add(at, "sockets", reason, n)
+	}
+	for reason, n := range increases(before.GetJoinRejections(), now.GetJoinRejections()) {
+		r.rejections.add(at, "joins", reason, n)
+		if strings.HasPrefix(reason, "not allowed") || strings.HasPrefix(reason, "private channel") { // the token is valid
+			counts[lineName{lineRejected, "forbidden"}] += n
+			counts[lineName{lineRejected, "token"}] = max(counts[lineName{lineRejected, "token"}]-n, 0)
+		}
+	}
+	return counts
+}
+
+func increases(before, now []*fleetv1.ReasonCount) map[string]float64 {
+	earlier, all := map[string]uint64{}, map[string]float64{}
+	for _, b := range before {
+		earlier[b.GetReason()] = b.GetCount()
+	}
+	for _, n := range now {
+		all[n.GetReason()] = increase(earlier[n.GetReason()], n.GetCount())
+	}
+	return all
 }
 
 // increase returns the difference of a counter, or 0 if it became smaller.

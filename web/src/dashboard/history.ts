@@ -126,6 +126,7 @@ function track(series: Series | undefined, interval: number, length: number, now
   }
   add("opened", series?.opened);
   for (const { reason, rates } of series?.closed ?? []) add(`closed ${reason}`, rates);
-  for (const { reason, rates } of series?.rejectedJoins ?? []) add(`rejected ${reason}`, rates);
+  for (const { reason, rates } of series?.rejectedJoins ?? []) add(`rejections ${reason}`, rates);
+  for (const { reason, rates } of series?.rejectedSockets ?? []) add(`sockets ${reason}`, rates);
   return result;
 }

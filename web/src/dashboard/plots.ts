@@ -1,4 +1,4 @@
-// The four charts: clients, connects and disconnects, rejected joins, and delivery.
+// The charts: clients, connects and disconnects, rejected sockets and joins, and delivery.
 
 import { svg } from "../dom";
 import { area, bars, below, bins, label, line, path, type Points, type Scale } from "./charts";
@@ -37,7 +37,13 @@ const alertMs = 500; // as the alert SkeinDeliverySlow
 
 /** plots returns the charts of a view. */
 export function plots(view: View): Plot[] {
-  return [clients(view), connects(view), rejections(view), delivery(view)];
+  return [
+    clients(view),
+    connects(view),
+    rejections(view, "sockets", "Rejected sockets", socketReasons, ["origin"]),
+    rejections(view, "rejections", "Rejected joins", joinReasons, ["handler", "unavailable"]),
+    delivery(view),
+  ];
 }
 
 // visible limits lists to the visible part.
@@ -132,20 +138,21 @@ function connects(view: View): Plot {
   return { id: "connects", title: "Connects and disconnects", unit: "/s", keys: [{ name: "connected", kind: "opened", list: opened, format: rate }, ...keys], height: 92, draw };
 }
 
-const joinReasons = [["handler", "by a handler", "gray"], ["token", "invalid token", "gray light"], ["unavailable", "no response", "red"], ["other", "other", "violet"]] as const;
+const socketReasons = [["handler", "by a handler", "gray"], ["token", "no valid token", "gray light"], ["origin", "wrong origin", "gold"], ["other", "limits and other", "violet"]] as const;
+const joinReasons = [["handler", "by a handler", "gray"], ["token", "invalid token", "gray light"], ["forbidden", "not allowed", "gold"], ["unavailable", "no response", "red"], ["other", "other", "violet"]] as const;
 
-function rejections(view: View): Plot {
-  const rejected = reasonLists(view.track, "rejected ", joinReasons);
-  const keys = reasonKeys(rejected, joinReasons, 60, ["handler", "unavailable"]);
+function rejections(view: View, id: string, title: string, reasons: Reasons, usual: string[]): Plot {
+  const rejected = reasonLists(view.track, `${id} `, reasons);
+  const keys = reasonKeys(rejected, reasons, 60, usual);
   const draw = (scale: Scale) => {
-    const lists = joinReasons.map(([reason]) => visible(scale, view.times, rejected.get(reason) ?? []).values.map((value) => value * 60));
+    const lists = reasons.map(([reason]) => visible(scale, view.times, rejected.get(reason) ?? []).values.map((value) => value * 60));
     const all = bins(scale, visible(scale, view.times, view.times).times, lists);
     const most = Math.max(5, ...all.starts.map((_, i) => all.lists.reduce((total, list) => total + (list[i] ?? 0), 0)));
     const tick = below(most);
     const y = (value: number) => 50 - (value / most) * 38;
-    return [...grid(view, scale, y(tick), count(tick)), ...stackBars(scale, all, all.lists, joinReasons, y), path(`M0 50H${scale.width}`, "zero")];
+    return [...grid(view, scale, y(tick), count(tick)), ...stackBars(scale, all, all.lists, reasons, y), path(`M0 50H${scale.width}`, "zero")];
   };
-  return { id: "rejections", title: "Rejected joins", unit: "/min", keys, height: 52, draw };
+  return { id, title, unit: "/min", keys, height: 52, draw };
 }
 
 type Reasons = readonly (readonly [string, string, string])[];

@@ -91,6 +91,7 @@ export interface Series {
   opened?: Value[];
   closed?: ReasonSeries[];
   rejectedJoins?: ReasonSeries[];
+  rejectedSockets?: ReasonSeries[];
 }
 
 export interface ReasonSeries {

@@ -36,7 +36,7 @@ export class Charts {
 
   constructor(private readonly history: History) {
     const grid = el("div", { class: "charts" });
-    for (const part of ["events", "clients", "connects", "rejections", "delivery", "axis"]) {
+    for (const part of ["events", "clients", "connects", "sockets", "rejections", "delivery", "axis"]) {
       const key = el("div", { class: `key ${part}` }, part === "events" && "Events");
       const plane = svg("svg", { class: `plane ${part}`, "aria-hidden": "true" }, svg("g"), svg("path", { class: "cross" }));
       this.keys.push(key);
@@ -131,7 +131,7 @@ export class Charts {
     const labels = ticks(scale, 96)
       .filter((time) => Math.abs(scale.x(time) - end) > 84 && scale.x(time) > 28 && scale.x(time) < scale.width - 28)
       .map((time) => label(scale.x(time), 15, this.zoom === "hour" ? minute(time) : clock(time), "tick", "middle"));
-    this.plane(5, 20, [...labels, label(Math.max(end, 52), 15, now, "tick now", "end")]);
+    this.plane(all.length + 1, 20, [...labels, label(Math.max(end, 52), 15, now, "tick now", "end")]);
   }
 
   private plane(index: number, height: number, content: (SVGElement | null)[]): void {
@@ -170,7 +170,7 @@ export class Charts {
     const time = track.end - (latest - at) * track.interval;
     const x = this.scale.x(time).toFixed(1);
     for (const plane of this.planes) plane.lastElementChild?.setAttribute("d", this.at === null ? "" : `M${x} 0V${plane.getAttribute("height")}`);
-    show(this.keys[5] ?? this.title, this.at !== null && clock(time));
+    show(this.keys.at(-1) ?? this.title, this.at !== null && clock(time));
     for (const [name, value] of [["valuemin", this.scale.from], ["valuemax", track.end], ["valuenow", time]] as const) {
       this.cursor.setAttribute(`aria-${name}`, String(Math.round(value / second)));
     }

@@ -14,10 +14,10 @@ const drawEvery = 250; // milliseconds; a busy topic has many messages
 const rowHeight = 34;
 
 const reasons: Record<string, string> = {
-  TRACE_REASON_INTEREST: "has clients in this topic",
-  TRACE_REASON_FLOOD: "receives everything until the owner knows its topics",
+  TRACE_REASON_INTEREST: "joined at this edge",
+  TRACE_REASON_FLOOD: "joined; the edge receives everything until the owner knows its topics",
   TRACE_REASON_SUBSCRIPTION: "has a backend that subscribes to this topic",
-  TRACE_REASON_MISSED: "has clients that the owner does not know yet, and misses the message",
+  TRACE_REASON_MISSED: "joined, but the owner does not know that yet: the edge misses the message",
 };
 
 /** TopicPage shows one topic until it is closed. */

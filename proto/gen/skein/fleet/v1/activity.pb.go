@@ -43,9 +43,14 @@ type Activity struct {
 	// empty.
 	SlowClients []*SlowClient `protobuf:"bytes,5,rep,name=slow_clients,json=slowClients,proto3" json:"slow_clients,omitempty"`
 	// Handlers are the calls of handlers, by namespace.
-	Handlers      []*HandlerCalls `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Handlers []*HandlerCalls `protobuf:"bytes,6,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	// RejectedSockets counts the rejected connections since the edge started, by the reason in
+	// its log.
+	RejectedSockets []*ReasonCount `protobuf:"bytes,7,rep,name=rejected_sockets,json=rejectedSockets,proto3" json:"rejected_sockets,omitempty"`
+	// JoinRejections counts the joins that a rule or a handler rejected, in the same way.
+	JoinRejections []*ReasonCount `protobuf:"bytes,8,rep,name=join_rejections,json=joinRejections,proto3" json:"join_rejections,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Activity) Reset() {
@@ -116,6 +121,20 @@ func (x *Activity) GetSlowClients() []*SlowClient {
 func (x *Activity) GetHandlers() []*HandlerCalls {
 	if x != nil {
 		return x.Handlers
+	}
+	return nil
+}
+
+func (x *Activity) GetRejectedSockets() []*ReasonCount {
+	if x != nil {
+		return x.RejectedSockets
+	}
+	return nil
+}
+
+func (x *Activity) GetJoinRejections() []*ReasonCount {
+	if x != nil {
+		return x.JoinRejections
 	}
 	return nil
 }
@@ -502,14 +521,16 @@ var File_skein_fleet_v1_activity_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xcc\x02\n" +
+	"\x1dskein/fleet/v1/activity.proto\x12\x0eskein.fleet.v1\"\xda\x03\n" +
 	"\bActivity\x123\n" +
 	"\x06closed\x18\x01 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x06closed\x12B\n" +
 	"\x0erejected_joins\x18\x02 \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\rrejectedJoins\x12&\n" +
 	"\x0fdelivery_p50_ms\x18\x03 \x01(\x01R\rdeliveryP50Ms\x12&\n" +
 	"\x0fdelivery_p99_ms\x18\x04 \x01(\x01R\rdeliveryP99Ms\x12=\n" +
 	"\fslow_clients\x18\x05 \x03(\v2\x1a.skein.fleet.v1.SlowClientR\vslowClients\x128\n" +
-	"\bhandlers\x18\x06 \x03(\v2\x1c.skein.fleet.v1.HandlerCallsR\bhandlers\";\n" +
+	"\bhandlers\x18\x06 \x03(\v2\x1c.skein.fleet.v1.HandlerCallsR\bhandlers\x12F\n" +
+	"\x10rejected_sockets\x18\a \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x0frejectedSockets\x12D\n" +
+	"\x0fjoin_rejections\x18\b \x03(\v2\x1b.skein.fleet.v1.ReasonCountR\x0ejoinRejections\";\n" +
 	"\vReasonCount\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"f\n" +
@@ -565,13 +586,15 @@ var file_skein_fleet_v1_activity_proto_depIdxs = []int32{
 	1, // 1: skein.fleet.v1.Activity.rejected_joins:type_name -> skein.fleet.v1.ReasonCount
 	2, // 2: skein.fleet.v1.Activity.slow_clients:type_name -> skein.fleet.v1.SlowClient
 	3, // 3: skein.fleet.v1.Activity.handlers:type_name -> skein.fleet.v1.HandlerCalls
-	5, // 4: skein.fleet.v1.RouterActivity.queues:type_name -> skein.fleet.v1.ReceiverQueue
-	6, // 5: skein.fleet.v1.RouterActivity.busiest_topics:type_name -> skein.fleet.v1.BusyTopic
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	1, // 4: skein.fleet.v1.Activity.rejected_sockets:type_name -> skein.fleet.v1.ReasonCount
+	1, // 5: skein.fleet.v1.Activity.join_rejections:type_name -> skein.fleet.v1.ReasonCount
+	5, // 6: skein.fleet.v1.RouterActivity.queues:type_name -> skein.fleet.v1.ReceiverQueue
+	6, // 7: skein.fleet.v1.RouterActivity.busiest_topics:type_name -> skein.fleet.v1.BusyTopic
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_activity_proto_init() }

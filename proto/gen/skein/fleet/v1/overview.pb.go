@@ -1138,8 +1138,10 @@ type Series struct {
 	Closed []*ReasonSeries `protobuf:"bytes,5,rep,name=closed,proto3" json:"closed,omitempty"`
 	// RejectedJoins per second, by reason.
 	RejectedJoins []*ReasonSeries `protobuf:"bytes,6,rep,name=rejected_joins,json=rejectedJoins,proto3" json:"rejected_joins,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// RejectedSockets per second, by reason.
+	RejectedSockets []*ReasonSeries `protobuf:"bytes,7,rep,name=rejected_sockets,json=rejectedSockets,proto3" json:"rejected_sockets,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Series) Reset() {
@@ -1210,6 +1212,13 @@ func (x *Series) GetClosed() []*ReasonSeries {
 func (x *Series) GetRejectedJoins() []*ReasonSeries {
 	if x != nil {
 		return x.RejectedJoins
+	}
+	return nil
+}
+
+func (x *Series) GetRejectedSockets() []*ReasonSeries {
+	if x != nil {
+		return x.RejectedSockets
 	}
 	return nil
 }
@@ -1512,7 +1521,7 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\bTimeline\x12*\n" +
 	"\x04hour\x18\x01 \x01(\v2\x16.skein.fleet.v1.SeriesR\x04hour\x12.\n" +
 	"\x06recent\x18\x02 \x01(\v2\x16.skein.fleet.v1.SeriesR\x06recent\x12-\n" +
-	"\x06events\x18\x03 \x03(\v2\x15.skein.fleet.v1.EventR\x06events\"\x9c\x02\n" +
+	"\x06events\x18\x03 \x03(\v2\x15.skein.fleet.v1.EventR\x06events\"\xe5\x02\n" +
 	"\x06Series\x12,\n" +
 	"\x03end\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x1f\n" +
 	"\vinterval_ms\x18\x02 \x01(\rR\n" +
@@ -1520,7 +1529,8 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\x05edges\x18\x03 \x03(\v2\x1a.skein.fleet.v1.EdgeSeriesR\x05edges\x12\x16\n" +
 	"\x06opened\x18\x04 \x03(\x02R\x06opened\x124\n" +
 	"\x06closed\x18\x05 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x06closed\x12C\n" +
-	"\x0erejected_joins\x18\x06 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\rrejectedJoins\"\x92\x01\n" +
+	"\x0erejected_joins\x18\x06 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\rrejectedJoins\x12G\n" +
+	"\x10rejected_sockets\x18\a \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x0frejectedSockets\"\x92\x01\n" +
 	"\n" +
 	"EdgeSeries\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
@@ -1619,16 +1629,17 @@ var file_skein_fleet_v1_overview_proto_depIdxs = []int32{
 	14, // 28: skein.fleet.v1.Series.edges:type_name -> skein.fleet.v1.EdgeSeries
 	15, // 29: skein.fleet.v1.Series.closed:type_name -> skein.fleet.v1.ReasonSeries
 	15, // 30: skein.fleet.v1.Series.rejected_joins:type_name -> skein.fleet.v1.ReasonSeries
-	17, // 31: skein.fleet.v1.Event.time:type_name -> google.protobuf.Timestamp
-	1,  // 32: skein.fleet.v1.OverviewService.WatchOverview:input_type -> skein.fleet.v1.WatchOverviewRequest
-	3,  // 33: skein.fleet.v1.OverviewService.GetTimeline:input_type -> skein.fleet.v1.GetTimelineRequest
-	2,  // 34: skein.fleet.v1.OverviewService.WatchOverview:output_type -> skein.fleet.v1.WatchOverviewResponse
-	4,  // 35: skein.fleet.v1.OverviewService.GetTimeline:output_type -> skein.fleet.v1.GetTimelineResponse
-	34, // [34:36] is the sub-list for method output_type
-	32, // [32:34] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	15, // 31: skein.fleet.v1.Series.rejected_sockets:type_name -> skein.fleet.v1.ReasonSeries
+	17, // 32: skein.fleet.v1.Event.time:type_name -> google.protobuf.Timestamp
+	1,  // 33: skein.fleet.v1.OverviewService.WatchOverview:input_type -> skein.fleet.v1.WatchOverviewRequest
+	3,  // 34: skein.fleet.v1.OverviewService.GetTimeline:input_type -> skein.fleet.v1.GetTimelineRequest
+	2,  // 35: skein.fleet.v1.OverviewService.WatchOverview:output_type -> skein.fleet.v1.WatchOverviewResponse
+	4,  // 36: skein.fleet.v1.OverviewService.GetTimeline:output_type -> skein.fleet.v1.GetTimelineResponse
+	35, // [35:37] is the sub-list for method output_type
+	33, // [33:35] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_overview_proto_init() }

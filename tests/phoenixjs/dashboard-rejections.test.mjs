@@ -1,0 +1,48 @@
+// The dashboard of a fleet that rejects most of its clients.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { test } from "node:test";
+import WebSocket from "ws";
+import { Browser, checkScreens } from "./browser.mjs";
+import { Client, versions } from "./client.mjs";
+import { Fleet, run } from "./fleet.mjs";
+
+test("the dashboard names rejected sockets and joins", async (t) => {
+  const key = `${mkdtempSync(`${tmpdir()}/skein-key-`)}/secret.key`;
+  await run("skein", ["keys", "token", "--out", key]);
+  const token = (await run("skein", ["token", "make", "--key", key, "--topics", "room:1"])).trim();
+  const fleet = new Fleet({
+    routers: 2,
+    dashboard: true,
+    config: JSON.stringify({ connect: "token", token_keys: key, rejection_delay: "0s", namespaces: [{ topics: "room:*", join: "token", history: { size: 1 }, replay: 1 }] }),
+  });
+  const browser = new Browser();
+  const clients = [];
+  t.after(async () => {
+    clients.forEach((client) => client.close());
+    await browser.stop();
+    await fleet.stop();
+  });
+  await Promise.all([fleet.start(), browser.start()]);
+  const [{ socket }] = fleet.edges;
+  const client = new Client(versions["1.8.16"], socket, { params: { token } });
+  clients.push(client);
+  await client.join("room:1");
+  const page = await browser.page(`http://${fleet.presence[0].dashboard}/dashboard/`);
+  await page.getByText("1 client is connected").first().waitFor();
+  await page.getByText("No handler was called.").waitFor();
+
+  for (let i = 0; i < 10; i++) {
+    await once(new WebSocket(`${socket}/websocket?vsn=2.0.0&token=wrong`), "error");
+    await client.raw("room:2", "phx_join", {});
+  }
+  await page.locator("h1", { hasText: "reject many clients" }).waitFor();
+  await page.getByText(/10 joins \(not allowed by token\), 10 sockets \(.*token.*\)/).first().waitFor();
+  await page.locator(".key.rejections", { hasText: "not allowed" }).waitFor();
+  await page.locator(".key.sockets", { hasText: "token" }).waitFor();
+  assert.deepEqual(browser.complaints, []);
+  await checkScreens(page, "rejections");
+});
