@@ -3,7 +3,7 @@ version: "2"
 
 run:
   allow-parallel-runners: true
-  build-tags: [e2e, bench]
+  build-tags: [e2e, conda, bench]
   relative-path-mode: gomod
 
 linters:

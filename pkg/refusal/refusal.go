@@ -89,7 +89,7 @@ func (l *Log) Add(ctx context.Context, reason Reason, peer, what string, args ..
 	if host, _, err := net.SplitHostPort(peer); err == nil {
 		peer = host // the port differs each time
 	}
-	l.recent.count(string(reason), time.Now())
+	l.recent.count(string(reason), what, time.Now())
 	if l.pass(key{reason, peer}, time.Now()) {
 		l.recent.setExample(string(reason), what, append([]any{"peer", peer}, args...))
 		l.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", string(reason), "peer", peer}, args...)...)
