@@ -60,11 +60,12 @@ func startCluster(t *testing.T) *cluster {
 
 	c.start(t, "etcd", "--data-dir", filepath.Join(c.dir, "etcd"), "--unsafe-no-fsync")
 	c.start(t, "kube-apiserver", "--etcd-servers", "http://127.0.0.1:2379", "--advertise-address", namespaces.Gateway, "--secure-port", "443",
+		"--watch-cache=false", // it needs a later etcd
 		"--cert-dir", c.dir, "--service-cluster-ip-range", services, "--authorization-mode", "RBAC", "--token-auth-file", filepath.Join(c.dir, "tokens"),
 		"--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key, "--service-account-signing-key-file", key)
 	authority := filepath.Join(c.dir, "apiserver.crt")
-	process.Eventually(t, 2*time.Minute, "the API server is ready", func() bool {
-		out, _ := c.command(t, tools(), "kubectl", "get", "--raw", "/readyz").Output()
+	process.Eventually(t, 5*time.Minute, "the API server is ready", func() bool {
+		out, _ := c.command(t, "curl", "--max-time", "10", "--noproxy", "*", "--cacert", authority, "--oauth2-bearer", "admin", "https://"+apiServer+"/readyz").Output()
 		return string(out) == "ok"
 	})
 	c.start(t, "kube-controller-manager", "--kubeconfig", filepath.Join(c.dir, "kubeconfig"), "--root-ca-file", authority, "--leader-elect=false",

@@ -55,6 +55,7 @@ func TestHelm(t *testing.T) {
 // server-side, Helm patches objects like its version 3.
 func TestHelmKeepsTheNumberOfEdges(t *testing.T) {
 	c := startCluster(t)
+
 	for i, history := range []struct {
 		serverSide bool
 		steps      string
