@@ -75,7 +75,7 @@ func versions(f Fleet) []Finding {
 	return []Finding{{
 		MixedVersions, "fleet", "processes run different versions: " + strings.Join(parts, "; "),
 		"This is normal during an upgrade. New features may not work yet.",
-		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/deploy.md, Upgrades).",
+		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/upgrading.md).",
 	}}
 }
 

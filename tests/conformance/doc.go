@@ -8,5 +8,5 @@
 //	go test ./tests/conformance -v
 //
 // prints the result of every rule and case. If Skein differs intentionally, the case
-// contains the reason, and docs/compatibility.md must list it.
+// contains the reason, and README.md must list it.
 package conformance

@@ -138,10 +138,10 @@ func TestCasesAreComplete(t *testing.T) {
 	}
 }
 
-// TestDifferencesAreDocumented checks that docs/compatibility.md contains the id or the
+// TestDifferencesAreDocumented checks that README.md contains the id or the
 // rule of every case that differs or is not replayed.
 func TestDifferencesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(process.Root(), "docs", "compatibility.md"))
+	page, err := os.ReadFile(filepath.Join(process.Root(), "tests", "conformance", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func TestDifferencesAreDocumented(t *testing.T) {
 			continue
 		}
 		if !regexp.MustCompile(`\b` + regexp.QuoteMeta(c.id) + `\b`).Match(page) {
-			t.Errorf("%s is not in docs/compatibility.md: %s", c.id, reason)
+			t.Errorf("%s is not in README.md: %s", c.id, reason)
 		}
 	}
 }

@@ -18,6 +18,8 @@ var elsewhere = []struct {
 	file, test string
 }{
 	{ref{readme, "make dev        #"}, "tests/e2e/cli_test.go", "TestDev"},
+	{ref{readme, "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
+	{ref{"docs/install.md", "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/publish"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
 	{ref{"docs/deploy.md", "ssh-keygen -q"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
 	{ref{"docs/deploy.md", "ssh-keygen -Y"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
@@ -47,13 +49,11 @@ var rehearsed = []struct {
 	reason string
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
-	{ref{readme, "bin/skein rebalance simulate --clients 50000 --add 2"}, "it needs edges of the groups blue and green"},
 	{ref{"docs/backends.md", "docker compose"}, "it needs a registry; tests/compose starts the same files with its own images"},
 	{ref{"docs/deploy.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/deploy.md", "apt install"}, "it needs a machine with systemd; tests/deploy checks the package"},
 	{ref{"docs/deploy.md", "install -d /etc/skein/tls"}, "it writes to system folders; tests/deploy installs the package into another folder"},
-	{ref{"docs/getting-started.md", "git clone"}, "it needs the internet"},
-	{ref{"docs/never-miss-a-message.md", "make chaos"}, "it takes many minutes; make check runs the same tests with fewer clients"},
+	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/performance.md", "make bench"}, "it takes many minutes"},
 	{ref{"docs/performance.md", "bin/skein bench join"}, "it takes minutes, and contains process ids"},
 	{ref{"docs/performance.md", "go test"}, "it takes many minutes"},

@@ -43,6 +43,10 @@ func startedFleet(r *reader) {
 	r.until(third, "bin/skein conns --topic room:lobby", "1 connection on 2 edges")
 	r.next(third)
 	r.drain(third)
+	r.next(third) // other pages use this fleet, too
+	if written := r.next(third); !contains(written, "room:lobby") {
+		r.t.Errorf("unexpected list of traced topics: %s", written)
+	}
 	r.next(first)
 	r.until(third, "bin/skein members", "2 routers agree")
 	r.until(third, "bin/skein presence presence:garden", "ada")

@@ -3,6 +3,7 @@
 package docs
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,18 +22,15 @@ const readme = "README.md"
 
 // stories run their blocks unchanged.
 var stories = []story{
-	{"getting started", gettingStarted(
-		`make dev ARGS="--grpc 127.0.0.1:5000 --http`, "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish",
-		"bin/skein publish presence:garden", "bin/skein presence presence:garden", "export SKEIN_LOG_LEVEL=error", "bin/skein members",
-		"edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`, "kill -9 %3", "kill %1",
+	{"getting started", slices.Concat(
+		gettingStarted(
+			`make dev ARGS="--grpc 127.0.0.1:5000 --http`, "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish",
+			"bin/skein publish presence:garden", "bin/skein presence presence:garden", "make build", "bin/skein members",
+			"edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`,
+		),
+		[]ref{{"docs/backends.md", "bin/skein publish room:1"}, {"docs/runbook.md", "skein trace room:lobby"}},
+		gettingStarted("kill -9 %3", "kill %1"),
 	), startedFleet},
-	{"a fleet by hand", []ref{
-		{readme, "make build\nexport SKEIN_LOG_LEVEL"},
-		{"docs/backends.md", "bin/skein publish room:1"},
-		{"docs/runbook.md", "skein trace room:lobby"},
-		{readme, "bin/skein members"},
-	}, fleetByHand},
-	{"one process", []ref{{readme, `make dev ARGS=`}, {readme, "bin/skein publish room:lobby"}}, oneProcess},
 	{"a backend in Node", []ref{{"docs/backends.md", "mkdir -p ../my-backend"}, {"docs/backends.md", "bin/skein token make --key"}}, backend},
 	{"tokens", []ref{{"docs/tokens.md", "bin/skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
@@ -43,7 +41,7 @@ var stories = []story{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario roll-in-place"},
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario kill"},
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario blue-green"},
-		{"docs/rebalancing.md", "skein rebalance simulate --clients 50000"},
+		{"docs/simulation.md", "skein rebalance simulate --clients 50000"},
 	}, pasteAll},
 }
 
@@ -116,29 +114,4 @@ func joinStaff(t *testing.T, token string) string {
 		t.Fatal(err)
 	}
 	return string(reply)
-}
-
-func oneProcess(r *reader) {
-	first, second := r.open("first"), r.open("second")
-	r.next(first)
-	r.next(second)
-	second.paste(r.t, `bin/skein publish room:1 message '{"text": "once more"}'`)
-	r.expect("bin/skein tail", "once more")
-	r.interrupt("bin/skein tail")
-	r.interrupt("make dev")
-}
-
-// fleetByHand starts the fleet of the README, which other pages use, too, and stops some
-// of its processes.
-func fleetByHand(r *reader) {
-	fleet := r.open("fleet")
-	r.next(fleet)
-	r.until(fleet, "bin/skein doctor", "Nothing is wrong", "3 routers, 1 presence instance and 2 edges")
-	r.until(fleet, "bin/skein presence presence:lobby", "No user is online") // presence instances know all edges
-	r.next(fleet)
-	if written := r.next(fleet); !contains(written, "room:lobby") {
-		r.t.Errorf("unexpected list of traced topics: %s", written)
-	}
-	r.next(fleet)
-	fleet.paste(r.t, "wait\n") // until all drains are complete
 }

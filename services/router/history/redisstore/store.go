@@ -1,6 +1,6 @@
 // Package redisstore keeps the histories of topics in Redis or Valkey.
 //
-// The scripts in this folder are the only code that writes a history. docs/redis.md describes
+// The scripts in this folder are the only code that writes a history. docs/upgrading.md describes
 // its keys, and docs/decisions/0021-histories-in-redis.md has the reasons.
 package redisstore
 
