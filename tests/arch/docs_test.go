@@ -5,6 +5,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -28,33 +29,55 @@ func TestEveryPackageHasOneComment(t *testing.T) {
 }
 
 // link matches links and pictures in Markdown.
-var link = regexp.MustCompile(`\]\(([^)#]+?)(#[^)]*)?\)`)
+var link = regexp.MustCompile(`\]\(([^)#]*)#?([^)]*)\)`)
 
-func TestLinkedFilesExist(t *testing.T) {
-	pages, err := filepath.Glob(filepath.Join(root, "*.md"))
+// pageText returns a page without its blocks of code. A folder shows its README.
+func pageText(t *testing.T, page string) string {
+	t.Helper()
+	if path.Ext(page) == "" {
+		page += "/README.md"
+	}
+	text, err := os.ReadFile(filepath.Join(root, page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, folder := range []string{"docs", "docs/decisions"} {
-		more, err := filepath.Glob(filepath.Join(root, folder, "*.md"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages = append(pages, more...)
+	return regexp.MustCompile("(?s)```.*?```").ReplaceAllString(string(text), "")
+}
+
+// anchors returns the names that GitHub gives to the headings of a text.
+func anchors(text string) []string {
+	var names []string
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(strings.ToLower(text), -1) {
+		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(heading[1], ""), " ", "-"))
 	}
-	for _, page := range pages {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, match := range link.FindAllStringSubmatch(string(text), -1) {
-			target := match[1]
-			if strings.Contains(target, "://") || strings.HasPrefix(target, "mailto:") {
+	return names
+}
+
+func TestLinkedFilesExist(t *testing.T) {
+	for _, page := range files(t, ".md") {
+		for _, match := range link.FindAllStringSubmatch(pageText(t, page), -1) {
+			if strings.Contains(match[1], ":") {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join(filepath.Dir(page), target)); err != nil {
-				t.Errorf("%s links to %s, which does not exist", page, target)
+			target, anchor := page, match[2]
+			if match[1] != "" {
+				target = path.Join(path.Dir(page), match[1])
 			}
+			if _, err := os.Stat(filepath.Join(root, target)); err != nil {
+				t.Errorf("%s links to %s, which does not exist", page, target)
+			} else if anchor != "" && !slices.Contains(anchors(pageText(t, target)), anchor) {
+				t.Errorf("%s links to #%s, which is no heading of %s", page, anchor, target)
+			}
+		}
+	}
+}
+
+func TestReadmeListsEveryPage(t *testing.T) {
+	readme := pageText(t, "README.md")
+	for _, page := range files(t, ".md") {
+		if path.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+") |") {
+			t.Errorf("the table in README.md lacks %s", page)
 		}
 	}
 }

@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+)
+
+// guides returns the text of each page for users, except the generated reference.
+func guides(t *testing.T) map[string]string {
+	t.Helper()
+	const root = "../../../"
+	texts := map[string]string{}
+	for _, pattern := range []string{"README.md", "docs/*.md", "clients/js/README.md"} {
+		pages, err := filepath.Glob(root + pattern)
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("no page matches %s (%v)", pattern, err)
+		}
+		for _, page := range pages {
+			text, err := os.ReadFile(page)
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts[strings.TrimPrefix(page, root)] = string(text)
+		}
+	}
+	delete(texts, "docs/configuration.md")
+	return texts
+}
+
+func TestDocumentedYAMLIsValid(t *testing.T) {
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```")
+	foreign := regexp.MustCompile(`^(settings:|presence:\n|rules:\n|http:\n)`) // Helm, Kubernetes and Traefik
+	for page, text := range guides(t) {
+		for _, block := range blocks.FindAllStringSubmatch(text, -1) {
+			if foreign.MatchString(block[1]) {
+				continue
+			}
+			path := filepath.Join(t.TempDir(), "skein.yaml")
+			if err := os.WriteFile(path, []byte(block[1]), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range configurations() {
+				source := conf.Source{Args: []string{"--config", path}, Getenv: func(string) string { return "" }, Stderr: io.Discard}
+				if err := conf.Load(c.config, source); err != nil {
+					t.Errorf("%s: %s: %v\n%s", page, c.command, err, block[1])
+				}
+			}
+		}
+	}
+}
+
+func allFlags(cmd *cobra.Command) string {
+	parts := []string{cmd.LocalFlags().FlagUsages()}
+	for _, child := range cmd.Commands() {
+		parts = append(parts, allFlags(child))
+	}
+	return strings.Join(parts, "\n")
+}
+
+// notOptions are names in the guides that have the form of an option.
+const notOptions = `
+access_token always_off always_on buffer_full cert-manager clock-skew cloud-balancer consecutive_down edge_queue_full
+email_verified error_handler events-delayed gossip-without-key gossip_cluster gossip_key handle_out http-api
+invalid_scope ip_local_port_range least_conn least_outstanding_requests maxmemory-policy mixed-options mixed-versions
+nf_conntrack_max no_certificate no_key no_owner not_mesh password_file paused-rebalancing peer_queue_full
+planner-warning postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout redis-cli
+replication_ready sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay
+subscriber_queue_full tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-timestamp
+worker-shutdown-timeout wrong_name x-api-key`
+
+// A name of several words must occur in the help, the reference or the public protos.
+func TestDocumentedOptionsExist(t *testing.T) {
+	sources := []string{notOptions, configDocs(), allFlags(newRoot(&app{common: defaults()}))}
+	for _, service := range []string{"handler", "router", "presence"} {
+		text, err := os.ReadFile("../../../proto/skein/" + service + "/v1/" + service + ".proto")
+		if err != nil {
+			t.Fatal(err)
+		}
+		sources = append(sources, string(text))
+	}
+	known := map[string]bool{}
+	for _, name := range regexp.MustCompile(`[a-z][a-z0-9_-]*`).FindAllString(strings.Join(sources, "\n"), -1) {
+		known[name] = true
+	}
+	named := regexp.MustCompile("`(?:--([a-z][a-z0-9-]*[a-z0-9])|([a-z]+(?:[_-][a-z]+)+))[`: ]")
+	pages := guides(t)
+	pages["docs/upgrading.md"], _, _ = strings.Cut(pages["docs/upgrading.md"], "## From builds before")
+	for page, text := range pages {
+		for _, match := range named.FindAllStringSubmatch(text, -1) {
+			if name := match[1] + match[2]; !known[name] && !strings.HasPrefix(name, "skein") { // programs and metrics
+				t.Errorf("%s: %s is no option: correct it, or add it to notOptions", page, name)
+			}
+		}
+	}
+}
+
+// Guides state a default as in "100 s (`idle_timeout`)".
+func TestDocumentedDefaults(t *testing.T) {
+	stated := regexp.MustCompile("([0-9][0-9,]*) ?(ms|s|KiB|MiB|)(?: users| per second| for each socket)? \\(`([a-z_-]+)`[,)]")
+	checked := 0
+	for page, text := range guides(t) {
+		for _, match := range stated.FindAllStringSubmatch(text, -1) {
+			value, flag := strings.ReplaceAll(match[1], ",", "")+match[2], "--"+strings.ReplaceAll(match[3], "_", "-")
+			for _, c := range configurations() {
+				if !strings.Contains(conf.Markdown(c.config), "| `"+flag+"`") {
+					continue
+				}
+				checked++
+				env := map[string]string{"SKEIN_" + strings.ToUpper(strings.ReplaceAll(match[3], "-", "_")): value}
+				want, got := skein(t, nil, "", "config", "show", c.name), skein(t, env, "", "config", "show", c.name)
+				if want.stdout == "" || got.stdout != want.stdout {
+					t.Errorf("%s: %s is not the default of %s %s %s", page, value, c.command, flag, got.stderr)
+				}
+			}
+		}
+	}
+	if checked < 8 {
+		t.Errorf("found only %d defaults", checked)
+	}
+}
