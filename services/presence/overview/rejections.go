@@ -40,7 +40,7 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 		counts[r.what] += r.count
 	}
 	for _, e := range edges {
-		clients += uint64(e.Report.GetConnections())
+		clients += e.Report.GetConnections()
 	}
 	if total < max(minRejections, clients/2) {
 		return nil

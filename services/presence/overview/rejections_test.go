@@ -11,7 +11,7 @@ import (
 func TestOnlyManyRecentRejectionsAreAProblem(t *testing.T) {
 	for _, c := range []struct {
 		rejected uint64
-		clients  uint32
+		clients  uint64
 		age      time.Duration
 		want     int
 	}{{20, 3, 0, 1}, {15, 3, 0, 0}, {200, 10_000, 0, 0}, {6000, 10_000, 0, 1}, {20, 3, time.Minute, 0}} {
