@@ -124,8 +124,11 @@ func overload(t *testing.T, send sender, topics []string, at *client, bytes int)
 	const seconds = 8
 	quiet, busy := startLoad(send, topics[:1], 100, 10, seconds), startLoad(send, topics[1:], bytes, 5*linkRate, seconds)
 	time.Sleep(seconds * time.Second) // virtual time
-	used := 100 * len(busy.events(at)) / (linkRate * seconds)
-	time.Sleep(5 * time.Second) // virtual time
+	used := 0 // messages arrive in batches, so a single moment would not count those in transit
+	for tenths := 10 * seconds; tenths < 10*(seconds+5); tenths++ {
+		used = max(used, 1000*len(busy.events(at))/(linkRate*tenths))
+		time.Sleep(100 * time.Millisecond) // virtual time
+	}
 	if !busy.complete(at) || !quiet.complete(at) {
 		t.Errorf("%d of %d busy and %d of %d quiet messages arrived", len(busy.events(at)), len(busy.accepted), len(quiet.events(at)), len(quiet.accepted))
 	}

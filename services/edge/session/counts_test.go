@@ -57,6 +57,9 @@ func TestCounts(t *testing.T) {
 			m.world()
 			p, _ := m.nextPublish()
 			p.done(channel.ErrOverloaded)
+			if got := strings.Join(c.texts(), ""); !strings.Contains(got, `"overloaded"`) {
+				t.Errorf("the reply hides the lost broadcast: %s", got)
+			}
 		},
 	} {
 		t.Run(want, func(t *testing.T) { count(t, want, do) })
