@@ -60,15 +60,16 @@ func (c *Channel) receive(d delivery) {
 }
 
 func (c *Channel) forward(d delivery) {
-	if d.at.Epoch != 0 && c.extra != nil && c.extra.position != nil {
+	follows := c.extra != nil && c.extra.position != nil
+	switch {
+	case follows && d.at == unknown:
+		// The history cannot report this gap, so the client's cursor has to. Without a
+		// position, the broadcast may also repeat one that the client has.
+		c.lose(c.cursorFrame(unknown))
+	case follows && d.at.Epoch != 0:
 		c.follow(d)
-		return
-	}
-	if d.frame.Len() > 0 {
+	case d.frame.Len() > 0:
 		c.session.conn.Send(d.frame)
-	}
-	if d.at == unknown { // the history cannot report this gap, so the client's cursor has to
-		c.failSoon(c.cursorFrame(unknown))
 	}
 }
 

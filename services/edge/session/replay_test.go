@@ -178,7 +178,7 @@ func TestMessageOutsideTheHistoryInvalidatesTheCursor(t *testing.T) {
 		broadcast channel.Broadcast
 		want      []string
 	}{
-		"an owner without the history": {channel.Broadcast{}, []string{broadcast("e"), cursorInRef("s:0:1"), lobbyUnavailable}},
+		"an owner without the history": {channel.Broadcast{}, []string{cursorInRef("s:0:1"), lobbyUnavailable}},
 		"an owner with another store":  {channel.Broadcast{Position: channel.Position{Epoch: 2, Offset: 9}}, []string{cursorInRef("s:0:1"), lobbyUnavailable}},
 		"skipped on purpose":           {channel.Broadcast{SkipHistory: true}, []string{broadcast("e")}},
 	} {
