@@ -26,6 +26,7 @@ import (
 // Intervals and timeouts.
 const (
 	tickInterval = 200 * time.Millisecond
+	storeTime    = 100 * time.Millisecond
 	listTimeout  = time.Second
 	sendTimeout  = 12 * time.Second // longer than the timeout of the router, whose error says more
 	lingerTime   = time.Second
@@ -132,6 +133,7 @@ func (s *Sender) send(ctx context.Context) error {
 			await(ctx, s.ticked)
 			continue
 		}
+		await(ctx, time.After(untilStored(events)))
 		_, err := handlerv1.NewEventServiceClient(&router).HandleEvents(ctx, request(events))
 		s.Do(func(c *census.Census, _ time.Time) { c.Sent(events, err == nil) })
 		s.sending.record(ctx, s.deps.Log, err)
@@ -143,6 +145,16 @@ func (s *Sender) send(ctx context.Context) error {
 		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil
+}
+
+// untilStored returns the time that events still need to reach the edges. If the backend had one
+// first and this instance crashed, the next owner would create it again, with another id.
+func untilStored(events []census.Event) time.Duration {
+	var newest int64
+	for _, e := range events {
+		newest = max(newest, e.Time)
+	}
+	return min(storeTime, storeTime-time.Since(time.UnixMilli(newest)))
 }
 
 // await waits for c. It returns false if ctx has ended.
