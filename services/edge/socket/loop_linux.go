@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,11 +31,11 @@ type loop struct {
 	// Static after construction.
 	server  *Server
 	flusher *flusher
-	epoll   *epoll
+	epfd    int
 	wakefd  int
 
 	stopping atomic.Bool
-	asleep   atomic.Bool // in wait
+	asleep   atomic.Bool // in epoll_wait, or about to call it
 
 	table table
 
@@ -57,15 +58,15 @@ type loop struct {
 }
 
 func newLoop(s *Server) (*loop, error) {
-	e, err := newEpoll()
+	epfd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, err
+		return nil, os.NewSyscallError("epoll_create1", err)
 	}
 	wakefd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
-		return nil, errors.Join(os.NewSyscallError("eventfd", err), e.file.Close())
+		return nil, errors.Join(os.NewSyscallError("eventfd", err), unix.Close(epfd))
 	}
-	l := &loop{server: s, flusher: newFlusher(s), epoll: e, wakefd: wakefd, buf: make([]byte, readBuffer)}
+	l := &loop{server: s, flusher: newFlusher(s), epfd: epfd, wakefd: wakefd, buf: make([]byte, readBuffer)}
 	if err := l.control(wakefd, unix.EPOLLIN); err != nil {
 		l.release()
 		return nil, err
@@ -75,11 +76,11 @@ func newLoop(s *Server) (*loop, error) {
 
 func (l *loop) control(fd int, events uint32) error {
 	event := unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // a descriptor
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(l.epoll.fd, unix.EPOLL_CTL_ADD, fd, &event))
+	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(l.epfd, unix.EPOLL_CTL_ADD, fd, &event))
 }
 
 func (l *loop) release() {
-	_ = l.epoll.file.Close() // nothing can be done about an error
+	_ = unix.Close(l.epfd)   // nothing can be done about an error
 	_ = unix.Close(l.wakefd) // likewise
 }
 
@@ -88,7 +89,7 @@ func (l *loop) stop() {
 	l.wake()
 }
 
-// wake interrupts wait, if the loop is in it.
+// wake interrupts epoll_wait, if the loop is in it.
 func (l *loop) wake() {
 	if l.asleep.Swap(false) {
 		one := binary.NativeEndian.AppendUint64(nil, 1)
@@ -106,29 +107,28 @@ func (l *loop) post(c *nativeConn) {
 
 func (l *loop) run() {
 	defer l.release()
+	events := make([]unix.EpollEvent, maxEvents)
 	conns := make([]*nativeConn, maxEvents)
 	every := l.scanInterval()
 	nextScan := l.server.now() + int64(every)
-	l.epoll.expireIn(every)
 	for !l.stopping.Load() {
-		events := l.wait()
+		n := l.wait(events, time.Duration(nextScan-l.server.now()))
 		l.now = l.server.now()
-		if l.table.resolve(events, conns, l.wakefd) {
+		if l.table.resolve(events[:n], conns, l.wakefd) {
 			var drained [8]byte
 			_, _ = unix.Read(l.wakefd, drained[:]) // non-blocking
 		}
-		for i, c := range conns[:len(events)] {
+		for i, c := range conns[:n] {
 			if c != nil {
 				l.event(c, events[i].Events)
 			}
 		}
-		clear(conns[:len(events)])
+		clear(conns[:n])
 		l.readAgain()
 		l.attendPosts()
 		if l.now >= nextScan {
 			l.scan()
 			nextScan = l.now + int64(every)
-			l.epoll.expireIn(every)
 		}
 		if l.bytes > 0 {
 			l.server.count.framesIn.Add(l.frames)
@@ -148,14 +148,25 @@ func (l *loop) scanInterval() time.Duration {
 	return min(max(shortest/8, 5*time.Millisecond), time.Second)
 }
 
-// wait waits for events, posts or the next scan.
-func (l *loop) wait() []unix.EpollEvent {
+// wait waits for events, posts or the timeout, and returns the number of events.
+func (l *loop) wait(events []unix.EpollEvent, timeout time.Duration) int {
+	// Goroutines that the handlers woke up run first: a thread in a system call can
+	// keep its processor, and so their run queue, for a while.
+	runtime.Gosched()
 	l.asleep.Store(true)
 	defer l.asleep.Store(false)
 	l.inbox.Lock()
 	idle := len(l.posts) == 0 && len(l.again) == 0 && !l.stopping.Load()
 	l.inbox.Unlock()
-	return l.epoll.wait(idle)
+	millis := 0
+	if idle {
+		millis = int(max(0, (timeout + time.Millisecond - 1).Milliseconds()))
+	}
+	n, err := unix.EpollWait(l.epfd, events, millis)
+	if err != nil { // interrupted by a signal
+		return 0
+	}
+	return n
 }
 
 // event handles the epoll events of a connection.
