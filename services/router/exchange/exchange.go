@@ -69,7 +69,7 @@ func New(opts Options) *Exchange {
 	logs := topiclog.Config{
 		Limits: opts.History, Rules: opts.HistoryRules, Store: opts.Store, MemoryBytes: opts.HistoryBytes,
 		Members: x.members, Owners: x.owners, Peers: x.peers, Budget: &x.budget, Subscribers: x.audience,
-		Now: opts.Now, Wake: x.wake, Lock: x.inGroup, Deliver: x.deliver, Done: x.acknowledge,
+		Now: opts.Now, Wake: x.wake, Lock: x.inGroup, Deliver: x.deliver, Done: x.notDelivered,
 	}
 	if opts.Bridge != nil {
 		logs.Receives = opts.Bridge.Receives

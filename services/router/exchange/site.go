@@ -3,6 +3,7 @@ package exchange
 import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // A site is a set of routers that reach each other. Bridges connect sites. The owner of a
@@ -26,6 +27,16 @@ func (x *Exchange) PublishFromSite(m *meshv1.Publish) {
 	if x.OwnedLately(m.GetBroadcast().GetTopic()) {
 		x.Publish(FromSite, nil, m)
 	}
+}
+
+// notDelivered acknowledges a publish that the log has refused, or already had. The refusal of
+// a publish of another site is a gap, even if a peer forwarded it and will try again: its key
+// now counts as a repetition.
+func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
+	if sites, ok := x.opts.Bridge.(interface{ Refused(group int) }); ok && r.GetSite() != "" && o.Error != publish.Accepted {
+		sites.Refused(r.Group)
+	}
+	x.acknowledge(r, o)
 }
 
 // OwnedLately reports whether this router owns a topic, or did so in the last five seconds.

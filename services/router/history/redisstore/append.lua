@@ -43,6 +43,15 @@ local function trim()
   until done
 end
 
+-- A call can arrive long after its router has given up. Another site has acknowledged its
+-- publishes, so they must not follow later ones. Routers treat the failure as a gap.
+local LATE = 1000000
+for i = 14, at - now > LATE and #ARGV or 0, 3 do
+  if ARGV[i] ~= '' and not offset_of(ARGV[i]) then
+    return redis.error_reply('LATE the history has later messages: the call was delayed, or the clocks of routers differ')
+  end
+end
+
 for i = 12, #ARGV, 3 do
   local key, name = ARGV[i], nil
   if key ~= '' then name, next_key = KEYS[next_key], next_key + 1 end
