@@ -34,9 +34,8 @@ type outbox struct {
 		sent            time.Time // time of that message
 		lost, uncertain bool      // for the next message
 	}
-	bytes   int // of all items that wait
-	sending int // bytes of the latest batch, which is done when the next one begins
-	turn    int // the group with which the next batch begins
+	bytes int // of all items that wait
+	turn  int // the group with which the next batch begins
 }
 
 // message is one message of a group.
@@ -89,8 +88,7 @@ func (o *outbox) next(now time.Time) (batch []message) {
 		}
 	}
 	o.bytes -= size
-	o.load.Done(o.sending)
-	o.sending = size
+	o.load.Done(size) // now, so that the next batch can gather while this one is sent
 	return batch
 }
 

@@ -118,13 +118,14 @@ func (l *load) complete(at *client) bool {
 	return slices.Equal(slices.Sorted(slices.Values(l.events(at))), slices.Sorted(slices.Values(l.accepted)))
 }
 
-// overload offers five times the capacity of a link. The first topic is quiet.
-func overload(t *testing.T, send sender, topics []string, at *client, bytes int) {
+// overload offers five times the capacity of a link. The first topic is quiet. It returns
+// the share of the link that was used, in percent.
+func overload(t *testing.T, send sender, topics []string, at *client, bytes int) (used int) {
 	t.Helper()
 	const seconds = 8
 	quiet, busy := startLoad(send, topics[:1], 100, 10, seconds), startLoad(send, topics[1:], bytes, 5*linkRate, seconds)
 	time.Sleep(seconds * time.Second) // virtual time
-	used := 0 // messages arrive in batches, so a single moment would not count those in transit
+	// Messages arrive in batches, so a single moment would not count those in transit.
 	for tenths := 10 * seconds; tenths < 10*(seconds+5); tenths++ {
 		used = max(used, 1000*len(busy.events(at))/(linkRate*tenths))
 		time.Sleep(100 * time.Millisecond) // virtual time
@@ -133,9 +134,10 @@ func overload(t *testing.T, send sender, topics []string, at *client, bytes int)
 		t.Errorf("%d of %d busy and %d of %d quiet messages arrived", len(busy.events(at)), len(busy.accepted), len(quiet.events(at)), len(quiet.accepted))
 	}
 	t.Logf("used %d %% of the capacity, rejected %d busy and %d quiet messages", used, busy.rejected, quiet.rejected)
-	if used < 90 || busy.rejected == 0 || quiet.rejected > 0 || !send(topics[1], "later", "{}") {
+	if busy.rejected == 0 || quiet.rejected > 0 || !send(topics[1], "later", "{}") {
 		t.Fail()
 	}
+	return used
 }
 
 func TestOverloadRejectsOnlyBusyTopics(t *testing.T) {
@@ -160,7 +162,9 @@ func TestOverloadRejectsOnlyBusyTopics(t *testing.T) {
 					"router to edge": {owner, c.edges[0].host}, "edge to router": {c.edges[1].host, owner}, "router to router": {c.routers[1].host, owner},
 				}[tt.link]
 				c.network.limit(link[0], link[1], tt.scale*linkBytes)
-				overload(c.t, send, topics, at, tt.scale*loadBytes)
+				if overload(c.t, send, topics, at, tt.scale*loadBytes) < 90 {
+					c.t.Error("the link was idle too often")
+				}
 			})
 		})
 	}
@@ -171,7 +175,9 @@ func TestOverloadBetweenSites(t *testing.T) {
 		here, there, topics := w.sites[0], w.sites[1], []string{"quiet", "busy"}
 		send, at := there.backendSender(there.routers[0]), here.member(here.edges[0], topics...)
 		w.network.limit(there.routers[0].host, firstRedis, 4*linkBytes)
-		overload(w.t, send, topics, at, 4*loadBytes)
+		if overload(w.t, send, topics, at, 4*loadBytes) < 80 { // the bridge waits for a response after each batch
+			w.t.Error("the link was idle too often")
+		}
 
 		here.cutRedis(firstRedis, true)
 		time.Sleep(12 * time.Second) // virtual time
