@@ -50,7 +50,7 @@ func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	n := network{security: security}
+	n := network{security: security, calls: append(security.Client(), rpc.Traced(tel))}
 	if err := n.listen(ctx, cfg); err != nil {
 		return err
 	}
@@ -153,6 +153,7 @@ type network struct {
 	router   port
 	presence port
 	security rpc.Security
+	calls    []grpc.DialOption
 }
 
 // port is where one service listens.
@@ -208,9 +209,9 @@ func (n *network) dial(address string) (*grpc.ClientConn, error) {
 			continue
 		}
 		if memory, ok := p.listener.(rpc.Memory); ok {
-			return memory.Client(n.security.Client()...)
+			return memory.Client(n.calls...)
 		}
-		return rpc.Dial(p.address, n.security.Client()...)
+		return rpc.Dial(p.address, n.calls...)
 	}
 	return nil, fmt.Errorf("nothing in this process listens at %q", address)
 }
