@@ -26,7 +26,7 @@ type stack struct {
 func up(t *testing.T, e *engine) *stack {
 	t.Helper()
 	s := &stack{e, "skein-test", freeAddress(t), []string{folder + "/compose.yaml", "testdata/override.yaml"}}
-	e.env = append(e.env, "SKEIN_PUBLISH="+s.address, "SKEIN_PUBLISH_DASHBOARD="+process.Addresses(t, 1)[0], "SKEIN_LOG_LEVEL=warn",
+	e.env = append(e.env, "SKEIN_PUBLISH="+s.address, "SKEIN_PUBLISH_DASHBOARD="+freeAddress(t), "SKEIN_LOG_LEVEL=warn",
 		"SKEIN_NOFILE=4096", "SKEIN_MAX_CLIENTS=1000") // works on any machine
 	t.Cleanup(func() {
 		// The context of the test has already ended here.

@@ -14,7 +14,7 @@ func TestLatePublishOfAnotherSiteIsRefused(t *testing.T) {
 	store := open(t, redisstore.Options{Address: s.Address()})
 	add(t, store, publish("a", "a"))
 	// As if another router had appended in the year 2223, while the next call was on its way.
-	s.Do(t, `EVAL redis.call('SET',KEYS[1],(redis.call('GET',KEYS[1]):gsub('^(%d+%s%d+%s)%d+','%18000000000000000')));return(1) 1 {skein:room:1}`)
+	s.Do(t, `EVAL redis.call('SET',KEYS[1],(redis.call('GET',KEYS[1]):gsub('^(%d+%s%d+%s)%d+','%18000000000000000')));return(1) 1 {skein:t}`)
 	store = open(t, redisstore.Options{Address: s.Address()})
 	late := publish("b", "b")
 	late.Site = "us"
