@@ -87,6 +87,7 @@ func (x *Exchange) flood(late []publish.Request) {
 		return
 	}
 	for _, r := range late {
+		x.logs.Flooded(r)
 		x.fanOut(r, r.GetBroadcast(), true)
 	}
 	x.fences.Begin(x.opts.Now(), func() {

@@ -146,6 +146,13 @@ func (l *Logs) Append(r publish.Request) {
 	}
 }
 
+// Flooded records a publish that is sent without an owner. A peer with other rules may have a log
+// of its topic, and may have continued it since the last report.
+func (l *Logs) Flooded(r publish.Request) {
+	delete(l.bypass.topics[r.Group], r.Topic())
+	l.bypass.ordered(r.Group, r.GetBroadcast())
+}
+
 // Head returns the latest position of a topic for a new subscriber. If it is not known now, all
 // subscribers receive it later.
 func (l *Logs) Head(topic string) (at channel.Position, known bool) {
