@@ -1,4 +1,3 @@
-//nolint:dupword // scripts repeat their steps
 package follow
 
 import (

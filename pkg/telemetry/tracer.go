@@ -52,9 +52,9 @@ func (t Tracer) Begin(ctx context.Context, topic, name string, kind trace.SpanKi
 		}
 		ctx = choose(ctx)
 	}
-	ctx, span := t.spans.Start(ctx, name, trace.WithSpanKind(kind), trace.WithLinks(links...)) //nolint:spancheck // the caller ends the span
+	ctx, span := t.spans.Start(ctx, name, trace.WithSpanKind(kind), trace.WithLinks(links...))
 	if !span.IsRecording() {
-		return ctx, nil //nolint:spancheck // it needs no end
+		return ctx, nil
 	}
 	describe(span, topic, kind)
 	return ctx, span
