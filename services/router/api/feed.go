@@ -57,9 +57,7 @@ func (f *feed) Stray(b *meshv1.Broadcast) {
 func (f *feed) add(e entry) {
 	overtaken := !f.resumes && !e.Announcement && e.At.Epoch == f.start.Epoch && e.At.Offset < f.start.Offset
 	switch {
-	case overtaken: // by the first message, which came from a later owner
-		f.Lost(true)
-	case e.Message.GetSkipHistory():
+	case e.Message.GetSkipHistory() || overtaken: // between sites, overtaking is too frequent to end the subscription
 		f.Deliver(e.Message)
 	case e.At.Epoch == 0: // its owner keeps no history
 		f.Stray(e.Message)

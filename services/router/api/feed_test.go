@@ -65,7 +65,7 @@ func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {
 		"a -b doubt head":    {"a b", "a b"},
 		"-a doubt head":      {"a", "ABORTED"},
 		"a -b c +b +c":       {"a b c", "a b c"},
-		"-a b +a":            {"a b", "b ABORTED"},
+		"-a b +a":            {"a b", "b a"},
 		"-a head +a":         {"a", "a"},
 		"a -b -c -d head":    {"a ABORTED", "a ABORTED"},
 		"a epoch b":          {"a ABORTED", "a b"},
