@@ -55,7 +55,7 @@ fuzz: ## run every fuzz target for the given time: make fuzz TIME=1m
 bench: build ## compare Skein with uWebSockets: make bench ROWS='rooms|tls' ARGS="-runs 3 -before FOLDER"
 	@.ci/bench load $(ARGS)
 
-bench-fleet: build ## compare fleets with 24,000 and 240,000 sockets; needs 10 GB of memory
+bench-fleet: build ## compare fleets with 24,000 and 240,000 sockets; needs several GB of memory
 	@.ci/bench fleet $(ARGS)
 
 gen: ## regenerate the Go code of proto/, docs/configuration.md and deploy/kubernetes
