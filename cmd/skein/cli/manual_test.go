@@ -67,7 +67,7 @@ func allFlags(cmd *cobra.Command) string {
 
 // notOptions are names in the guides that have the form of an option.
 const notOptions = `
-access_token always_off always_on buffer_full cert-manager clock-skew cloud-balancer consecutive_down edge_queue_full
+access_token always_off always_on buffer_full cert-manager clients-rejected clock-skew cloud-balancer consecutive_down edge_queue_full
 email_verified error_handler events-delayed gossip-without-key gossip_cluster gossip_key handle_out http-api
 invalid_scope ip_local_port_range least_conn least_outstanding_requests maxmemory-policy mixed-options mixed-versions
 nf_conntrack_max no_certificate no_key no_owner not_mesh password_file paused-rebalancing peer_queue_full
