@@ -211,6 +211,8 @@ func (c *Census) decide(k *entry, present bool, now time.Time) {
 	begins, ends := !k.last.Present && (present || k.visited), k.last.Present && gone
 	switch {
 	case !begins && !ends:
+	case k.last == (occupancy.Last{}) && now.Sub(c.fleet.shrunk) < relayTime:
+		return
 	case c.queue.events < c.limits.Queued:
 		k.last = occupancy.Last{Time: max(now.UnixMilli(), k.last.Time+1), Present: begins}
 		c.queue.add(k)

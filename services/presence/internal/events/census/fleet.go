@@ -16,6 +16,9 @@ const (
 	listTime = 3 * time.Second
 	// attachTime is how long events wait for a listed edge without a stream.
 	attachTime = 5 * time.Second
+	// relayTime is how long the events of an edge that has ended may need from their previous
+	// owner, through another edge, to this instance.
+	relayTime = 500 * time.Millisecond
 	// minLossTime is the minimum grace time for an edge, which reconnects within a second.
 	minLossTime = 1500 * time.Millisecond
 )
@@ -56,6 +59,7 @@ type fleet struct {
 	listed    map[string]time.Time // edges of a router, and how long to wait for their streams
 	listedAt  time.Time
 	recovered time.Time // when a router responded after an outage
+	shrunk    time.Time // when an edge last disappeared from this list
 }
 
 func newFleet(self ring.Member) fleet {
@@ -130,6 +134,11 @@ func (f *fleet) list(ids []string, now time.Time) {
 			until = now.Add(attachTime)
 		}
 		f.listed[id] = until
+	}
+	for id := range before {
+		if _, stays := f.listed[id]; !stays {
+			f.shrunk = now
+		}
 	}
 }
 
