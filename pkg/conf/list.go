@@ -30,7 +30,7 @@ func (o *option) parseList(text string) (reflect.Value, error) {
 	return o.list(items), nil
 }
 
-// inBrackets tells the beginning of a list from that of an IPv6 address.
+// inBrackets distinguishes the beginning of a list from that of an IPv6 address.
 func inBrackets(text string) bool {
 	rest, opens := strings.CutPrefix(text, "[")
 	host, after, _ := strings.Cut(rest, "]")

@@ -76,7 +76,7 @@ func conceal(message string, opts []*option) string {
 
 // conceal removes the secret part of a value of this option from a message.
 func (o *option) conceal(message, value string) string {
-	const minSecret = 8 // without quotes, a shorter one cannot be told from a part of a word
+	const minSecret = 8 // without quotes, a shorter one looks like a part of a word
 	shown := o.redact(value)
 	switch {
 	case value == "":

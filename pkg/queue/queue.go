@@ -23,7 +23,7 @@ type Queue[T any] struct {
 	mu    sync.Mutex // guards the fields below
 	items []T
 	total int
-	large int // cost of the item that exceeds the limit by itself; 0 for none
+	large int // cost of the item that alone exceeds the limit; 0 for none
 }
 
 // New returns a queue for items with a total cost of at most limit. The queue also accepts

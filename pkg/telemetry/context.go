@@ -13,7 +13,7 @@ import (
 // span id, 1 flags. The text of tracestate follows.
 const contextSize = 16 + 8 + 1
 
-// maxState is the size of tracestate that W3C Trace Context asks to pass on.
+// maxState is the size of tracestate that W3C Trace Context recommends passing on.
 const maxState = 512
 
 // Bytes returns the trace context of ctx in the format of a broadcast. It returns nil if

@@ -118,7 +118,7 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		return
 	}
 	if err != nil {
-		time.AfterFunc(0, func() { c.end(err) }) // a source can refuse at once, while the caller holds a lock
+		time.AfterFunc(0, func() { c.end(err) }) // a source can refuse immediately, while the caller holds a lock
 		return
 	}
 	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}

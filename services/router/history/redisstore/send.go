@@ -25,7 +25,7 @@ var errReplicas = errors.New("too few replicas have the history")
 // refusedError is the error of a call that has certainly added nothing.
 type refusedError struct{ error }
 
-// NotAppended tells the router that the outcome of the publishes is certain.
+// NotAppended reports to the router that the outcome of the publishes is certain.
 func (refusedError) NotAppended() bool { return true }
 
 // send runs calls for different histories, and waits until replicas have their results.
