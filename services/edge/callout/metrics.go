@@ -137,7 +137,9 @@ func (w *watch) ends(o outcome) {
 	w.inFlight.Add(w.ctx, -1, metric.WithAttributes(w.of...))
 	took := time.Since(w.began)
 	w.duration.Record(w.ctx, took.Seconds(), metric.WithAttributes(w.of...))
-	w.record(w.kind.namespace, took)
+	if w.kind.method != historyMethod {
+		w.record(w.kind.namespace, took)
+	}
 	w.kind.outcome = o
 	w.count(w.kind)
 }

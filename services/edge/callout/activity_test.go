@@ -1,0 +1,27 @@
+package callout
+
+import (
+	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+func TestReadsOfHistoriesAreNoActivityOfTheConnectHandler(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m, err := newInstruments(noop.Meter{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for method, took := range map[string]time.Duration{historyMethod: 5 * time.Second, "connect": 10 * time.Millisecond} {
+			w := m.begin(t.Context(), callSpec{method: method})
+			time.Sleep(took) // virtual time
+			w.ends(answered)
+		}
+		if got := (&Callout{metrics: m}).Activity(); len(got) != 1 || got[0].GetCalls() != 1 || got[0].GetP99Ms() > 20 {
+			t.Errorf("got %v", got)
+		}
+	})
+}
