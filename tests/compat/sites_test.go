@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/redistest"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
@@ -36,7 +37,14 @@ func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
 				}
 				defer response.Body.Close()
 			}
-			clients := []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
+			var clients []*wsclient.Conn
+			process.Eventually(t, time.Minute, "the released sites exchange messages", func() bool {
+				for _, c := range clients {
+					_ = c.Close()
+				}
+				clients = []*wsclient.Conn{enterRooms(t, fleets[0]), enterRooms(t, fleets[1])}
+				return greet(t, clients)
+			})
 			var running sync.WaitGroup
 			defer running.Wait()
 			upgraded := make(chan struct{})
@@ -66,6 +74,28 @@ func enterRooms(t *testing.T, f *fleet) *wsclient.Conn {
 		exchange(t, c, fmt.Sprintf(`["1","1","room:%d","phx_join",{"_skein":{"since":null}}]`, room), 1)
 	}
 	return c
+}
+
+// greet reports whether a message of each client reaches all of them in each room. Released
+// sites that have just started can end a channel, which says nothing about the upgrade.
+func greet(t *testing.T, clients []*wsclient.Conn) bool {
+	t.Helper()
+	for _, c := range clients {
+		for room := range rooms {
+			exchange(t, c, fmt.Sprintf(`["1","2","room:%d","hello",{}]`, room), 0)
+		}
+	}
+	for _, c := range clients {
+		_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		for range rooms * (len(clients) + 1) { // with the replies
+			if _, frame, err := c.Read(); err != nil || strings.Contains(string(frame), "error") {
+				t.Logf("before the upgrade: %s, %v", frame, err)
+				return false
+			}
+		}
+		_ = c.SetReadDeadline(time.Now().Add(3 * time.Minute))
+	}
+	return true
 }
 
 func count(t *testing.T, c *wsclient.Conn, site int, stop <-chan struct{}) {
