@@ -27,16 +27,17 @@ type Exchange struct {
 	mu     sync.RWMutex
 	groups [ring.Groups]*group
 
-	peers    peers.Set
-	inbound  map[string]*Inbound
-	members  *ownership.Members
-	owners   *ownership.Owners
-	fences   *ownership.Fences
-	watchdog ownership.Watchdog
-	routes   *route.Table
-	logs     *topiclog.Logs
-	audience fanout.Audience
-	left     bool // this router is leaving and has handed over its interest entries
+	peers     peers.Set
+	inbound   map[string]*Inbound
+	members   *ownership.Members
+	owners    *ownership.Owners
+	fences    *ownership.Fences
+	watchdog  ownership.Watchdog
+	routes    *route.Table
+	logs      *topiclog.Logs
+	audience  fanout.Audience
+	left      bool // this router is leaving and has handed over its interest entries
+	releasing bool // the release of the current view waits for appends
 
 	// These need no lock.
 	budget  publish.Budget
@@ -80,7 +81,8 @@ func New(opts Options) *Exchange {
 	x.logs = topiclog.New(logs)
 	x.routes = route.New(route.Config{
 		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Now: opts.Now, Wake: x.wake,
-		HasHistory: x.logs.Has, LogReady: x.logs.Ready, Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
+		HasHistory: x.logs.Has, LogReady: x.logs.Ready, LogAppends: x.logs.Appends,
+		Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
 	})
 	return x
 }
@@ -116,13 +118,14 @@ func (x *Exchange) commit() (waits bool) {
 	now := x.opts.Now()
 	rejoining := x.members.Rejoin(x.audience.Edges.Attached(), now)
 	x.updateView(now)
+	x.release(now)
 	x.owners.Converge(now)
 	x.fences.Complete(now)
 	x.audience.Edges.Sync()
 	x.audience.Backends.Establish()
 	x.logs.Transfer.Converge(now)
 	x.routes.Drain()
-	if waits = rejoining || !x.owners.Converged() || x.fences.Open() || x.routes.Waits(); waits {
+	if waits = rejoining || x.releasing || !x.owners.Converged() || x.fences.Open() || x.routes.Waits(); waits {
 		x.wake()
 	}
 	return waits

@@ -70,8 +70,9 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 
 // acknowledge reports the outcome of r. A leaving router stays until it is sent. Backends do not
 // count: they publish until the router refuses them, and it waits for their outcomes after that.
+// Other sites never stop, and expect no outcome.
 func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
-	if !r.Backend && x.members.Self() == meshv1.State_STATE_LEAVING {
+	if !r.Backend && r.Origin != nil && x.members.Self() == meshv1.State_STATE_LEAVING {
 		x.busy.Store(x.opts.Now().UnixNano())
 	}
 	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)

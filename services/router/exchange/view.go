@@ -57,10 +57,17 @@ func (x *Exchange) updateView(now time.Time) {
 	}
 	x.owners.Adopt(next, now)
 	x.logs.Reassign()
-	if x.left || x.members.Self() != meshv1.State_STATE_LEAVING { // otherwise HandOver releases, after the interest entries
+	x.releasing = x.left || x.members.Self() != meshv1.State_STATE_LEAVING // otherwise HandOver releases, after the interest entries
+	x.wake()
+}
+
+// release lets the next owners begin, behind all messages that this router has ordered. Those that
+// wait for the store would reach it, and the subscribers, after later ones.
+func (x *Exchange) release(now time.Time) {
+	if x.releasing && !x.logs.AppendsForOthers() {
+		x.releasing = false
 		x.owners.Release(x.fences, now)
 	}
-	x.wake()
 }
 
 // Hung delivers after the process or its machine was stopped for [HangTime]. The caller
@@ -96,10 +103,8 @@ func (x *Exchange) HandOver() {
 	x.inSteps(h.Step)
 	x.begin()
 	defer x.commit()
-	now := x.opts.Now()
-	x.left = true
-	x.busy.Store(now.UnixNano())
-	x.owners.Release(x.fences, now)
+	x.left, x.releasing = true, true
+	x.busy.Store(x.opts.Now().UnixNano())
 }
 
 // CanLeave reports whether a leaving router can stop. All edges and routers must have
@@ -109,6 +114,6 @@ func (x *Exchange) CanLeave() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := x.opts.Now()
-	idle := x.routes.Idle() && x.logs.Idle() && !x.fences.Open() && now.Sub(time.Unix(0, x.busy.Load())) >= LeaveDelay
+	idle := x.routes.Idle() && x.logs.Idle() && !x.releasing && !x.fences.Open() && now.Sub(time.Unix(0, x.busy.Load())) >= LeaveDelay
 	return x.owners.Ring.Hash() == 0 || x.left && idle && x.owners.Agreed() && x.audience.Edges.Moved(now)
 }

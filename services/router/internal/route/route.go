@@ -35,6 +35,8 @@ type Config struct {
 	HasHistory func(topic string) bool
 	// LogReady reports whether the log of a topic with a history takes messages.
 	LogReady func(topic string) bool
+	// LogAppends reports whether publishes that were ordered here still wait for their positions.
+	LogAppends func(topic string) bool
 	// Trace returns the broadcast to forward, and nil or a function for its outcome.
 	Trace func(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, func(publish.Outcome))
 
@@ -112,7 +114,7 @@ func (t *Table) mayOrder(topic string) bool {
 // send orders or forwards w. It returns false if w has to wait.
 func (t *Table) send(q *queue, w waiting) bool {
 	switch owner := t.c.Owners.Ring.Owner(q.topic); {
-	case q.outstanding > 0 && q.target != owner: // w would overtake earlier publishes
+	case q.outstanding > 0 && q.target != owner, owner != t.c.Owners.Self && t.c.LogAppends(q.topic): // w would overtake earlier publishes
 		return false
 	case t.links[owner] != nil:
 		t.forward(q, w, owner)

@@ -19,7 +19,7 @@ type rig struct {
 	peers.Link
 
 	now     time.Time
-	blocked bool // the log is not ready
+	blocked bool // the log is not ready, and its appends do not end
 	trace   []string
 }
 
@@ -34,8 +34,9 @@ func newRig() *rig {
 		Owners: ownership.NewOwners("a", nil), Peers: peers.Set{"b": {Link: r}}, Budget: &publish.Budget{Limit: 1 << 20},
 		Now: func() time.Time { return r.now }, Wake: func() {},
 		HasHistory: func(string) bool { return true }, LogReady: func(string) bool { return !r.blocked },
-		Trace: func(b *meshv1.Broadcast, _ string) (*meshv1.Broadcast, func(publish.Outcome)) { return b, nil },
-		Order: func(p publish.Request) { r.trace = append(r.trace, "order:"+p.GetBroadcast().GetEvent()) },
+		LogAppends: func(string) bool { return r.blocked },
+		Trace:      func(b *meshv1.Broadcast, _ string) (*meshv1.Broadcast, func(publish.Outcome)) { return b, nil },
+		Order:      func(p publish.Request) { r.trace = append(r.trace, "order:"+p.GetBroadcast().GetEvent()) },
 		Done: func(p publish.Request, o publish.Outcome) {
 			r.trace = append(r.trace, map[bool]string{true: "ok:", false: "failed:"}[o.Error == publish.Accepted]+p.GetBroadcast().GetEvent()+o.Reason)
 		},
@@ -75,6 +76,7 @@ func TestPublishesKeepTheirOrderAndGetOneOutcome(t *testing.T) {
 		"owner:b edge:x edge:y moved:1 moved:2 ack:3 ack:4": "forward:x forward:y forward:x forward:y ok:x ok:y",
 		"owner:b edge:x refuse:1":                           "forward:x failed:x(OOM)",
 		"owner:b peer:x owner:a":                            "order:x",
+		"owner:a edge:x block owner:b edge:y wait":          "order:x failed:y",
 		"owner:b peer:x wait":                               "failed:x",
 
 		"owner:b edge:x edge:y owner:a edge:z moved:1 moved:2": "forward:x forward:y order:x order:y order:z",

@@ -179,6 +179,12 @@ func (*memory) Reassign() {}
 // Saturated implements [Log].
 func (*memory) Saturated() bool { return false }
 
+// Appends implements [Log].
+func (*memory) Appends(string) bool { return false }
+
+// AppendsForOthers implements [Log].
+func (*memory) AppendsForOthers() bool { return false }
+
 // Idle implements [Log].
 func (*memory) Idle() bool { return true }
 

@@ -284,5 +284,17 @@ func (s *stored) Tick(now time.Time) {
 // Saturated implements [Log].
 func (s *stored) Saturated() bool { return s.failed.Load() || s.checks.Load() >= maxChecks }
 
+// Appends implements [Log].
+func (s *stored) Appends(topic string) bool {
+	t := s.groups[ring.Group(topic)][topic]
+	return t != nil && t.appending
+}
+
+// AppendsForOthers implements [Log].
+func (s *stored) AppendsForOthers() (found bool) {
+	s.each(func(t *calls) { found = found || t.appending && !s.c.Owners.Owns(t.topic) })
+	return found
+}
+
 // Idle implements [Log].
 func (s *stored) Idle() bool { return s.appends.Load() == 0 }

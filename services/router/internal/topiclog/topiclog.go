@@ -42,6 +42,10 @@ type Log interface {
 	Tick(now time.Time)
 	// Saturated reports whether calls of Head should wait.
 	Saturated() bool
+	// Appends reports whether an append to a topic is in progress.
+	Appends(topic string) bool
+	// AppendsForOthers reports whether one is in progress for a topic of another router.
+	AppendsForOthers() bool
 	// Idle reports whether no append is in progress.
 	Idle() bool
 }
@@ -125,6 +129,12 @@ func (l *Logs) Has(topic string) bool { return l.c.limits(topic) != nil }
 
 // Ready reports whether the log of such a topic takes messages.
 func (l *Logs) Ready(topic string) bool { return l.log.Ready(topic) }
+
+// Appends reports whether publishes of a topic are on their way to the store.
+func (l *Logs) Appends(topic string) bool { return l.log.Appends(topic) }
+
+// AppendsForOthers reports whether that is true for a topic that this router no longer owns.
+func (l *Logs) AppendsForOthers() bool { return l.log.AppendsForOthers() }
 
 // Append adds a publish to the log of its topic, if it has one. Then it passes the publish to
 // Deliver or Done of [Config].
