@@ -22,12 +22,16 @@ type Dialer interface {
 
 // Connect returns a client of a server that has passed [Verify]. dialer may be nil.
 func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (rueidis.Client, error) {
-	if dialer != nil {
-		options.DialCtxFn = func(ctx context.Context, address string, usual *net.Dialer, _ *tls.Config) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, usual.Timeout)
-			defer cancel()
-			return dialer.DialContext(ctx, "tcp", address)
+	options.DialCtxFn = func(ctx context.Context, address string, tcp *net.Dialer, secure *tls.Config) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, tcp.Timeout)
+		defer cancel()
+		switch {
+		case dialer != nil:
+			return dial(ctx, dialer, address)
+		case secure != nil:
+			return dial(ctx, &tls.Dialer{NetDialer: tcp, Config: secure}, address)
 		}
+		return dial(ctx, tcp, address)
 	}
 	client, err := rueidis.NewClient(options)
 	if err == nil {
@@ -44,6 +48,25 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 		return nil, errors.New(text)
 	}
 	return nil, err
+}
+
+// dial opens a connection whose unsent commands end with it. Otherwise the kernel sends them when
+// an outage is over, although their caller has reported a failure or has stopped.
+func dial(ctx context.Context, dialer Dialer, address string) (net.Conn, error) {
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	plain := conn
+	if secure, ok := conn.(*tls.Conn); ok {
+		plain = secure.NetConn()
+	}
+	if tcp, ok := plain.(interface{ SetLinger(seconds int) error }); ok {
+		if err := tcp.SetLinger(0); err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
+	}
+	return conn, nil
 }
 
 // Verify returns an error if the server does not respond, is too old, or is a replica. A

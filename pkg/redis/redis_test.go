@@ -3,9 +3,12 @@ package redis_test
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"net"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/redis"
@@ -57,6 +60,26 @@ func TestOldVersionIsNamed(t *testing.T) {
 	options, _ := redis.Options(redistest.Start(t).Address())
 	if _, err := redis.Connect(t.Context(), options, version6{}); err == nil || !regexp.MustCompile(`6\.\d.* too old.* 7\.0`).MatchString(err.Error()) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestConnectionsEndWithAReset(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	options, _ := redis.Options("redis://" + l.Addr().String())
+	if _, err := redis.Connect(t.Context(), options, nil); err == nil {
+		t.Fatal("connected to a server that does not respond")
+	}
+	conn, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("got %v: the kernel would keep sending the commands of a closed connection", err)
 	}
 }
 

@@ -24,6 +24,8 @@ type conn struct {
 	aborted       chan struct{} // by abort
 	onceAborted   sync.Once
 	writes        atomic.Int64
+	discards      atomic.Bool // see SetLinger
+	discarded     atomic.Bool
 }
 
 // chunk is the data of one Write.
@@ -102,16 +104,26 @@ func (c *conn) bring(ch chunk) bool {
 	case <-c.aborted:
 		return false
 	}
-	if !c.network.flows(c.aborted, c.from, c.to) {
+	if !c.network.flows(c.aborted, c.from, c.to) || c.discarded.Load() {
 		return false
 	}
 	_, err := c.Conn.Write(ch.data)
 	return err == nil
 }
 
+// SetLinger with 0 lets Close discard the data that a cut has stopped. A paused host still
+// receives it, because its kernel keeps running.
+func (c *conn) SetLinger(seconds int) error {
+	c.discards.Store(seconds == 0)
+	return nil
+}
+
 // Close ends the stream after the written data was delivered.
 func (c *conn) Close() error {
 	c.once.Do(func() {
+		c.network.mu.Lock()
+		c.discarded.Store(c.discards.Load() && c.network.cuts[pair(c.from, c.to)])
+		c.network.mu.Unlock()
 		close(c.closed)
 		_ = c.SetReadDeadline(time.Unix(1, 0)) // unblocks the reader of this end
 	})
