@@ -20,3 +20,15 @@ func TestEachFloodOfARouterWithOtherRulesEndsTheCursors(t *testing.T) {
 		equal(t, "the cursor", owner.after("t", at), "lost")
 	}
 }
+
+func TestLogThatNoRouterContinuesEndsTheLogOfOneThatWasCutOff(t *testing.T) {
+	f := newFleet(Config{Limits: all}, Config{})
+	withoutHistory, cutOff := f.moveTo(1), f.routers[0]
+	cutOff.c.Owners.Adopt(ring.New(ring.Member{ID: "0"}), f.now)
+	f.run(2 * WaitTime)
+	at := cutOff.publish("t", "first", 1)
+	equal(t, "the cursor before", cutOff.after("t", at), "")
+	withoutHistory.Handle("third", &meshv1.PeerRequest{Histories: []*meshv1.HistoryPart{{Topic: "t", Last: true}}})
+	f.run(5 * tick)
+	equal(t, "the cursor", cutOff.after("t", at), "lost")
+}

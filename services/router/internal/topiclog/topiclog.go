@@ -116,7 +116,7 @@ type Logs struct {
 // New returns logs without topics.
 func New(c Config) *Logs {
 	l := &Logs{c: &c, heads: &heads{c: &c, renewed: c.Now()}, memory: &memory{c: &c}, bypass: bypass{c: &c}}
-	l.Transfer = newTransfer(&c, l.memory, l.heads)
+	l.Transfer = newTransfer(&c, l.memory, l.heads, &l.bypass)
 	l.memory.mayBegin = l.Transfer.absent
 	if l.log = l.memory; c.Store != nil {
 		l.log = &stored{c: &c, heads: l.heads}

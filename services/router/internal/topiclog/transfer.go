@@ -36,12 +36,13 @@ type Transfer struct {
 	c      *Config
 	memory *memory
 	heads  *heads
+	bypass *bypass
 	in     *incoming
 	out    *outgoing
 }
 
-func newTransfer(c *Config, m *memory, h *heads) *Transfer {
-	t := &Transfer{c: c, memory: m, heads: h, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
+func newTransfer(c *Config, m *memory, h *heads, b *bypass) *Transfer {
+	t := &Transfer{c: c, memory: m, heads: h, bypass: b, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
 	t.out = &outgoing{c: c, returned: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
 	return t
 }
@@ -94,6 +95,7 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 	if limits == nil || t.c.Store != nil { // this router would not continue the log
 		if accepted && part.GetLast() {
 			t.out.lost++
+			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic}) // a router that was cut off may return with another log
 		}
 		return accepted
 	}
