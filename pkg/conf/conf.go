@@ -12,7 +12,8 @@
 // have the name of this field as a prefix: "limits" and "frame" make --limits-frame and
 // limits_frame. The value of a field with the tag secret:"true" is never printed, and
 // neither is the password in a URL of any option. With secret:"file", the value is printed
-// only if it looks like the name of a file.
+// only if it looks like the name of a file. The tag explicit:"FIELD" names a boolean field that
+// becomes true if any source sets the option, even to its default.
 //
 // Fields can be strings, booleans, whole numbers, float64, [time.Duration], [Size] or
 // []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas,

@@ -27,8 +27,9 @@ type option struct {
 	field  reflect.Value // addressable
 	given  bool          // set by a flag; later values are then appended to a list
 
-	included bool            // comes from the configuration of another program
-	twins    []reflect.Value // further fields with the same name
+	explicit reflect.Value // the field that the tag explicit names, if any
+	included bool          // comes from the configuration of another program
+	twins    []*option     // further fields with the same name
 }
 
 const envPrefix = "SKEIN_"
@@ -42,7 +43,7 @@ func options(cfg any) []*option {
 	var all []*option
 	for _, o := range walk(reflect.ValueOf(cfg).Elem(), option{}, "_") {
 		if first := named(all, o.name); first != nil {
-			first.twins = append(first.twins, o.field)
+			first.twins = append(first.twins, o)
 		} else {
 			all = append(all, o)
 		}
@@ -80,7 +81,7 @@ func walk(v reflect.Value, parent option, below string) []*option {
 		default:
 			all = append(all, &option{
 				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"),
-				tag: f.Tag, secret: f.Tag.Get("secret") == "true", field: v.Field(i),
+				tag: f.Tag, secret: f.Tag.Get("secret") == "true", field: v.Field(i), explicit: v.FieldByName(f.Tag.Get("explicit")),
 			})
 		}
 	}
@@ -170,8 +171,11 @@ func (o *option) parse(text string) (reflect.Value, error) {
 // store sets the fields of the option.
 func (o *option) store(value reflect.Value) {
 	o.field.Set(value)
+	if o.explicit.IsValid() {
+		o.explicit.SetBool(true)
+	}
 	for _, twin := range o.twins {
-		twin.Set(value)
+		twin.store(value)
 	}
 }
 

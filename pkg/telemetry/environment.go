@@ -39,10 +39,15 @@ func (c Config) Warnings() []conf.Warning { return readEnvironment(c).warnings }
 
 func readEnvironment(cfg Config) *environment {
 	e := &environment{ratio: cfg.TraceRatio}
-	if e.choice("OTEL_SDK_DISABLED", "true", "false") == "true" && cfg.OTLPEndpoint == "" {
+	switch {
+	case e.choice("OTEL_SDK_DISABLED", "true", "false") != "true":
+		e.metrics = e.target(metrics, "")
+	case cfg.OTLPEndpoint == "":
 		return e
+	default:
+		e.overridden("OTEL_SDK_DISABLED", "otlp-endpoint")
 	}
-	e.traces, e.metrics = e.target(traces, cfg.OTLPEndpoint), e.target(metrics, "")
+	e.traces = e.target(traces, cfg.OTLPEndpoint)
 	e.list("OTEL_LOGS_EXPORTER", "none", "console")
 	e.list("OTEL_PROPAGATORS", "tracecontext")
 	e.readSampler(cfg)
@@ -51,6 +56,13 @@ func readEnvironment(cfg Config) *environment {
 
 func (e *environment) warn(name, text, fix string) {
 	e.warnings = append(e.warnings, conf.Warning{Option: name, Text: text, Fix: fix})
+}
+
+// overridden reports a variable that loses against an option.
+func (e *environment) overridden(name, option string) {
+	e.warnings = append(e.warnings, conf.Warning{
+		Option: name, Text: "has no effect on traces, because " + option + " is set", Fix: "Remove one of them.", Minor: true,
+	})
 }
 
 // list returns the supported items of a variable. Platforms set such lists for all programs, so
@@ -138,7 +150,11 @@ func (e *environment) readSampler(cfg Config) {
 	const name, argument = "OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"
 	sampler, parentBased := strings.CutPrefix(e.choice(name,
 		"parentbased_traceidratio", "parentbased_always_on", "parentbased_always_off", "traceidratio", "always_on", "always_off"), "parentbased_")
-	if sampler == "" || cfg.TraceRatio != Default().TraceRatio {
+	if sampler == "" {
+		return
+	}
+	if cfg.TraceRatioSet || cfg.TraceRatio != Default().TraceRatio {
+		e.overridden(name, "trace-ratio")
 		return
 	}
 	e.ratio, e.ignoresParent = 1, !parentBased

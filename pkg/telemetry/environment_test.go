@@ -3,11 +3,14 @@ package telemetry
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // setVariables replaces all variables of OpenTelemetry. "_" abbreviates EXPORTER_OTLP_.
@@ -40,6 +43,7 @@ func TestVariablesSelectTheTargets(t *testing.T) {
 		{variables: "TRACES_EXPORTER=otlp", traces: target{"http://localhost:4318/v1/traces", true}},
 		{variables: "_ENDPOINT=http://c:4317 SDK_DISABLED=true"},
 		{option: "http://own:4317", variables: "_TRACES_ENDPOINT=http://c TRACES_EXPORTER=none", traces: target{"http://own:4317", false}},
+		{option: "http://own:4317", variables: "_ENDPOINT=http://c SDK_DISABLED=true", traces: target{"http://own:4317", false}, warning: "otlp-endpoint is set"},
 		{variables: "_ENDPOINT=http://", warning: "OTEL_EXPORTER_OTLP_ENDPOINT: is neither"},
 		{variables: "TRACES_EXPORTER=zipkin", warning: `"zipkin" is not supported`},
 		{variables: "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=5%", warning: `"5%" is not a number`},
@@ -78,6 +82,38 @@ func TestSamplersOfTheSpecification(t *testing.T) {
 		}
 		if e = readEnvironment(Config{TraceRatio: 0.5}); e.ratio != 0.5 || e.ignoresParent {
 			t.Errorf("%s replaces the option", sampler)
+		}
+	}
+}
+
+func TestOptionThatEqualsTheDefaultWins(t *testing.T) {
+	setVariables(t, "TRACES_SAMPLER=always_on")
+	file := filepath.Join(t.TempDir(), "skein.yaml")
+	if err := os.WriteFile(file, []byte("trace_ratio: 0.01"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args []string
+		env  map[string]string
+		want float64
+	}{
+		{want: 1},
+		{args: []string{"--trace-ratio", "0.01"}, want: 0.01},
+		{args: []string{"--config", file}, want: 0.01},
+		{env: map[string]string{"SKEIN_TRACE_RATIO": "0.01"}, want: 0.01},
+	} {
+		both := struct {
+			Config
+
+			Included Config `except:"log-level"`
+		}{Default(), Default()}
+		if err := conf.Load(&both, conf.Source{Args: c.args, Getenv: func(name string) string { return c.env[name] }}); err != nil {
+			t.Fatal(err)
+		}
+		for _, cfg := range []Config{both.Config, both.Included} {
+			if e := readEnvironment(cfg); e.ratio != c.want || (e.warnings == nil) != (c.want == 1) {
+				t.Errorf("%+v: ratio %v, warnings %v", c, e.ratio, e.warnings)
+			}
 		}
 	}
 }

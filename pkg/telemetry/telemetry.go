@@ -39,10 +39,13 @@ const flushTime = 2 * time.Second
 type Config struct {
 	LogLevel     slog.Level `conf:"log-level"     usage:"minimum level of log lines: debug, info, warn or error"`
 	OTLPEndpoint string     `conf:"otlp-endpoint" usage:"URL of an OTLP collector for traces, such as http://127.0.0.1:4317 for gRPC or port 4318 for HTTP; if it is empty, the OTEL_* variables decide, and without them no traces are recorded"`
-	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them. OTEL_TRACES_SAMPLER replaces the default"`
+	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them. Without this option, OTEL_TRACES_SAMPLER applies" explicit:"TraceRatioSet"`
 	TraceTopics  []string   `conf:"trace-topics"  usage:"share of new traces that are recorded for some topics, each TOPIC=RATIO, such as room:*=0.5; skein trace changes them temporarily"`
 
 	AllowedHosts hostcheck.Names `conf:"allowed-hosts" usage:"host names in URLs of the admin port, and of a router's HTTP API without api-keys, such as metrics.example.com; IP addresses, names without a dot and private names (.svc, .internal, .local) always work"`
+
+	// TraceRatioSet gives TraceRatio precedence over OTEL_TRACES_SAMPLER even if it equals the default.
+	TraceRatioSet bool
 }
 
 // Default returns the log level info, and a ratio of one recorded trace in a hundred.
