@@ -1,7 +1,9 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,21 +13,50 @@ import (
 // Markdown returns a table of all options of cfg with flag, variable, YAML key, default
 // and meaning. The defaults are the current values of cfg. Below this table, each option
 // that is a list of mappings has a table of its keys.
-func Markdown(cfg Config) string {
+func Markdown(cfg Config) string { return new(Reference).Markdown("", cfg) }
+
+// Reference documents several programs on one page. The zero value is an empty page.
+type Reference struct {
+	first map[string]string // the first program with each row, and with each table of keys
+}
+
+// Markdown is like the function [Markdown], but only names the options that an earlier program
+// has with the same default and meaning. It links to the heading with the name of that program.
+func (r *Reference) Markdown(program string, cfg Config) string {
 	var b, below strings.Builder
 	own := slices.DeleteFunc(options(cfg), func(o *option) bool { return o.included })
 	for _, section := range sections(own, func(o *option) string { return o.name }) {
-		fmt.Fprintf(&b, "### %s\n\n| Flag | Environment | YAML | Default | Meaning |\n|---|---|---|---|---|\n", section.title)
+		var rows strings.Builder
+		shared := map[string][]string{}
 		for _, o := range section.options {
-			fmt.Fprintf(&b, "| `--%s` | `%s` | `%s` | %s | %s |\n",
-				o.name, envName(o.name), o.key, code(o.shown()), cell(o.usage))
-			if o.isTable() {
+			row := fmt.Sprintf("| `--%s` | `%s` | `%s` | %s | %s |\n", o.name, envName(o.name), o.key, code(o.shown()), cell(o.usage))
+			if first := r.claim(row, program); first == program {
+				rows.WriteString(row)
+			} else {
+				shared[first] = append(shared[first], code("--"+o.name))
+			}
+			if o.isTable() && r.claim(o.markdown(), program) == program {
 				below.WriteString(o.markdown())
 			}
 		}
-		b.WriteByte('\n')
+		fmt.Fprintf(&b, "### %s\n\n", section.title)
+		if rows.Len() > 0 {
+			fmt.Fprintf(&b, "| Flag | Environment | YAML | Default | Meaning |\n|---|---|---|---|---|\n%s\n", &rows)
+		}
+		for _, first := range slices.Sorted(maps.Keys(shared)) {
+			fmt.Fprintf(&b, "As for [%s](#%[1]s): %s.\n\n", first, strings.Join(shared[first], ", "))
+		}
 	}
 	return strings.TrimSuffix(b.String(), "\n") + below.String()
+}
+
+// claim returns the first program that has a text.
+func (r *Reference) claim(text, program string) string {
+	if r.first == nil {
+		r.first = map[string]string{}
+	}
+	r.first[text] = cmp.Or(r.first[text], program)
+	return r.first[text]
 }
 
 // code formats text as code for a cell of a Markdown table.

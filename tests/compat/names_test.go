@@ -70,15 +70,28 @@ func commands(t *testing.T, programs string, path ...string) []string {
 	return names
 }
 
-// options returns flags, variables and YAML keys, also those within lists such as namespaces.
+// options returns the flags of each service with their variables and YAML keys, and the keys
+// within lists such as namespaces. The reference describes a shared option only once.
 func options(t *testing.T, programs string) []string {
 	t.Helper()
-	row := regexp.MustCompile("(?m)^\\| (`--\\S+` \\| \\S+ \\| \\S+|`\\S+`)")
 	var names []string
-	for section := range strings.SplitSeq(run(t, programs+"/skein", "config", "docs"), "\n## ") {
-		service, _, _ := strings.Cut(section, "\n")
-		for _, m := range row.FindAllStringSubmatch(section, -1) {
-			names = append(names, service+" "+m[1])
+	var service, list string
+	described := map[string]string{}
+	for line := range strings.SplitSeq(run(t, programs+"/skein", "config", "docs"), "\n") {
+		switch words := strings.Fields(line); {
+		case strings.HasPrefix(line, "## "):
+			service = line[3:]
+		case strings.HasPrefix(line, "| `--"):
+			described[words[1]] = strings.Join(words[1:6], " ")
+			names = append(names, service+" "+described[words[1]])
+		case strings.HasPrefix(line, "As for "):
+			for _, flag := range words[3:] {
+				names = append(names, service+" "+described[strings.TrimRight(flag, ",.")])
+			}
+		case strings.HasPrefix(line, "Each element of "):
+			list = words[3]
+		case strings.HasPrefix(line, "| `"):
+			names = append(names, list+" "+words[1])
 		}
 	}
 	return names

@@ -131,8 +131,9 @@ func configDocs() string {
 		"| switch | `true`, `yes`, `on`; `false`, `no`, `off` |\n\n" +
 		"One file can configure the whole fleet: each service ignores the keys of other services, and reports keys that no\n" +
 		"service has. Use flags or environment variables for options that differ between processes, such as `admin`.\n")
+	var reference conf.Reference
 	for _, c := range configurations() {
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", c.command, c.about, conf.Markdown(c.config))
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", c.command, c.about, reference.Markdown(c.command, c.config))
 	}
 	return b.String()
 }
