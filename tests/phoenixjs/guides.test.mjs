@@ -1,13 +1,16 @@
-// Runs the JavaScript of the guides as it is printed, and breaks the connections of phoenix.js.
+// Runs the JavaScript of the guides as it is printed, and breaks its connections.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { createClient } from "@supabase/supabase-js";
 import WebSocket from "ws";
 import { authenticate, backoff, resume } from "../../clients/js/index.js";
+import { Client as Backend } from "../../clients/node/index.js";
 import { Client, Member, versions } from "./client.mjs";
-import { Fleet } from "./fleet.mjs";
+import { Fleet, host } from "./fleet.mjs";
 import { keyFile, sign } from "./signed.mjs";
 import { eventually } from "./wait.mjs";
 
@@ -24,12 +27,18 @@ namespaces:
 before(() => fleet.start());
 after(() => fleet.stop());
 
-/** run executes the block of a page that contains a text. scope replaces its imports; result names its variables. */
+const AsyncFunction = (async () => {}).constructor;
+
+/**
+ * run executes the block of a page that contains a text. scope replaces its imports; result names its variables.
+ * For a block with a loop over a subscription, it returns a promise.
+ */
 function run(page, text, scope, result = "") {
   const blocks = readFileSync(new URL(`../../${page}`, import.meta.url), "utf8").matchAll(/```js\n(.*?)```/gs);
   const code = [...blocks].map((match) => match[1]).find((block) => block.includes(text));
   assert.ok(code, `${page} has no block with ${text}`);
-  return new Function(...Object.keys(scope), `${code.replace(/^import .*$/gm, "")}\nreturn { ${result} }`)(...Object.values(scope));
+  const compile = code.includes("for await") ? AsyncFunction : Function;
+  return compile(...Object.keys(scope), `${code.replace(/^import .*$/gm, "")}\nreturn { ${result} }`)(...Object.values(scope));
 }
 
 /** offline breaks the connection of a channel, runs a function, and waits for the next join. */
@@ -93,6 +102,15 @@ for (const [version, phoenix] of Object.entries(versions)) {
     await resumes(room, fetch, () => ids);
   });
 
+  test(`a token from the backend: ${version}`, async (t) => {
+    const socket = new phoenix.Socket(fleet.edges[0].socket, { transport: WebSocket, reconnectAfterMs: () => 10 });
+    t.after(() => socket.disconnect());
+    run("clients/js/README.md", "authenticate(", { socket, authenticate, fetch: async () => Response.json({ token: sign({ sub: "bob" }) }) });
+    const channel = socket.channel("agents");
+    channel.join();
+    await offline(channel);
+  });
+
   test(`a token, a status and the id of the socket: ${version}`, async (t) => {
     const socket = sockets(t)();
     await eventually("the socket is open", () => socket.isConnected());
@@ -110,19 +128,48 @@ for (const [version, phoenix] of Object.entries(versions)) {
   });
 }
 
-test("Supabase: a public channel, and a private one with the login of another client", async (t) => {
-  const create = (_, key, options) => {
-    const client = createClient(fleet.edges[0].url, key, { ...options, realtime: { transport: WebSocket, reconnectAfterMs: () => 10 } });
-    t.after(() => client.removeAllChannels());
-    return client;
+/** cable forwards connections to an address. Its offline breaks them, and refuses new ones while a function runs. */
+async function cable(t, address) {
+  const sockets = new Set();
+  let broken = false;
+  const server = createServer((near) => {
+    if (broken) return near.destroy();
+    const far = connect(...address.split(":").reverse());
+    for (const [end, other] of [[near, far], [far, near]]) {
+      sockets.add(end);
+      end.on("error", () => {}).on("close", () => other.destroy()).pipe(other);
+    }
+  }).listen(0, host);
+  await once(server, "listening");
+  const offline = async (meanwhile) => {
+    broken = true;
+    sockets.forEach((socket) => socket.destroy());
+    await meanwhile?.();
+    broken = false;
   };
+  t.after(() => offline(() => server.close()));
+  return { address: `${host}:${server.address().port}`, offline };
+}
+
+test("Supabase: a public channel, and a private one with the login of another client", async (t) => {
+  const clients = [];
+  t.after(() => Promise.all(clients.map((client) => client.removeAllChannels())));
+  const edge = await cable(t, fleet.edges[0].host);
+  const create = (_, key, options) => {
+    clients.push(createClient(`http://${edge.address}`, key, { ...options, realtime: { transport: WebSocket, reconnectAfterMs: () => 10 } }));
+    return clients.at(-1);
+  };
+  const joined = (client) => client.getChannels()[0].state === "joined";
   const seen = [];
   const show = (...args) => seen.push(args);
   const { supabase } = run("docs/supabase.md", "any key", { createClient: create, show }, "supabase");
-  await eventually("the join", () => supabase.getChannels()[0].state === "joined");
-  await fleet.publish("realtime:lobby", "cursor", { x: 1 });
-  await eventually("the broadcast", () => seen.length);
-  assert.deepEqual(seen.pop()[0].payload, { x: 1 });
+  for (const x of [1, 2]) {
+    await eventually("the join", () => joined(supabase));
+    await fleet.publish("realtime:lobby", "cursor", { x });
+    await eventually("the broadcast", () => seen.length);
+    assert.deepEqual(seen.splice(0).map(([{ payload }]) => payload), [{ x }]);
+    await edge.offline(() => eventually("the end of the connection", () => !joined(supabase)));
+  }
 
   const session = { access_token: sign({ sub: "ada", topics: ["realtime:*"] }) };
   t.mock.method(supabase.auth, "getSession", async () => ({ data: { session } }));
@@ -130,5 +177,51 @@ test("Supabase: a public channel, and a private one with the login of another cl
   await fleet.publish("realtime:room:1@private", "message", { id: 1 });
   run("docs/never-miss-a-message.md", "supabase.channel", { supabase: live, show });
   await eventually("the replay", () => seen.length);
-  assert.deepEqual(seen, [[{ id: 1 }, true]]);
+  assert.deepEqual(seen.splice(0), [[{ id: 1 }, true]]);
+  await edge.offline(() => fleet.publish("realtime:room:1@private", "message", { id: 2 }));
+  await eventually("the missed message", () => seen.at(-1)?.[0].id === 2);
+  assert.deepEqual(seen, [[{ id: 1 }, true], [{ id: 2 }, true]]); // every join has the same since
+});
+
+/** backend returns a Node client, its cable, and a function that waits for its nth subscription. */
+async function backend(t) {
+  const router = await cable(t, fleet.routers[0].grpc);
+  const skein = new Backend([router.address]);
+  t.after(() => skein.close());
+  const onSubscribed = t.mock.fn();
+  const subscribe = skein.subscribe.bind(skein);
+  skein.subscribe = (options) => subscribe({ ...options, onSubscribed });
+  return { skein, router, subscribed: (n) => eventually("the subscription", () => onSubscribed.mock.callCount() >= n) };
+}
+
+for (const page of ["clients/node/README.md", "docs/backends.md"]) {
+  test(`Node publishes and subscribes: ${page}`, async (t) => {
+    const { skein, router, subscribed } = await backend(t);
+    const seen = [];
+    const ended = run(page, "skein.publish", { Client: function () { return skein; }, console: { log: (...args) => seen.push(args) } });
+    for (const id of [1, 2]) {
+      await subscribed(id);
+      await publish(id);
+      await eventually("the message", () => seen.length >= id);
+      await router.offline();
+    }
+    skein.close();
+    await ended;
+    assert.deepEqual(seen, [["room:1", "message", { id: 1 }], ["room:1", "message", { id: 2 }]]);
+  });
+}
+
+test("Node receives what it missed, and reloads after a gap", async (t) => {
+  const { skein, router, subscribed } = await backend(t);
+  const [ids, reloads] = [[], []];
+  const ended = run("clients/node/README.md", "loadCursor", { skein, loadCursor: () => "", save: ({ payload }) => ids.push(payload.id), reload: (topic) => reloads.push(topic) });
+  await subscribed(1);
+  await router.offline(() => publish(1, 2));
+  await eventually("the missed messages", () => ids.length >= 2);
+  assert.deepEqual([ids, reloads], [[1, 2], []]);
+  await router.offline(() => publish(3, 4, 5));
+  await eventually("the gap", () => reloads.length);
+  skein.close();
+  await ended;
+  assert.deepEqual(reloads, ["room:1"]);
 });
