@@ -41,8 +41,8 @@ test("the dashboard names rejected sockets and joins", async (t) => {
   }
   await page.locator("h1", { hasText: "reject many clients" }).waitFor();
   await page.getByText(/10 joins \(not allowed by token\), 10 sockets \(.*token.*\)/).first().waitFor();
-  await page.locator(".key.rejections", { hasText: "not allowed" }).waitFor();
-  await page.locator(".key.sockets", { hasText: "token" }).waitFor();
+  await page.locator(".key.rejections", { hasText: /not allowed [1-9]/ }).waitFor();
+  await page.locator(".key.sockets", { hasText: /token [1-9]/ }).waitFor();
   assert.deepEqual(browser.complaints, []);
   await checkScreens(page, "rejections");
 });

@@ -85,7 +85,7 @@ class Process {
  * config is the text of a YAML file that all processes read. edge has further flags
  * of the edges, member those of the routers and presence instances. With dashboard, each
  * presence instance serves one, at the address dashboard. With http, each router serves the
- * HTTP API, at the address http.
+ * HTTP API, at the address http. The ids of routers and edges begin with prefix.
  */
 export class Fleet {
   routers = [];
@@ -97,13 +97,15 @@ export class Fleet {
   #memberFlags;
   #dashboard;
   #http;
+  #prefix;
 
-  constructor({ routers = 3, presence = 1, edges = 2, config = "", edge = [], member = [], dashboard = false, http = false } = {}) {
+  constructor({ routers = 3, presence = 1, edges = 2, config = "", edge = [], member = [], dashboard = false, http = false, prefix = "" } = {}) {
     this.#sizes = { routers, presence, edges };
     this.#edgeFlags = edge;
     this.#memberFlags = member;
     this.#dashboard = dashboard;
     this.#http = http;
+    this.#prefix = prefix;
     if (config) {
       const file = path.join(mkdtempSync(path.join(tmpdir(), "skein-config-")), "skein.yaml");
       writeFileSync(file, config);
@@ -116,7 +118,7 @@ export class Fleet {
     const gossip = await addresses(this.#sizes.routers);
     for (const [i, own] of gossip.entries()) {
       const [http] = this.#http ? await addresses(1) : [];
-      await this.#member(this.routers, `router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), [...this.#config, ...(http ? ["--http", http] : [])]);
+      await this.#member(this.routers, `${this.#prefix}router-${i + 1}`, "skein-router", own, gossip.filter((seed) => seed !== own), [...this.#config, ...(http ? ["--http", http] : [])]);
       this.routers.at(-1).http = http;
     }
     await Promise.all(this.routers.map((router) => router.ready()));
@@ -132,7 +134,7 @@ export class Fleet {
 
   /** addEdge starts one more edge, with further flags. */
   async addEdge(...flags) {
-    await this.#edge(`edge-${String.fromCharCode(97 + this.edges.length)}`, flags);
+    await this.#edge(`${this.#prefix}edge-${String.fromCharCode(97 + this.edges.length)}`, flags);
     return this.edges.at(-1);
   }
 

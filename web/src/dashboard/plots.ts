@@ -119,7 +119,7 @@ const closeReasons = [["client", "closed by the client", "gray light"], ["networ
 function connects(view: View): Plot {
   const opened = view.track.lists.get("opened") ?? [];
   const closed = reasonLists(view.track, "closed ", closeReasons);
-  const keys = reasonKeys(closed, closeReasons, 1, ["client", "network", "moved"]);
+  const keys = reasonKeys(closed, closeReasons, ["client", "network", "moved"]);
   const draw = (scale: Scale) => {
     const lists = [opened, ...closeReasons.map(([reason]) => closed.get(reason) ?? [])].map((list) => visible(scale, view.times, list).values);
     const all = bins(scale, visible(scale, view.times, view.times).times, lists);
@@ -143,7 +143,7 @@ const joinReasons = [["handler", "by a handler", "gray"], ["token", "invalid tok
 
 function rejections(view: View, id: string, title: string, reasons: Reasons, usual: string[]): Plot {
   const rejected = reasonLists(view.track, `${id} `, reasons);
-  const keys = reasonKeys(rejected, reasons, 60, usual);
+  const keys = reasonKeys(rejected, reasons, usual).map((key) => ({ ...key, list: lastMinute(key.list, view.track.interval) }));
   const draw = (scale: Scale) => {
     const lists = reasons.map(([reason]) => visible(scale, view.times, rejected.get(reason) ?? []).values.map((value) => value * 60));
     const all = bins(scale, visible(scale, view.times, view.times).times, lists);
@@ -153,6 +153,13 @@ function rejections(view: View, id: string, title: string, reasons: Reasons, usu
     return [...grid(view, scale, y(tick), count(tick)), ...stackBars(scale, all, all.lists, reasons, y), path(`M0 50H${scale.width}`, "zero")];
   };
   return { id, title, unit: "/min", keys, height: 52, draw };
+}
+
+// lastMinute converts rates to the number of events in the minute before each time. Rejected clients
+// retry in bursts, so the rate of a single second is mostly 0.
+function lastMinute(rates: number[], interval: number): number[] {
+  const size = Math.round(60_000 / interval);
+  return rates.map((last, i) => rates.slice(Math.max(0, i + 1 - size), i).reduce((total, value) => total + (value || 0), last) * interval / 1000);
 }
 
 type Reasons = readonly (readonly [string, string, string])[];
@@ -167,10 +174,10 @@ function reasonLists({ lists }: Track, prefix: string, reasons: Reasons): Map<st
 }
 
 // reasonKeys omits reasons that never occurred, except the usual ones.
-function reasonKeys(lists: Map<string, number[]>, reasons: Reasons, factor: number, usual: string[]): Key[] {
+function reasonKeys(lists: Map<string, number[]>, reasons: Reasons, usual: string[]): Key[] {
   return reasons
     .filter(([reason]) => usual.includes(reason) || lists.get(reason)?.some((value) => value > 0))
-    .map(([reason, name, kind]) => ({ name, kind, list: lists.get(reason) ?? [], format: (value) => rate(value * factor) }));
+    .map(([reason, name, kind]) => ({ name, kind, list: lists.get(reason) ?? [], format: rate }));
 }
 
 function stackBars(scale: Scale, all: ReturnType<typeof bins>, lists: number[][], reasons: Reasons, y: (value: number) => number): SVGElement[] {

@@ -11,11 +11,12 @@ import { act, id, show } from "./show";
 
 const maxMessages = 50;
 const drawEvery = 250; // milliseconds; a busy topic has many messages
-const rowHeight = 34;
+const rowHeight = 44; // two lines of text
+const maxLabel = 12; // longer names of routers would cover the lines; the headline has them, too
 
 const reasons: Record<string, string> = {
   TRACE_REASON_INTEREST: "joined at this edge",
-  TRACE_REASON_FLOOD: "joined; the edge receives everything until the owner knows its topics",
+  TRACE_REASON_FLOOD: "receives everything until the owner knows its topics",
   TRACE_REASON_SUBSCRIPTION: "has a backend that subscribes to this topic",
   TRACE_REASON_MISSED: "joined, but the owner does not know that yet: the edge misses the message",
 };
@@ -72,7 +73,7 @@ export class TopicPage {
     const { info, topic, problem } = this;
     document.title = `${visible(topic)} – Skein`;
     const owner = info?.trace?.owner;
-    const edges = info?.trace?.receivers?.filter(({ reason }) => reason !== "TRACE_REASON_SUBSCRIPTION").length ?? 0;
+    const edges = info?.trace?.receivers?.filter(({ channels }) => Number(channels ?? 0) > 0).length ?? 0;
     const online = info?.presence ? `${counted(Number(info.count?.keys ?? 0), "user")} online. ` : "";
     show(this.first, hash(), el("h1", { class: "id" }, topic),
       el("p", { class: "side" }),
@@ -193,7 +194,7 @@ function routes(owner: string, receivers: Receiver[]): SVGSVGElement {
       const kind = reason === "TRACE_REASON_MISSED" ? "route missed" : reason === "TRACE_REASON_SUBSCRIPTION" ? "route backend" : "route";
       return svg("g", {}, path(`M140 ${middle}C190 ${middle} 185 ${y} 236 ${y}`, kind), svg("circle", { cx: 240, cy: y, r: 4, class: "end" }));
     }),
-    svg("circle", { cx: 140, cy: middle, r: 9, class: "owner" }), svg("text", { x: 140, y: middle - 16, class: "name", "text-anchor": "middle" }, owner));
+    svg("circle", { cx: 140, cy: middle, r: 9, class: "owner" }), svg("text", { x: 140, y: middle - 16, class: "name", "text-anchor": "middle" }, owner.length > maxLabel ? "router" : owner));
 }
 
 function hash(): SVGSVGElement {

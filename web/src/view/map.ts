@@ -60,7 +60,7 @@ export class MeshMap {
     below.append(this.thread(`e:${branch.id}`, owner.x, owner.y, branch.x, edgeY, null));
     const own = branch.people.some(({ id }) => id === me);
     above.append(node(branch.x, edgeY, 7, own ? "edge own" : "edge", branch.id));
-    above.append(text(branch.x, edgeY - 13, "edge-label", clip(branch.id || "edge", this.branches.length > 2 ? 11 : 20)));
+    above.append(text(branch.x, edgeY - 13, "edge-label", ending(branch.id || "edge", this.branches.length > 2 ? 11 : 20)));
     const room = Math.min(34, width / this.branches.length / Math.max(1, branch.people.length));
     branch.people.forEach((person, index) => {
       const x = branch.x + (index - (branch.people.length - 1) / 2) * room;
@@ -111,6 +111,11 @@ function branchesOf(people: Person[]): Branch[] {
   const ids = [...byEdge.keys()].sort();
   const gap = width / ids.length;
   return ids.map((id, index) => ({ id, x: gap * (index + 0.5), people: byEdge.get(id) ?? [] }));
+}
+
+// The names of pods differ only at their end.
+function ending(id: string, length: number): string {
+  return id.length > length ? `…${id.slice(1 - length)}` : id;
 }
 
 function node(x: number, y: number, r: number, kind: string, title: string): SVGCircleElement {
