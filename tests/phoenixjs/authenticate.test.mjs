@@ -1,22 +1,24 @@
-// Tokens that expire, with authenticate of clients/js and with the lines of docs/backends.md.
+// Tokens that expire, with authenticate of clients/js and with the lines of docs/tokens.md.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createHmac } from "node:crypto";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
+import { SignJWT } from "jose";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../clients/js/index.js";
 import { Member, versions } from "./client.mjs";
-import { Fleet } from "./fleet.mjs";
+import { Fleet, binaries } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
-const secret = "a secret for the tests of authenticate, and nothing else";
 const key = path.join(mkdtempSync(path.join(tmpdir(), "skein-tokens-")), "key");
-writeFileSync(key, secret);
+execFileSync(path.join(binaries, "skein"), ["keys", "token", "--out", key]);
+const secret = readFileSync(key, "utf8").trim();
 const fleet = new Fleet({
   routers: 1, presence: 0, edges: 1, config: 'namespaces: [{topics: "*", join: token}]',
   edge: ["--connect", "token", "--token-keys", key, "--token-leeway", "0s", "--rejection-delay", "0s"],
@@ -70,8 +72,9 @@ async function interrupt(member, offline) {
   await eventually("the next join", () => member.joins > joins);
 }
 
-const guide = readFileSync(new URL("../../docs/backends.md", import.meta.url), "utf8");
-const lines = [...guide.matchAll(/```js\n([^]*?)```/g)].map((match) => match[1]).find((code) => code.includes("skein:token_expired"));
+const guide = readFileSync(new URL("../../docs/tokens.md", import.meta.url), "utf8");
+const block = (text) => [...guide.matchAll(/```js\n([^]*?)```/g)].map((match) => match[1]).find((code) => code.includes(text));
+const lines = block("skein:token_expired");
 const ways = {
   async package(create, getToken) {
     const socket = create();
@@ -83,6 +86,15 @@ const ways = {
     return create(options);
   }, getToken),
 };
+
+test("the guide signs a token that allows only its topics", async (t) => {
+  const code = block("SignJWT").replace(/^import .*$/gm, "").replace("secret.key", key);
+  const token = await new Function("readFileSync", "SignJWT", `return (async () => { ${code}; return token })()`)(readFileSync, SignJWT);
+  const socket = open(t, versions["1.8.16"], { authToken: token });
+  socket.connect();
+  await join(socket.channel("room:1"));
+  await new Promise((resolve, reject) => socket.channel("staff").join().receive("error", resolve).receive("ok", reject));
+});
 
 describe("a token expires", { concurrency: true }, () => {
   for (const [version, phoenix] of Object.entries(versions)) {
