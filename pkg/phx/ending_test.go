@@ -11,7 +11,7 @@ import (
 
 func TestDocumentationListsEveryEnding(t *testing.T) {
 	var table strings.Builder
-	table.WriteString("| WebSocket | long-poll | when | phoenix.js |\n|---|---|---|---|\n")
+	table.WriteString("| WebSocket | long-poll | when |\n|---|---|---|\n")
 	for _, e := range phx.Endings {
 		socket, poll := fmt.Sprint(e.Code), "–"
 		switch {
@@ -20,7 +20,10 @@ func TestDocumentationListsEveryEnding(t *testing.T) {
 		case e.Status != 0:
 			poll = fmt.Sprint(e.Status)
 		}
-		fmt.Fprintf(&table, "| %s | %s | %s | %s |\n", socket, poll, e.When, e.Client)
+		fmt.Fprintf(&table, "| %s | %s | %s |\n", socket, poll, e.When)
+		if stops := socket == "1000" || socket == "`phx_close`" || poll == "410"; stops != strings.Contains(e.Client, " not ") {
+			t.Errorf("after %s, phoenix.js %s: correct the sentence above the table", socket, e.Client)
+		}
 	}
 	text, err := os.ReadFile("../../docs/compatibility.md")
 	if err != nil {
