@@ -63,8 +63,7 @@ func cells(r *simulate.Result) string {
 	if after, ok := r.BalancedAfter(); ok {
 		level = fmt.Sprintf("%.0f s", after.Seconds())
 	}
-	return fmt.Sprintf(" %d | %.2f | %.2f | %.2f | %d | %s | %.2f to %.2f |",
-		r.Moved+r.Drained+r.Lost, r.Ratio, r.PerClient, r.Peak, r.Arrivals, level, r.Emptiest, r.Fullest)
+	return fmt.Sprintf(" %.2f | %.2f | %s | %.2f to %.2f |", r.Ratio, r.Peak, level, r.Emptiest, r.Fullest)
 }
 
 var number = regexp.MustCompile(`[0-9.]+`)
