@@ -23,8 +23,6 @@ var elsewhere = []struct {
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/publish"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
 	{ref{"docs/deploy.md", "ssh-keygen -q"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
 	{ref{"docs/deploy.md", "ssh-keygen -Y"}, "tests/deploy/release_test.go", "TestReleaseIsReproducible"},
-	{ref{"docs/getting-started.md", "examples/go-chat/run"}, "tests/e2e/examples/chat_test.go", "TestGoChat"},
-	{ref{"docs/getting-started.md", "npm start --prefix"}, "tests/e2e/examples/chat_test.go", "TestNodeChat"},
 	{ref{"docs/kubernetes.md", "kubectl create namespace"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/kubernetes.md", "cat >values.yaml"}, "tests/deploy/docs_test.go", "TestKubernetesDocsFleets"},
 	{ref{"docs/kubernetes.md", "mkdir -p fleet"}, "tests/deploy/docs_test.go", "TestKubernetesDocsFleets"},
@@ -49,7 +47,6 @@ var rehearsed = []struct {
 	reason string
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
-	{ref{"docs/backends.md", "docker compose"}, "it needs a registry; tests/compose starts the same files with its own images"},
 	{ref{"docs/deploy.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/deploy.md", "apt install"}, "it needs a machine with systemd; tests/deploy checks the package"},
 	{ref{"docs/deploy.md", "install -d /etc/skein/tls"}, "it writes to system folders; tests/deploy installs the package into another folder"},

@@ -4,11 +4,7 @@ package docs
 
 import (
 	"slices"
-	"strings"
 	"testing"
-
-	"github.com/skein-mesh/skein/tests/process"
-	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
 // story runs blocks of one or more pages that belong together.
@@ -28,11 +24,10 @@ var stories = []story{
 			"bin/skein publish presence:garden", "bin/skein presence presence:garden", "make build", "bin/skein members",
 			"edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`,
 		),
-		[]ref{{"docs/backends.md", "bin/skein publish room:1"}, {"docs/runbook.md", "skein trace room:lobby"}},
+		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/observability.md", "skein trace room:lobby"}},
 		gettingStarted("kill -9 %3", "kill %1"),
 	), startedFleet},
-	{"a backend in Node", []ref{{"docs/backends.md", "mkdir -p ../my-backend"}, {"docs/backends.md", "bin/skein token make --key"}}, backend},
-	{"tokens", []ref{{"docs/tokens.md", "bin/skein keys token"}}, tokens},
+	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{
 		{"docs/rebalancing.md", "skein rebalance simulate --scenario add\n"},
@@ -75,43 +70,5 @@ func tokens(r *reader) {
 	if written := r.next(shell); !contains(written, "room:*", "ada") {
 		r.t.Errorf("unexpected description of the token:\n%s", written)
 	}
-	r.interrupt("bin/skein dev")
-}
-
-// backend joins a topic that requires a claim in the token.
-func backend(r *reader) {
-	first, second := r.open("first"), r.open("second")
-	r.next(first)
-	staff := strings.TrimSpace(r.next(second))
-	guest := strings.TrimSpace(second.paste(r.t, "bin/skein token make --key ../my-backend/secret.key --sub bob\n"))
-	process.Eventually(r.t, timeout, "the backend decides about joins", func() bool {
-		return !strings.Contains(joinStaff(r.t, staff), "unavailable")
-	})
-	for token, want := range map[string]string{
-		staff: `{"response":{"user":"ada"},"status":"ok"}`,
-		guest: `{"response":{"reason":"staff only"},"status":"error"}`,
-	} {
-		if reply := joinStaff(r.t, token); !strings.Contains(reply, want) {
-			r.t.Errorf("the reply to the join is %s, want %s", reply, want)
-		}
-	}
-	r.interrupt("../skein/bin/skein dev")
-}
-
-// joinStaff connects with a token and returns the reply to a join.
-func joinStaff(t *testing.T, token string) string {
-	t.Helper()
-	conn, response, err := wsclient.Upgrade(t.Context(), "127.0.0.1:4000", wsclient.Path+"&token="+token, nil)
-	if err != nil || conn == nil {
-		t.Fatalf("connect with a token: status %d, %v", response.Status, err)
-	}
-	defer conn.Close()
-	if err := conn.Text(`["1","1","room:staff","phx_join",{}]`); err != nil {
-		t.Fatal(err)
-	}
-	_, reply, err := conn.Read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(reply)
+	r.interrupt("skein dev")
 }

@@ -87,10 +87,9 @@ func (r *reader) process(name, program string, args ...string) *process.Process 
 // endless lists commands that run until ctrl-C, and what they write when they are ready.
 var endless = []struct{ command, sign string }{
 	{"make dev ", "is up"},
-	{"../skein/bin/skein dev ", "is up"},
 	{"bin/skein tail ", "Listening"},
 	{"bin/skein top ", "elected"},
-	{"bin/skein dev ", "is up"},
+	{"skein dev ", "is up"},
 	{"npx vite ", "8080"},
 }
 

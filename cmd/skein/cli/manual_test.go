@@ -67,14 +67,12 @@ func allFlags(cmd *cobra.Command) string {
 
 // notOptions are names in the guides that have the form of an option.
 const notOptions = `
-access_token always_off always_on buffer_full cert-manager clients-rejected clock-skew cloud-balancer consecutive_down edge_queue_full
-email_verified error_handler events-delayed gossip-without-key gossip_cluster gossip_key handle_out http-api
-invalid_scope ip_local_port_range least_conn least_outstanding_requests maxmemory-policy mixed-options mixed-versions
-nf_conntrack_max no_certificate no_key no_owner not_mesh password_file paused-rebalancing peer_queue_full
-planner-warning postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout redis-cli
-replication_ready sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay
-subscriber_queue_full tcp_max_syn_backlog unknown_ca unknown_key webhook-id webhook-signature webhook-timestamp
-worker-shutdown-timeout wrong_name x-api-key`
+access_token always_off always_on buffer_full cert-manager clients-rejected cloud-balancer consecutive_down edge_queue_full
+email_verified error_handler gossip_cluster gossip_key handle_out http-api invalid_scope ip_local_port_range least_conn
+least_outstanding_requests maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
+peer_queue_full postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout replication_ready
+sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay subscriber_queue_full
+tcp_max_syn_backlog unknown_ca unknown_key webhook-id worker-shutdown-timeout wrong_name x-api-key`
 
 // A name of several words must occur in the help, the reference or the public protos.
 func TestDocumentedOptionsExist(t *testing.T) {
