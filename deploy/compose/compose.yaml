@@ -149,6 +149,7 @@ services:
     environment:
       EDGES: edge
       TRUSTED_PROXIES: ${SKEIN_TRUSTED_PROXIES:-}
+      TRUSTED_HOPS: ${SKEIN_TRUSTED_HOPS:-1}
       MAXCONN: ${SKEIN_MAX_CLIENTS:-20000}
     volumes:
       - ../haproxy/http.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
