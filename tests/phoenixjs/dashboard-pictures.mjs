@@ -14,14 +14,16 @@ const swarm = new Swarm(new Weights(fleet));
 async function picture(page, name) {
   for (const colorScheme of ["light", "dark"]) {
     await page.emulateMedia({ colorScheme });
-    await page.screenshot({ path: fileURLToPath(new URL(`../../docs/images/dashboard-${name}-${colorScheme}.png`, import.meta.url)) });
+    const { y, height } = await page.locator(".fleet").boundingBox();
+    const clip = { x: 0, y: 0, width: 1280, height: y + height + 10 };
+    await page.screenshot({ clip, path: fileURLToPath(new URL(`../../docs/images/dashboard-${name}-${colorScheme}.png`, import.meta.url)) });
   }
 }
 
 try {
   await fleet.start();
   await swarm.grow(10_000);
-  const page = await browser.page(`http://${fleet.presence[0].dashboard}/dashboard/`, { viewport: { width: 1280, height: 935 } });
+  const page = await browser.page(`http://${fleet.presence[0].dashboard}/dashboard/`, { viewport: { width: 1280, height: 1400 } });
   await pass(45_000); // the connects leave the charts
 
   await fleet.addEdge();
@@ -33,7 +35,6 @@ try {
   await fleet.edges[1].throttled(async () => {
     await pass(25_000);
     await page.locator("h1", { hasText: "edge-b" }).waitFor();
-    await page.setViewportSize({ width: 1280, height: 1130 });
     await picture(page, "incident");
   });
 } finally {

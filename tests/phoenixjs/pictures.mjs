@@ -1,6 +1,6 @@
 // Creates the screenshots of the demo for docs/images: npm run pictures. Only one user has a
 // browser tab. The others are phoenix.js clients, which need little CPU, so that the page
-// measures realistic latencies.
+// measures realistic latencies. The reactions need a font with emojis, such as fonts-noto-color-emoji.
 
 import path from "node:path";
 import { fileURLToPath } from "node:url";
