@@ -43,7 +43,7 @@ const MaxBody = 8 << 20
 const (
 	headerTime = 5 * time.Second  // for the header to arrive
 	bodyTime   = 30 * time.Second // for the body to arrive
-	idleTime   = 2 * time.Minute  // between two requests of a connection
+	idleTime   = 16 * time.Minute // between two requests of a connection; longer than that of load balancers
 	stopTime   = time.Second      // for requests in flight when the server stops
 )
 
