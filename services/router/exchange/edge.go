@@ -35,7 +35,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 		switch has, is := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
 		case has > is:
 			return nil, nil, ErrEarlierIncarnation
-		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap():
+		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.Abandoned():
 			return nil, nil, ErrAttached
 		case has == is:
 			continued = replaced
