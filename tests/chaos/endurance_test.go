@@ -32,10 +32,10 @@ const waves = 12
 var resources = []struct {
 	metric string
 	noise  float64
-}{{"go_memstats_heap_alloc_bytes", 512 << 10}, {"go_goroutines", 4}, {"process_open_fds", 2}}
+}{{"HeapAlloc", 256 << 10}, {"go_goroutines", 4}, {"process_open_fds", 2}}
 
 // TestEndurance sends waves of clients through all features that keep state, and measures each process
-// after each wave. The first waves fill caches and histories.
+// after each wave. The first waves fill caches and histories. The flag -artifacts keeps the heap profiles.
 func TestEndurance(t *testing.T) {
 	if *endurance == 0 {
 		t.Skip("needs -endurance")
@@ -58,9 +58,7 @@ func TestEndurance(t *testing.T) {
 		visits.Wait()
 		v.client.CloseIdleConnections()
 		for _, m := range f.all() {
-			m.get(t, "/debug/pprof/heap?gc=1")
-			m.get(t, "/debug/pprof/heap?gc=1") // the second collection empties the pools
-			metrics := m.get(t, "/metrics")
+			metrics := m.measure(t, wave)
 			for _, r := range resources {
 				series[m.name+r.metric] = append(series[m.name+r.metric], valueOf(t, metrics, r.metric))
 			}
@@ -131,6 +129,17 @@ func startVisitedFleet(t *testing.T) (*fleet, *visitors) {
 	return f, v
 }
 
+// measure returns the metrics, and the statistics of the heap right after a collection. The heap in the
+// metrics would include the garbage of a profile, which gets longer as the process samples more code.
+func (m *member) measure(t *testing.T, wave int) string {
+	t.Helper()
+	profile := m.get(t, "/debug/pprof/heap?gc=1")
+	if err := os.WriteFile(filepath.Join(t.ArtifactDir(), fmt.Sprintf("%s-%02d.pprof", m.name, wave+1)), []byte(profile), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return m.get(t, "/debug/pprof/heap?gc=1&debug=1") + m.get(t, "/metrics") // the second collection empties the pools
+}
+
 // get returns a page of the admin port.
 func (m *member) get(t *testing.T, path string) string {
 	t.Helper()
@@ -148,7 +157,7 @@ func (m *member) get(t *testing.T, path string) string {
 
 func valueOf(t *testing.T, metrics, name string) float64 {
 	t.Helper()
-	match := regexp.MustCompile(`(?m)^` + name + ` (\S+)`).FindStringSubmatch(metrics)
+	match := regexp.MustCompile(`(?m)^(?:# )?` + name + `(?: =)? (\S+)`).FindStringSubmatch(metrics)
 	if match == nil {
 		t.Fatalf("there is no metric %s", name)
 	}
