@@ -1,5 +1,5 @@
 -- The first part of each script: it finds the history of a topic, or begins one.
--- docs/redis.md describes the format.
+-- docs/upgrading.md describes the format.
 -- KEYS: 1 meta; 2 head; 3 messages
 -- ARGV: 1 the head that the caller received last, or ""; 2 epoch for a new history; 3 time in us;
 --       4 ttl of messages and 5 of the head, in ms; 6 cluster; 7 "INFO", or "" if it is forbidden;

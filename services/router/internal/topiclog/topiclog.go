@@ -110,12 +110,14 @@ type Logs struct {
 	memory   *memory // empty with a store
 	heads    *heads
 	bypass   bypass
+	split    split
 	siteKeys siteKeys
 }
 
 // New returns logs without topics.
 func New(c Config) *Logs {
 	l := &Logs{c: &c, heads: &heads{c: &c, renewed: c.Now()}, memory: &memory{c: &c}, bypass: bypass{c: &c}}
+	l.split = split{c: &c, absent: map[ring.Member]*absence{}}
 	l.Transfer = newTransfer(&c, l.memory, l.heads, &l.bypass)
 	l.memory.mayBegin = l.Transfer.absent
 	if l.log = l.memory; c.Store != nil {
@@ -152,6 +154,7 @@ func (l *Logs) Append(r publish.Request) {
 		l.c.Done(r, publish.Outcome{Error: publish.TooLarge, Reason: fmt.Sprintf(
 			"the message needs %d bytes, but history.bytes of its namespace is %s; raise this limit, or publish a smaller message", history.Size(b), limits.Bytes)})
 	default:
+		l.split.appended(r.Group, r.Topic())
 		l.log.Append(r, *limits)
 	}
 }
@@ -191,6 +194,7 @@ func (l *Logs) Read(req *meshv1.ReadHistoryRequest) Reader {
 // Connected follows the opening of either stream of a peer. Earlier messages may be lost, and its
 // rules may have changed.
 func (l *Logs) Connected(id string) {
+	l.split.connected(id)
 	l.Transfer.in.query(id)
 	l.bypass.connected(id)
 }
@@ -208,6 +212,7 @@ func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
 
 // Reassign follows a change of the view.
 func (l *Logs) Reassign() {
+	l.split.reassign()
 	l.log.Reassign()
 	l.Transfer.begin()
 	l.heads.outdateAll()
@@ -224,6 +229,7 @@ func (l *Logs) Interrupt(group int) {
 // Tick handles timeouts. It reports whether one is pending.
 func (l *Logs) Tick(now time.Time) (busy bool) {
 	l.bypass.tick(now)
+	l.split.tick(now)
 	l.siteKeys.expire(now)
 	full := l.memory.excess() > 0 // otherwise each further append would request a tick
 	l.log.Tick(now)
