@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -43,7 +44,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		}
 		open, budget := l.limiter.open.Add(1), l.limiter.budget()
 		if open <= int64(budget.Connections) {
-			return &limitedConn{Conn: conn, release: sync.OnceFunc(func() { l.limiter.open.Add(-1) })}, nil
+			return &limitedConn{Conn: rawio.Wrap(conn), release: sync.OnceFunc(func() { l.limiter.open.Add(-1) })}, nil
 		}
 		l.limiter.open.Add(-1)
 		l.limiter.refusals.Add(context.Background(), refusal.Descriptors, conn.RemoteAddr().String(), //nolint:forbidigo // Accept has no context

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -65,7 +66,7 @@ type transport struct {
 func (t *transport) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	config := t.files.BackendConfig()
 	config.MinVersion = max(config.MinVersion, t.oldest)
-	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, cmp.Or(t.name, authority), conn)
+	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, cmp.Or(t.name, authority), rawio.Wrap(conn))
 	if err != nil {
 		t.refused(ctx, conn, err, "TLS: server refused")
 	}
@@ -167,7 +168,7 @@ func (p *plaintext) ClientHandshake(ctx context.Context, authority string, conn 
 		p.refusals.Add(ctx, refusal.Plaintext, a.String(), "connection without TLS rejected", "error", ErrPlaintext)
 		return nil, nil, ErrPlaintext
 	}
-	return p.TransportCredentials.ClientHandshake(ctx, authority, conn) //nolint:wrapcheck // the error of the wrapped credentials is sufficient
+	return p.TransportCredentials.ClientHandshake(ctx, authority, rawio.Wrap(conn)) //nolint:wrapcheck // the error of the wrapped credentials is sufficient
 }
 
 // Clone implements [credentials.TransportCredentials].

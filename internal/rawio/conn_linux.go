@@ -1,0 +1,80 @@
+package rawio
+
+import (
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Wrap returns a TCP connection that uses [Read] and [Write]. Other connections stay as they are.
+func Wrap(c net.Conn) net.Conn {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return c
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return c
+	}
+	w := &conn{Conn: c, raw: raw}
+	w.in.attempt, w.out.attempt = w.in.read, w.out.write
+	return w
+}
+
+type conn struct {
+	net.Conn
+
+	raw     syscall.RawConn
+	in, out operation
+}
+
+// operation is the read or the write in progress.
+type operation struct {
+	attempt func(fd uintptr) (done bool) // allocated once
+
+	mu  sync.Mutex // guards the fields below
+	p   []byte
+	n   int
+	err error
+}
+
+// Read implements [net.Conn].
+func (c *conn) Read(p []byte) (int, error) { return c.run("read", &c.in, c.raw.Read, p) }
+
+// Write implements [net.Conn].
+func (c *conn) Write(p []byte) (int, error) { return c.run("write", &c.out, c.raw.Write, p) }
+
+// run returns the errors that package net would.
+func (c *conn) run(name string, o *operation, await func(func(uintptr) bool) error, p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.p, o.n = p, 0
+	err := await(o.attempt)
+	if o.p = nil; err != nil {
+		o.err = errors.Unwrap(err)
+	}
+	if o.err == nil || errors.Is(o.err, io.EOF) {
+		return o.n, o.err
+	}
+	return o.n, &net.OpError{Op: name, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: o.err}
+}
+
+func (o *operation) read(fd uintptr) bool {
+	if o.n, o.err = Read(int(fd), o.p); o.n == 0 && o.err == nil && len(o.p) > 0 {
+		o.err = io.EOF
+	}
+	return o.err != unix.EAGAIN //nolint:errorlint // not wrapped
+}
+
+func (o *operation) write(fd uintptr) bool {
+	for o.err = nil; o.err == nil && o.n < len(o.p); {
+		var n int
+		n, o.err = Write(int(fd), o.p[o.n:])
+		o.n += n
+	}
+	return o.err != unix.EAGAIN //nolint:errorlint // not wrapped
+}
