@@ -146,14 +146,18 @@ func List(lines []string) func(yield func(string) bool) {
 // Phoenix's connect_info, so cookies are excluded. Secret headers of long-poll are
 // excluded, too; the token is in [Request.AuthToken].
 func Visible(name string) bool {
-	name = strings.ToLower(name)
+	name = http.CanonicalHeaderKey(name) // most names have this form, and need no copy
 	switch name {
-	case "origin", "user-agent", "traceparent", "tracestate":
+	case "Origin", "User-Agent", "Traceparent", "Tracestate":
 		return true
-	case "x-phoenix-authtoken", "x-phoenix-longpoll-token":
+	case "X-Phoenix-Authtoken", "X-Phoenix-Longpoll-Token":
 		return false
 	}
-	return strings.HasPrefix(name, "x-") || strings.HasPrefix(name, "sec-websocket-")
+	return hasPrefix(name, "x-") || hasPrefix(name, "sec-websocket-")
+}
+
+func hasPrefix(name, prefix string) bool {
+	return strings.EqualFold(name[:min(len(name), len(prefix))], prefix)
 }
 
 // VisibleHeader returns a copy of the headers that handlers may receive. Values are
@@ -169,8 +173,9 @@ func VisibleHeader(h http.Header) http.Header {
 			visible.Add(name, strings.ToValidUTF8(v, "\ufffd"))
 		}
 	}
-	offered := visible.Values("Sec-WebSocket-Protocol")
-	visible.Del("Sec-WebSocket-Protocol")
+	const protocol = "Sec-Websocket-Protocol" // canonical
+	offered := visible.Values(protocol)
+	visible.Del(protocol)
 	var rest []string
 	for p := range List(offered) {
 		if !strings.HasPrefix(p, tokenPrefix) {
@@ -178,7 +183,7 @@ func VisibleHeader(h http.Header) http.Header {
 		}
 	}
 	if len(rest) > 0 {
-		visible.Set("Sec-WebSocket-Protocol", strings.Join(rest, ", "))
+		visible.Set(protocol, strings.Join(rest, ", "))
 	}
 	return visible
 }

@@ -6,9 +6,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/socket/uring"
 )
+
+// maxExtraWrites limits the writes to one socket for which the other sockets wait.
+const maxExtraWrites = 32
 
 // flusher writes the outboxes of its connections. New frames are queued while it works
 // through the marked connections. Under load, one write therefore carries several
@@ -24,6 +28,7 @@ type flusher struct {
 
 	// Owned by run.
 	batch  []*nativeConn
+	long   []*nativeConn // of the batch, whose outbox is still half full after its write
 	frames []wsframe.Frame
 	offset int // bytes of the first frame that were already written
 	gather []byte
@@ -43,7 +48,7 @@ type write struct {
 }
 
 // tally counts the work of a flusher since the last call of count.
-type tally struct{ frames, bytes, writes, stalls, long int64 }
+type tally struct{ frames, bytes, writes, stalls int64 }
 
 func newFlusher(s *Server) *flusher {
 	return &flusher{
@@ -76,19 +81,45 @@ func (f *flusher) run() {
 			return
 		}
 		for f.take() {
-			if f.ring != nil && len(f.batch) > 1 {
-				f.flushRing()
-			} else {
-				for _, c := range f.batch {
-					f.flush(c)
-				}
-			}
-			clear(f.batch)
-			f.setBehind(4*f.tally.long > f.tally.writes)
-			f.count()
+			f.round()
 		}
 		f.setBehind(false)
 	}
+}
+
+// round writes the outboxes of the batch.
+func (f *flusher) round() {
+	sockets := len(f.batch)
+	f.flushBatch()
+	f.setBehind(4*len(f.long) > sockets)
+	f.catchUp()
+	f.count()
+}
+
+// flushBatch writes once to each connection of the batch.
+func (f *flusher) flushBatch() {
+	if f.ring != nil && len(f.batch) > 1 {
+		f.flushRing()
+	} else {
+		for _, c := range f.batch {
+			f.flush(c)
+		}
+	}
+	clear(f.batch)
+}
+
+// catchUp gives further writes to a few long outboxes. A busy flusher would otherwise limit each
+// socket to the rate of the majority, and one that receives more would be closed as too slow.
+func (f *flusher) catchUp() {
+	for i := 0; i < maxExtraWrites && len(f.long) > 0 && f.behind == 0; i++ {
+		f.batch, f.long = f.long, f.batch[:0]
+		f.flushBatch()
+	}
+	for _, c := range f.long {
+		f.mark(c)
+	}
+	clear(f.long)
+	f.long = f.long[:0]
 }
 
 // setBehind records whether many outboxes stay long although their sockets accept data.
@@ -124,8 +155,8 @@ func (f *flusher) count() {
 // flush writes once to a connection, with write(2).
 func (f *flusher) flush(c *nativeConn) {
 	if w, ok := f.next(c, f.gather[:0]); ok {
-		n, err := unix.Write(int(c.fd), w.data)
-		f.finishWrite(w, max(n, 0), err)
+		n, err := rawio.Write(int(c.fd), w.data)
+		f.finishWrite(w, n, err)
 	}
 }
 
@@ -193,10 +224,9 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	case err != nil && !full && !errors.Is(err, unix.EINTR):
 		c.broken = true
 		c.nudge()
+	case c.pending() && !c.out.HasRoom(f.server.backlog):
+		f.long = append(f.long, c)
 	case c.pending(): // other connections are first
-		if !c.out.HasRoom(f.server.backlog) {
-			f.tally.long++
-		}
 		f.mark(c)
 	default:
 		c.drained()

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	ringEntries = 256       // sockets per system call
-	ringBytes   = 512 << 10 // gathered frames per system call
+	ringEntries = 64        // sockets per system call; the garbage collector waits for its end
+	ringBytes   = 256 << 10 // gathered frames per system call
 )
 
 // openRing creates the io_uring if the options and the kernel allow it. It returns a

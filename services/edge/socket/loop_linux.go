@@ -1,10 +1,6 @@
 package socket
 
 import (
-	"encoding/binary"
-	"errors"
-	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,11 +27,9 @@ type loop struct {
 	// Static after construction.
 	server  *Server
 	flusher *flusher
-	epfd    int
-	wakefd  int
+	epoll   *epoll
 
 	stopping atomic.Bool
-	asleep   atomic.Bool // in epoll_wait, or about to call it
 
 	table table
 
@@ -46,7 +40,8 @@ type loop struct {
 	// Owned by run.
 	now   int64
 	buf   []byte
-	again []*nativeConn // connections with more data than one buffer
+	ready [maxEvents]*nativeConn // of the current events
+	again []*nativeConn          // connections with more data than one buffer
 	spare []*nativeConn
 
 	inflater  wsframe.Inflater // shared by all connections
@@ -58,30 +53,15 @@ type loop struct {
 }
 
 func newLoop(s *Server) (*loop, error) {
-	epfd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	e, err := newEpoll()
 	if err != nil {
-		return nil, os.NewSyscallError("epoll_create1", err)
-	}
-	wakefd, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
-	if err != nil {
-		return nil, errors.Join(os.NewSyscallError("eventfd", err), unix.Close(epfd))
-	}
-	l := &loop{server: s, flusher: newFlusher(s), epfd: epfd, wakefd: wakefd, buf: make([]byte, readBuffer)}
-	if err := l.control(wakefd, unix.EPOLLIN); err != nil {
-		l.release()
 		return nil, err
 	}
-	return l, nil
-}
-
-func (l *loop) control(fd int, events uint32) error {
-	event := unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // a descriptor
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(l.epfd, unix.EPOLL_CTL_ADD, fd, &event))
+	return &loop{server: s, flusher: newFlusher(s), epoll: e, buf: make([]byte, readBuffer)}, nil
 }
 
 func (l *loop) release() {
-	_ = unix.Close(l.epfd)   // nothing can be done about an error
-	_ = unix.Close(l.wakefd) // likewise
+	_ = l.epoll.file.Close() // nothing can be done about an error
 }
 
 func (l *loop) stop() {
@@ -89,53 +69,55 @@ func (l *loop) stop() {
 	l.wake()
 }
 
-// wake interrupts epoll_wait, if the loop is in it.
-func (l *loop) wake() {
-	if l.asleep.Swap(false) {
-		one := binary.NativeEndian.AppendUint64(nil, 1)
-		_, _ = unix.Write(l.wakefd, one) // fails only if the loop is already awake
-	}
-}
+// wake interrupts the wait for events.
+func (l *loop) wake() { l.epoll.setDeadline(time.Unix(1, 0)) }
 
 // post makes the loop check the state of a connection soon.
 func (l *loop) post(c *nativeConn) {
 	l.inbox.Lock()
 	l.posts = append(l.posts, c)
+	first := len(l.posts) == 1
 	l.inbox.Unlock()
-	l.wake()
+	if first {
+		l.wake()
+	}
 }
 
 func (l *loop) run() {
 	defer l.release()
-	events := make([]unix.EpollEvent, maxEvents)
-	conns := make([]*nativeConn, maxEvents)
 	every := l.scanInterval()
-	nextScan := l.server.now() + int64(every)
-	for !l.stopping.Load() {
-		n := l.wait(events, time.Duration(nextScan-l.server.now()))
-		l.now = l.server.now()
-		if l.table.resolve(events[:n], conns, l.wakefd) {
-			var drained [8]byte
-			_, _ = unix.Read(l.wakefd, drained[:]) // non-blocking
+	for nextScan := time.Now().Add(every); ; {
+		l.epoll.setDeadline(nextScan) // undoes wake, so its reasons are checked afterwards
+		if l.stopping.Load() {
+			return
 		}
-		for i, c := range conns[:n] {
-			if c != nil {
-				l.event(c, events[i].Events)
-			}
-		}
-		clear(conns[:n])
-		l.readAgain()
-		l.attendPosts()
-		if l.now >= nextScan {
+		l.epoll.serve(l.handle)
+		if time.Until(nextScan) <= 0 {
 			l.scan()
-			nextScan = l.now + int64(every)
-		}
-		if l.bytes > 0 {
-			l.server.count.framesIn.Add(l.frames)
-			l.server.count.bytesIn.Add(l.bytes)
-			l.frames, l.bytes = 0, 0
+			nextScan = time.Now().Add(every)
 		}
 	}
+}
+
+// handle handles events and posts. It reports whether a socket has more data.
+func (l *loop) handle(events []unix.EpollEvent) (more bool) {
+	l.now = l.server.now()
+	conns := l.ready[:len(events)]
+	l.table.resolve(events, conns)
+	for i, c := range conns {
+		if c != nil {
+			l.event(c, events[i].Events)
+		}
+	}
+	clear(conns)
+	l.readAgain()
+	l.attendPosts()
+	if l.bytes > 0 {
+		l.server.count.framesIn.Add(l.frames)
+		l.server.count.bytesIn.Add(l.bytes)
+		l.frames, l.bytes = 0, 0
+	}
+	return len(l.again) > 0
 }
 
 // scanInterval returns the time between two scans, which is the resolution of the
@@ -146,27 +128,6 @@ func (l *loop) scanInterval() time.Duration {
 		shortest = min(shortest, m.IdleTimeout)
 	}
 	return min(max(shortest/8, 5*time.Millisecond), time.Second)
-}
-
-// wait waits for events, posts or the timeout, and returns the number of events.
-func (l *loop) wait(events []unix.EpollEvent, timeout time.Duration) int {
-	// Goroutines that the handlers woke up run first: a thread in a system call can
-	// keep its processor, and so their run queue, for a while.
-	runtime.Gosched()
-	l.asleep.Store(true)
-	defer l.asleep.Store(false)
-	l.inbox.Lock()
-	idle := len(l.posts) == 0 && len(l.again) == 0 && !l.stopping.Load()
-	l.inbox.Unlock()
-	millis := 0
-	if idle {
-		millis = int(max(0, (timeout + time.Millisecond - 1).Milliseconds()))
-	}
-	n, err := unix.EpollWait(l.epfd, events, millis)
-	if err != nil { // interrupted by a signal
-		return 0
-	}
-	return n
 }
 
 // event handles the epoll events of a connection.

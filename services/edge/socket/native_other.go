@@ -2,7 +2,10 @@
 
 package socket
 
-import "errors"
+import (
+	"errors"
+	"net"
+)
 
 // native is not available on this system.
 type native struct{ portable }
@@ -12,3 +15,10 @@ func newNative(*Server) (*native, error) {
 }
 
 func (*native) adopt(*acceptedConn) error { return nil }
+
+func nativeListener(o Options) net.Listener { return o.Listener }
+
+func isTCP(conn net.Conn) bool {
+	_, ok := conn.(*net.TCPConn)
+	return ok
+}

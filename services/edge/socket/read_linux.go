@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
@@ -35,8 +36,6 @@ func (l *loop) read(c *nativeConn) {
 	for {
 		data, full, err := l.receive(c)
 		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
 		case errors.Is(err, unix.EAGAIN):
 			return
 		case errors.Is(err, io.EOF):
@@ -66,7 +65,7 @@ func (l *loop) receive(c *nativeConn) (data []byte, full bool, err error) {
 	if c.tls != nil && c.tls.Err() != nil {
 		return nil, false, c.tls.Err()
 	}
-	n, err := unix.Read(int(c.fd), l.buf)
+	n, err := rawio.Read(int(c.fd), l.buf)
 	switch {
 	case err != nil:
 		return nil, false, err

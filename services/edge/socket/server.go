@@ -67,6 +67,7 @@ type engine interface {
 // New returns a server. It starts with [Server.Run].
 func New(opts Options) *Server {
 	opts = opts.withDefaults()
+	opts.Listener = nativeListener(opts)
 	s := &Server{
 		opts:     opts,
 		start:    time.Now(),
@@ -240,7 +241,7 @@ func (s *Server) receive(conn net.Conn) {
 //
 //go:noinline
 func growStack() {
-	var frame [6 << 10]byte
+	var frame [12 << 10]byte
 	runtime.KeepAlive(&frame)
 }
 

@@ -32,22 +32,16 @@ func (t *table) remove(c *nativeConn) {
 	t.slots[c.fd] = nil
 }
 
-// resolve finds the connections of events and reports whether one of the events is for
-// wakefd. If a descriptor was reused since the event, the new connection gets the
-// event, which is harmless.
-func (t *table) resolve(events []unix.EpollEvent, conns []*nativeConn, wakefd int) (woken bool) {
+// resolve finds the connections of events. If a descriptor was reused since the event, the
+// new connection gets the event, which is harmless.
+func (t *table) resolve(events []unix.EpollEvent, conns []*nativeConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := range events {
-		fd := int(events[i].Fd)
-		switch {
-		case fd == wakefd:
-			woken = true
-		case fd < len(t.slots):
+		if fd := int(events[i].Fd); fd < len(t.slots) {
 			conns[i] = t.slots[fd]
 		}
 	}
-	return woken
 }
 
 // chunk appends the connections of scanChunk entries, beginning at index from. It

@@ -164,7 +164,7 @@ func (r *Ring) Send(fd int, b []byte, tag int) {
 // Submit performs all queued sends and calls done for each, with the number of sent
 // bytes or an error. The error is [unix.EAGAIN] if the send buffer is full. If Submit
 // returns an error, the ring must not be used again, and sends without a call of done
-// may or may not have happened.
+// may or may not have happened. No send blocks, so Submit does not notify Go's scheduler.
 func (r *Ring) Submit(done func(tag, n int, err error)) error {
 	defer func() {
 		runtime.KeepAlive(r.pinned)
@@ -175,7 +175,7 @@ func (r *Ring) Submit(done func(tag, n int, err error)) error {
 	pending, unknown := r.queued, r.queued
 	r.queued = 0
 	for pending > 0 {
-		n, _, errno := unix.Syscall6(unix.SYS_IO_URING_ENTER,
+		n, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER,
 			uintptr(r.fd), uintptr(unknown), uintptr(pending), enterGetEvents, 0, 0)
 		switch errno {
 		case 0:
