@@ -13,6 +13,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
+	"github.com/skein-mesh/skein/internal/cores"
 	"github.com/skein-mesh/skein/internal/reclaim"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -68,7 +69,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 		return err
 	}
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), tel, e)
+	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), lifecycle.Func(cores.Run), tel, e)
 }
 
 // listen opens the edge's ports. An address that is empty opens none.

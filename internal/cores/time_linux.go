@@ -1,0 +1,13 @@
+package cores
+
+import (
+	"syscall"
+	"time"
+)
+
+// cpuTime returns the time for which the threads of this process have run.
+func cpuTime() (time.Duration, bool) {
+	var u syscall.Rusage
+	err := syscall.Getrusage(syscall.RUSAGE_SELF, &u)
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), err == nil
+}
