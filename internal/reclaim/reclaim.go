@@ -2,11 +2,13 @@
 //
 // Go lets the heap grow to twice the live data, and keeps that memory for later
 // allocations. After a wave of connects, half of the memory of a quiet process is unused.
-// A busy process needs this room, so it is left alone.
+// A busy process needs this room, so it is left alone. One with little live data gets more, because
+// it would collect garbage many times per second.
 package reclaim
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -15,10 +17,16 @@ import (
 
 const (
 	interval = time.Second
-	minBurst = 16 << 20 // bytes; less garbage is not worth a collection
+	minBurst = 4 << 20 // bytes; less garbage is not worth a collection
 
 	// A process is quiet if it needs more than this number of intervals to allocate a burst.
 	quietIntervals = 60
+	idleBytes      = 256 << 10 // for gossip and heartbeats in an interval
+
+	// A heap of less than smallHeap bytes gets more room if it needs this number of collections in an interval.
+	manyCollections     = 8
+	smallHeap           = 32 << 20
+	usualRoom, moreRoom = 100, 400 // values of GOGC
 )
 
 // Run watches the heap until ctx ends. A process needs one call.
@@ -29,18 +37,33 @@ func Run(ctx context.Context) error {
 	debug.FreeOSMemory() // the garbage of the start
 	metrics.Read(samples)
 	b := burst{total: samples[0].Value.Uint64()}
-	for {
+	for room := usualRoom; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
+		liveBefore := samples[1].Value.Uint64()
 		metrics.Read(samples)
-		if b.ended(samples[0].Value.Uint64(), samples[1].Value.Uint64()) {
+		total, live := samples[0].Value.Uint64(), samples[1].Value.Uint64()
+		if next := roomFor(total-b.total, liveBefore, live); next != room && os.Getenv("GOGC") == "" {
+			room = next
+			debug.SetGCPercent(room)
+		}
+		if b.ended(total, live) {
 			runtime.GC() // a sync.Pool keeps its buffers for one collection
 			debug.FreeOSMemory()
 		}
 	}
+}
+
+// roomFor returns the GOGC after an interval. A heap that grows gets no more room, because its new
+// data would be scattered over pages that can then not be returned.
+func roomFor(allocated, liveBefore, live uint64) int {
+	if allocated > manyCollections*live && live < min(smallHeap, liveBefore*3/2) {
+		return moreRoom
+	}
+	return usualRoom
 }
 
 // burst counts the allocations of busy intervals.
@@ -56,7 +79,7 @@ type burst struct {
 func (b *burst) ended(total, live uint64) bool {
 	recent, enough := total-b.total, max(live, minBurst)
 	b.total, b.pause = total, max(b.pause-1, 0)
-	if recent > enough/quietIntervals {
+	if recent > max(enough/quietIntervals, idleBytes) {
 		b.bytes += recent
 		return false
 	}

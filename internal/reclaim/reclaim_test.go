@@ -35,19 +35,35 @@ func TestOnlyTheEndOfABurstCausesACollection(t *testing.T) {
 	}
 }
 
+func TestOnlyASmallSteadyHeapGetsMoreRoom(t *testing.T) {
+	for name, c := range map[string]struct {
+		allocated, before, live uint64 // megabytes
+		want                    int
+	}{
+		"many messages":    {200, 5, 6, moreRoom},
+		"few messages":     {20, 5, 5, usualRoom},
+		"wave of connects": {200, 5, 12, usualRoom},
+		"large heap":       {2000, 100, 100, usualRoom},
+	} {
+		if got := roomFor(c.allocated<<20, c.before<<20, c.live<<20); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
 var garbage []byte
 
 func TestGarbageReturnsToTheSystem(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		time.AfterFunc(interval/2, func() {
-			garbage = make([]byte, 4*minBurst)
+			garbage = make([]byte, 16*minBurst)
 			garbage = nil
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_ = Run(ctx)
 		var m runtime.MemStats
-		if runtime.ReadMemStats(&m); m.HeapSys-m.HeapReleased > minBurst {
+		if runtime.ReadMemStats(&m); m.HeapSys-m.HeapReleased > 4*minBurst {
 			t.Errorf("the heap keeps %d bytes", m.HeapSys-m.HeapReleased)
 		}
 	})
