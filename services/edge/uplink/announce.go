@@ -2,6 +2,7 @@ package uplink
 
 import (
 	"hash/maphash"
+	"slices"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -24,23 +25,20 @@ const buckets = 1024
 // topics is a set in buckets.
 type topics struct {
 	seed    maphash.Seed
-	buckets [buckets]map[string]struct{}
+	buckets [buckets][]string // sorted; a map needs twice the memory
 	count   int
 }
 
 func newTopics() topics { return topics{seed: maphash.MakeSeed()} }
 
-func (t *topics) bucket(topic string) *map[string]struct{} {
+func (t *topics) bucket(topic string) *[]string {
 	return &t.buckets[maphash.String(t.seed, topic)%buckets]
 }
 
 func (t *topics) add(topic string) {
 	b := t.bucket(topic)
-	if *b == nil {
-		*b = map[string]struct{}{}
-	}
-	if _, ok := (*b)[topic]; !ok {
-		(*b)[topic] = struct{}{}
+	if i, found := slices.BinarySearch(*b, topic); !found {
+		*b = slices.Insert(*b, i, topic)
 		t.count++
 	}
 }
@@ -48,11 +46,12 @@ func (t *topics) add(topic string) {
 // remove reports whether topic was in the set.
 func (t *topics) remove(topic string) bool {
 	b := t.bucket(topic)
-	if _, ok := (*b)[topic]; !ok {
+	i, found := slices.BinarySearch(*b, topic)
+	if !found {
 		return false
 	}
 	t.count--
-	if delete(*b, topic); len(*b) == 0 {
+	if *b = slices.Delete(*b, i, i+1); len(*b) == 0 {
 		*b = nil
 	}
 	return true
@@ -102,7 +101,7 @@ func (c *core) announceStep() (more bool) {
 	}
 	owned, next := make(map[string][]string, len(c.streams)), first
 	for n := 0; next < until && n < stepTopics; next++ {
-		for topic := range c.topics.buckets[next] {
+		for _, topic := range c.topics.buckets[next] {
 			owner := c.adopted.ring.Owner(topic)
 			owned[owner] = append(owned[owner], topic)
 			n++

@@ -10,7 +10,7 @@ import (
 func (t *topics) all() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, b := range t.buckets {
-			for topic := range b {
+			for _, topic := range b {
 				if !yield(topic) {
 					return
 				}
