@@ -72,6 +72,10 @@ type Router struct {
 	ready    atomic.Bool
 }
 
+// callWorkers is the number of goroutines of a server that keep their stacks for the next call.
+// Further calls get a new goroutine.
+const callWorkers = 64
+
 // New returns a router. Run starts it. The membership determines its id and incarnation.
 func New(cfg Config, deps Deps) (*Router, error) {
 	if err := errors.Join(cfg.Settings.Validate(), cfg.Limits.Validate()); err != nil {
@@ -102,7 +106,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	r := &Router{deps: deps, exchange: x, mesh: m, edges: edges, handlers: proxy, sites: sites}
-	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), rpc.Audited(tel.Log, audited)}
+	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{x, m, topics.History}

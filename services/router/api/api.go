@@ -146,10 +146,15 @@ func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchReq
 		p.Seq = uint64(i)
 		s.publish(ctx, done, p)
 	}
+	errs := map[exchange.Outcome]*routerv1.PublishError{} // shared, so that a rejection costs less than a publish
 	for ; waiting > 0; waiting-- {
 		select {
 		case d := <-done:
-			results[d.index] = resultOf(d.outcome)
+			if known := errs[d.outcome]; known != nil {
+				results[d.index] = &routerv1.PublishResult{Error: known}
+			} else if results[d.index] = resultOf(d.outcome); results[d.index].GetError() != nil {
+				errs[d.outcome] = results[d.index].GetError()
+			}
 			results[d.index].Warning = s.warning(messages[d.index].GetTopic())
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()

@@ -7,6 +7,7 @@ import (
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -130,9 +131,11 @@ type publishResult struct {
 
 func newBatchResponse(resp *routerv1.PublishBatchResponse) batchResponse {
 	results := make([]publishResult, 0, len(resp.GetResults()))
-	for _, r := range resp.GetResults() {
+	for i, r := range resp.GetResults() {
 		result := publishResult{Owner: r.GetOwner(), Cursor: r.GetCursor(), Warning: r.GetWarning()}
-		if e := r.GetError(); e != nil {
+		if e := r.GetError(); e != nil && i > 0 && proto.Equal(e, resp.GetResults()[i-1].GetError()) {
+			result.Error = results[i-1].Error // an overloaded fleet rejects whole batches
+		} else if e != nil {
 			s := &spb.Status{Code: e.GetCode(), Message: e.GetMessage(), Details: e.GetDetails()}
 			result.Error = &newErrorResponse(status.FromProto(s), 0).Error
 		}
