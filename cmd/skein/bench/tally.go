@@ -1,5 +1,10 @@
 package bench
 
+import (
+	"slices"
+	"sort"
+)
+
 // tally counts the messages that one subscriber received from the publishers of its
 // topic. It classifies each message as in order, out of order, duplicate, foreign or
 // missing.
@@ -9,9 +14,12 @@ type tally struct {
 
 // stream has the messages of one publisher.
 type stream struct {
-	next    uint32              // highest received sequence number + 1
-	missing map[uint32]struct{} // numbers below next that have not arrived; nil without gaps
+	next    uint32 // highest received sequence number + 1
+	missing []gap  // numbers below next that have not arrived, sorted
 }
+
+// gap has the numbers from first to before end. An overloaded fleet rejects long series.
+type gap struct{ first, end uint32 }
 
 // result is the classification of one delivery.
 type result uint8
@@ -36,24 +44,18 @@ func (t *tally) take(publisher, seq uint32) result {
 		return inOrder
 	}
 	if seq > s.next {
-		if s.missing == nil {
-			s.missing = map[uint32]struct{}{}
-		}
-		// A gap of millions is an invalid number. Storing it would use too much memory.
-		if seq-s.next > 10_000_000 {
+		if seq-s.next > 10_000_000 { // a gap of millions is an invalid number
 			return foreign
 		}
-		for ; s.next < seq; s.next++ {
-			s.missing[s.next] = struct{}{}
-		}
-		s.next++
+		s.missing, s.next = append(s.missing, gap{s.next, seq}), seq+1
 		return inOrder
 	}
-	if _, ok := s.missing[seq]; ok {
-		delete(s.missing, seq)
-		return outOfOrder
+	i := sort.Search(len(s.missing), func(i int) bool { return s.missing[i].end > seq })
+	if i == len(s.missing) || s.missing[i].first > seq {
+		return duplicate
 	}
-	return duplicate
+	s.missing = slices.Replace(s.missing, i, i+1, gap{s.missing[i].first, seq}, gap{seq + 1, s.missing[i].end})
+	return outOfOrder
 }
 
 // lost returns the number of messages that the fleet accepted but that did not arrive.
@@ -62,14 +64,11 @@ func (t *tally) take(publisher, seq uint32) result {
 func (t *tally) lost(publisher int, sent uint32, accepted func(seq uint32) bool) int {
 	s := &t.streams[publisher]
 	n := 0
-	for seq := range s.missing {
-		if accepted(seq) {
-			n++
-		}
-	}
-	for seq := s.next; seq < sent; seq++ {
-		if accepted(seq) {
-			n++
+	for _, g := range append(s.missing, gap{s.next, sent}) {
+		for seq := g.first; seq < g.end; seq++ {
+			if accepted(seq) {
+				n++
+			}
 		}
 	}
 	return n
