@@ -22,10 +22,11 @@ import (
 // and TLS, and they reconnect. They send no heartbeats.
 type population struct {
 	Edges          []string
-	First, Sockets int // the sockets are numbered from First
-	PerTopic       int // sockets that join the same topics
-	Joins          int // of each socket
-	Concurrency    int // of handshakes and joins
+	First, Sockets int           // the sockets are numbered from First
+	PerTopic       int           // sockets that join the same topics
+	Joins          int           // of each socket
+	Concurrency    int           // of handshakes and joins
+	Spread         time.Duration // of the first connects
 	Secret         string
 	TLS            bool
 }
@@ -58,7 +59,7 @@ func serveClients() error {
 	}
 	c.connecting = make(chan struct{}, c.Concurrency)
 	for i := range c.Sockets {
-		go c.run(c.First + i)
+		time.AfterFunc(c.Spread*time.Duration(i)/time.Duration(c.Sockets), func() { c.run(c.First + i) })
 	}
 	var err error
 	for err == nil && in.Decode(&struct{}{}) == nil {

@@ -13,7 +13,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-var largeFleet = flag.Int("sockets", 240_000, "number of sockets of the large fleet")
+var (
+	largeFleet  = flag.Int("sockets", 240_000, "number of sockets of the large fleet")
+	subscribers = flag.Int("subscribers", 100, "sockets in each topic of a fleet, spread over as many edges as possible")
+	spread      = flag.Duration("spread", 80*time.Second, "time in which all clients connect, so that an edge has the same load in both fleets; 0 for no limit")
+)
 
 const (
 	smallFleet     = 24_000
@@ -31,18 +35,23 @@ func TestFleet(t *testing.T) {
 	printRows("fleet", columns)
 }
 
-// fleet connects clients to topics with 100 subscribers on all edges, broadcasts, and kills
+// fleet connects clients, broadcasts, and kills
 // an edge and a router. After each failure, a broadcast must reach every client.
 func fleet(t *testing.T, sockets int) []figure {
-	const rounds = 5
+	const rounds = 3
 	edges := max(2, sockets/socketsPerEdge)
 	s := skein(t).start(t, setup{edges: edges, routers: 3, flags: []string{"--idle-timeout", "1h"}})
 	call := overGRPC(t, s)
 	var a *audience
 	join := s.measure(t, sockets, func() {
-		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 100, Joins: 1, Concurrency: 64})
+		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: *subscribers, Joins: 1, Concurrency: 64, Spread: *spread})
+		<-time.After(quietTime)
 	})
-	delivery := s.measure(t, rounds*sockets, func() { a.broadcast(t, rounds, call) })
+	delivery := s.measure(t, rounds*sockets, func() {
+		for range rounds { // one after the other, or the small fleet would combine them in one write
+			a.broadcast(t, 1, call)
+		}
+	})
 
 	before := a.counts(t)
 	edgeLost := seconds(func() {
@@ -65,7 +74,6 @@ func fleet(t *testing.T, sockets int) []figure {
 	return []figure{
 		{"edges", float64(edges), target{}},
 		{"CPU per connect and join, us", join.micros, atMost(1.3)},
-		{"connects/s", join.perSecond, target{}},
 		{"memory per socket, KB", join.kilobytes, atMost(1.3)},
 		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
 		{"killed edge: all joined again, s", edgeLost, target{}},

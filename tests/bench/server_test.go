@@ -3,7 +3,9 @@
 package bench
 
 import (
+	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,14 +17,15 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// setup describes the server that a load needs. uWebSockets uses only the certificate.
+// setup describes the server that a load needs. uWebSockets uses only edges and the certificate.
 type setup struct {
-	edges, routers int    // at least one
-	cert, key      string // files; empty without TLS
-	flags          []string
+	edges, routers int      // at least one
+	cert, key      string   // files; empty without TLS
+	flags          []string // of edges
+	config         string   // YAML
 }
 
-// server is a running fleet, or uWebSockets as its only edge.
+// server is a running fleet, or independent processes of uWebSockets as its edges.
 type server struct {
 	edges, routers []*process.Process
 	listen         []string // of each edge
@@ -40,11 +43,12 @@ func (c contender) start(t *testing.T, want setup) *server {
 	if c.folder == "" {
 		return startPeer(t, want)
 	}
-	s := &server{}
+	s, config := &server{}, filepath.Join(t.TempDir(), "skein.yaml")
+	check(t, os.WriteFile(config, []byte(cmp.Or(want.config, "{}")), 0o600))
 	var join []string
 	for i := range max(want.routers, 1) {
 		id, a := fmt.Sprint("router-", i), process.Addresses(t, 4)
-		args := append([]string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3]}, join...)
+		args := append([]string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3], "--config", config}, join...)
 		if i == 0 {
 			s.grpc, s.http, join = a[1], a[2], []string{"--join", a[3]}
 		}
@@ -54,7 +58,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 	for i := range max(want.edges, 1) {
 		id, a := fmt.Sprint("edge-", i), process.Addresses(t, 2)
 		args := append([]string{
-			"--id", id, "--admin", a[0], "--listen", a[1], "--agent", "", "--routers", s.grpc,
+			"--id", id, "--admin", a[0], "--listen", a[1], "--agent", "", "--routers", s.grpc, "--config", config,
 			"--public-tls-cert", want.cert, "--public-tls-key", want.key,
 		}, want.flags...)
 		s.listen = append(s.listen, a[1])
@@ -66,14 +70,18 @@ func (c contender) start(t *testing.T, want setup) *server {
 
 func startPeer(t *testing.T, want setup) *server {
 	t.Helper()
-	folder, a := filepath.Join(process.Root(), "tests/bench/uws"), process.Addresses(t, 1)
-	p := process.New(t, "uws", filepath.Join(folder, "node_modules/.bin/bun"), "", "server.mjs", a[0], want.cert, want.key)
-	p.In(folder).With("DO_NOT_TRACK=1").Launch(t) // Bun would upload reports of crashes
-	process.Eventually(t, time.Minute, "uWebSockets listens", func() bool {
-		p.Alive(t)
-		return strings.Contains(p.Output.String(), "listening")
-	})
-	return &server{edges: []*process.Process{p}, listen: a, http: a[0]}
+	folder := filepath.Join(process.Root(), "tests/bench/uws")
+	s := &server{listen: process.Addresses(t, max(want.edges, 1))}
+	for i, address := range s.listen {
+		p := process.New(t, fmt.Sprint("uws-", i), filepath.Join(folder, "node_modules/.bin/bun"), "", "server.mjs", address, want.cert, want.key)
+		p.In(folder).With("DO_NOT_TRACK=1").Launch(t) // Bun would upload reports of crashes
+		process.Eventually(t, time.Minute, "uWebSockets listens", func() bool {
+			p.Alive(t)
+			return strings.Contains(p.Output.String(), "listening")
+		})
+		s.edges, s.http = append(s.edges, p), address
+	}
+	return s
 }
 
 // pids returns all processes in the format of skein bench.

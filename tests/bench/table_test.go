@@ -14,6 +14,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/bench"
 	"github.com/skein-mesh/skein/pkg/tlsfiles/tlstest"
 	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/redistest"
 )
 
 const (
@@ -52,12 +53,14 @@ func TestTable(t *testing.T) {
 		{"broadcast", broadcast},
 		{"burst", burst},
 		{"topics", topics},
+		{"history", histories},
 		{"grpc", grpcPublishes},
 		{"http", httpPublishes},
 		{"connect", connects},
 		{"edges", manyEdges},
 		{"token", withToken},
 		{"tls", withTLS},
+		{"overload", overload},
 	} {
 		t.Run(row.name, func(t *testing.T) { printRows(row.name, compare(t, row.load)) })
 	}
@@ -106,7 +109,7 @@ func compare(t *testing.T, measure load) []column {
 
 func rooms(rate float64) load {
 	return func(t *testing.T, c contender) []figure {
-		f, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
+		f, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
 		return []figure{
 			{"latency p50, ms", f.Latency.P50, atMost(3)},
 			{"latency p99, ms", f.Latency.P99, atMost(2.5)},
@@ -116,23 +119,36 @@ func rooms(rate float64) load {
 }
 
 func broadcast(t *testing.T, c contender) []figure {
-	_, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 1, Window: 64, Rate: 50})
+	_, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 1, Window: 64, Rate: 50})
 	return []figure{{"CPU per delivery, us", cpu, atMost(0.8)}}
 }
 
 func burst(t *testing.T, c contender) []figure {
-	f, _ := fanOut(t, c, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 8, Window: 64})
+	f, _ := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 8, Window: 64})
 	return []figure{{"deliveries/s", f.DeliveriesPerSecond, atLeast(2)}}
 }
 
 func topics(t *testing.T, c contender) []figure {
-	f, cpu := fanOut(t, c, bench.FanoutOptions{Topics: 2000, Sockets: 1, Publishers: 2000, Window: 1})
+	f, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 2000, Sockets: 1, Publishers: 2000, Window: 1})
 	return []figure{{"messages/s", f.DeliveriesPerSecond, atLeast(1)}, {"CPU per message, us", cpu, target{}}}
 }
 
+// histories compares the stores. The CPU time of Redis itself does not count.
+func histories(t *testing.T, c contender) (figures []figure) {
+	if c.folder == "" {
+		return nil
+	}
+	const rule = "namespaces: [{topics: '*', history: {size: 100}}]\n"
+	for _, store := range [][2]string{{"none", ""}, {"memory", rule}, {"Redis", rule + "history_store: " + redistest.Start(t).Address()}} {
+		f, cpu := fanOut(t, c.start(t, setup{config: store[1]}), bench.FanoutOptions{Topics: 100, Sockets: 2, Publishers: 100, Window: 64, Rate: 2000})
+		figures = append(figures, figure{name: store[0] + ": CPU per publish, us", value: 2 * cpu}, figure{name: store[0] + ": latency p50, ms", value: f.Latency.P50})
+	}
+	return figures
+}
+
 // fanOut runs skein bench fanout.
-func fanOut(t *testing.T, c contender, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
-	s, usual := c.start(t, setup{}), bench.DefaultFanout()
+func fanOut(t *testing.T, s *server, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
+	usual := bench.DefaultFanout()
 	o.Common, o.Via, o.Grace = usual.Common, usual.Via, usual.Grace
 	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, *duration
 	report, err := bench.FanOut(t.Context(), o, nil)
@@ -181,9 +197,6 @@ func connects(t *testing.T, c contender) []figure {
 // manyEdges spreads the same clients over one edge and over eight. The measurement ends
 // with the last join, because the time of idle processes is not a cost of connects.
 func manyEdges(t *testing.T, c contender) (figures []figure) {
-	if c.folder == "" {
-		return nil
-	}
 	for _, edges := range []int{1, 8} {
 		f := figure{name: fmt.Sprintf("CPU per connect, %d edge(s), us", edges)}
 		t.Run(fmt.Sprint(edges), func(t *testing.T) { f.value = join(t, c.start(t, setup{edges: edges, routers: 3}), 0).micros })

@@ -11,11 +11,9 @@
 // Some tests use many clients that resume, behind HAProxy. They check that no client misses a
 // message of a history. -clients and -storm set the number of clients.
 //
-// Two tests run only on request. One searches for leaks under changing load, and one measures a
-// fleet at five times its capacity:
+// One test runs only on request. It searches for leaks under changing load:
 //
 //	make chaos ARGS='-run Endurance -endurance 30m'
-//	make chaos ARGS='-run Overload -overload 10s'
 //
 // [tests/cluster] tests thousands of random faults in virtual time (make faults).
 //
