@@ -185,9 +185,6 @@ func (*memory) Appends(string) bool { return false }
 // AppendsForOthers implements [Log].
 func (*memory) AppendsForOthers() bool { return false }
 
-// Idle implements [Log].
-func (*memory) Idle() bool { return true }
-
 // Tick implements [Log].
 func (m *memory) Tick(now time.Time) {
 	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {

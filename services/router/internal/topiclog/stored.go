@@ -42,10 +42,10 @@ type stored struct {
 	heads  *heads
 	groups [ring.Groups]map[string]*calls
 
-	appends, checks atomic.Int64 // in progress
-	failed          atomic.Bool  // a check has failed in this round
-	round           time.Time    // when it began
-	generation      uint64
+	checks     atomic.Int64 // in progress
+	failed     atomic.Bool  // a check has failed in this round
+	round      time.Time    // when it began
+	generation uint64
 }
 
 // calls has the unfinished work of one topic.
@@ -117,11 +117,9 @@ func (s *stored) advance(t *calls) {
 
 func (s *stored) call(t *calls, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error)) {
 	t.appending = true
-	s.appends.Add(1)
 	s.c.Store.Append(t.topic, limits, publishes, func(results []history.Appended, err error) {
 		s.c.Lock(t.group, func() {
 			t.appending = false
-			s.appends.Add(-1)
 			if done(results, err); err == nil {
 				s.appendGap(t)
 			}
@@ -295,6 +293,3 @@ func (s *stored) AppendsForOthers() (found bool) {
 	s.each(func(t *calls) { found = found || t.appending && !s.c.Owners.Owns(t.topic) })
 	return found
 }
-
-// Idle implements [Log].
-func (s *stored) Idle() bool { return s.appends.Load() == 0 }

@@ -46,8 +46,6 @@ type Log interface {
 	Appends(topic string) bool
 	// AppendsForOthers reports whether one is in progress for a topic of another router.
 	AppendsForOthers() bool
-	// Idle reports whether no append is in progress.
-	Idle() bool
 }
 
 // Reader completes a read. The caller holds no lock.
@@ -243,8 +241,8 @@ func (l *Logs) Announce() (more bool) {
 	return l.c.Owners.Converged() && l.Transfer.in.converged && !l.log.Saturated() && l.heads.announce(l.log)
 }
 
-// Idle reports whether this router can stop without the loss of a log or an outcome.
-func (l *Logs) Idle() bool { return l.log.Idle() && l.Transfer.out.idle() }
+// Idle reports whether a router without topics can stop without the loss of a log or an outcome.
+func (l *Logs) Idle() bool { return !l.log.AppendsForOthers() && l.Transfer.out.idle() }
 
 // Needs reports whether a log in memory needs the messages of other sites for a group.
 func (l *Logs) Needs(group int) bool { return len(l.memory.groups[group].logs) > 0 }
