@@ -208,6 +208,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error { return 
 // Run serves until ctx ends, and then leaves the fleet. The membership must run until Run
 // returns.
 func (r *Router) Run(ctx context.Context) error {
+	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
 	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), r.handlers, lifecycle.Func(r.serve)}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
