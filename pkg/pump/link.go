@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/internal/addressee"
 )
 
 // Limits for the pause between two attempts. The pause doubles after each attempt that
@@ -29,6 +31,7 @@ var ErrReplaced = errors.New("replaced by another stream to this peer")
 type Link struct {
 	Name    string                                                  // name of the stream in log messages, such as "load reports"
 	Address string                                                  // of the peer
+	Peer    string                                                  // its id; "" accepts any process at the address
 	Dial    func(address string) (*grpc.ClientConn, error)          // returns without waiting for the connection
 	Stream  func(context.Context, *grpc.ClientConn, Accepted) error // runs one stream until it breaks or its context ends, see [Stream.Client]
 	Log     *slog.Logger
@@ -88,7 +91,7 @@ func (l *Link) open(ctx context.Context, accepted Accepted) error {
 	defer conn.Close() //nolint:errcheck // the stream has ended
 	l.conn.Store(conn)
 	defer l.conn.Store(nil)
-	return l.Stream(ctx, conn, accepted)
+	return l.Stream(addressee.With(ctx, l.Peer), conn, accepted)
 }
 
 // Reconnect ends the current stream, or the pause before the next one, and

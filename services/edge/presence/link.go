@@ -25,7 +25,7 @@ type link struct {
 func (t *Tracker) start(ctx context.Context, at target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: at, tracker: t, cancel: cancel}
-	stream := pump.Link{Name: "presences", Address: at.address, Dial: t.deps.Dial, Stream: l.attach, Log: t.deps.Log}
+	stream := pump.Link{Name: "presences", Address: at.address, Peer: at.id, Dial: t.deps.Dial, Stream: l.attach, Log: t.deps.Log}
 	t.running.Go(func() { stream.Run(ctx) })
 	return l
 }

@@ -128,7 +128,7 @@ func (r *Reporter) start(ctx context.Context, t target) *link {
 		target: t, reporter: r, cancel: cancel,
 		out: queue.New(1, func(struct{}) int { return 1 }),
 	}
-	stream := pump.Link{Name: "load reports", Address: t.address, Dial: r.deps.Dial, Stream: l.stream, Log: r.deps.Log}
+	stream := pump.Link{Name: "load reports", Address: t.address, Peer: t.id, Dial: r.deps.Dial, Stream: l.stream, Log: r.deps.Log}
 	r.running.Go(func() { stream.Run(ctx) })
 	return l
 }

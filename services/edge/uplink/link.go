@@ -65,7 +65,7 @@ func (m *manager) start(ctx context.Context, t target) *link {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &link{target: t, uplink: m.uplink, local: m.local, cancel: cancel}
 	stream := pump.Link{
-		Name: "edge to router", Address: t.address, Dial: m.uplink.deps.Dial, Stream: l.attach, Log: m.uplink.deps.Log,
+		Name: "edge to router", Address: t.address, Peer: t.id, Dial: m.uplink.deps.Dial, Stream: l.attach, Log: m.uplink.deps.Log,
 	}
 	m.uplink.running.Go(func() { stream.Run(ctx) })
 	return l

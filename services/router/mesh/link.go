@@ -30,7 +30,7 @@ type link struct {
 // newLink returns a link. The caller starts it.
 func newLink(m *Mesh, member cluster.Member, cancel context.CancelFunc) *link {
 	l := &link{mesh: m, member: member, cancel: cancel, done: make(chan struct{})}
-	l.Link = pump.Link{Name: "router to router", Address: member.Address, Dial: l.dial, Stream: l.stream, Log: m.config.Log}
+	l.Link = pump.Link{Name: "router to router", Address: member.Address, Peer: member.ID, Dial: l.dial, Stream: l.stream, Log: m.config.Log}
 	return l
 }
 

@@ -153,8 +153,8 @@ func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {
 // StreamLost records that the stream of e broke.
 func (e *Edge) StreamLost(now time.Time) { e.Lost = now }
 
-// Abandoned reports whether the stream of e ended before it registered topics, as it does if the
-// edge expected another router at this address.
+// Abandoned reports whether the stream of e ended before it registered topics, as it does if an
+// edge of the first release expected another router at this address.
 func (e *Edge) Abandoned() bool { return !e.Lost.IsZero() && e.interests == nil }
 
 // Detach removes e, unless it was removed or replaced before.
