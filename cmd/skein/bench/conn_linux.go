@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -57,9 +58,13 @@ func (c *conn) request() []byte {
 	var key [16]byte
 	_, _ = rand.Read(key[:]) // never fails
 	c.key = base64.StdEncoding.EncodeToString(key[:])
-	return fmt.Appendf(nil, "GET %s?vsn=2.0.0 HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
+	path := c.path + "?"
+	if strings.Contains(c.path, "?") {
+		path = c.path + "&"
+	}
+	return fmt.Appendf(nil, "GET %svsn=2.0.0 HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
 		"Origin: http://%s\r\nUser-Agent: Mozilla/5.0 (X11; Linux x86_64) skein-bench\r\nAccept-Language: en\r\n"+
-		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: %s\r\n\r\n", c.path, c.edge, c.edge, c.key)
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: %s\r\n\r\n", path, c.edge, c.edge, c.key)
 }
 
 // acceptance returns the Sec-WebSocket-Accept header for a key.

@@ -67,11 +67,11 @@ func resolve(address string) (netip.AddrPort, error) {
 
 // dial starts to connect c to an address.
 func (l *loop) dial(c *conn, to netip.AddrPort) error {
-	family := syscall.AF_INET
-	var sockaddr syscall.Sockaddr = &syscall.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}
-	if to.Addr().Is6() {
-		family = syscall.AF_INET6
-		sockaddr = &syscall.SockaddrInet6{Port: int(to.Port()), Addr: to.Addr().As16()}
+	family := syscall.AF_INET6
+	var sockaddr syscall.Sockaddr = &syscall.SockaddrInet6{Port: int(to.Port()), Addr: to.Addr().As16()}
+	if to.Addr().Is4() {
+		family = syscall.AF_INET
+		sockaddr = &syscall.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}
 	}
 	fd, err := syscall.Socket(family, syscall.SOCK_STREAM|syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

@@ -12,6 +12,7 @@ package bench
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -19,8 +20,8 @@ import (
 
 // Common has the options of all scenarios.
 type Common struct {
-	Edge        []string      `conf:"edge"        usage:"addresses where edges accept clients; the sockets are distributed over them"`
-	Path        string        `conf:"path"        usage:"path of the WebSocket endpoint"`
+	Edge        []string      `conf:"edge"        usage:"addresses where edges accept clients without TLS and PROXY protocol; the sockets are distributed over them"`
+	Path        string        `conf:"path"        usage:"path of the WebSocket endpoint, with parameters such as ?token=TOKEN; the mount must allow the topics bench:*"`
 	Concurrency int           `conf:"concurrency" usage:"maximum number of concurrent handshakes and joins"`
 	Pids        []string      `conf:"pids"        usage:"processes whose CPU and memory are measured, each as PID or NAME=PID"`
 	Cooldown    time.Duration `conf:"cooldown"      usage:"idle time before memory is measured and before publishing starts, such as 2s"`
@@ -33,6 +34,9 @@ func defaultCommon() Common {
 
 func (c *Common) check(p *conf.Problems) {
 	p.Check(len(c.Edge) > 0, "edge: at least one address is required")
+	for _, edge := range c.Edge {
+		p.Check(!strings.Contains(edge, "://"), "edge: give HOST:PORT of an edge without TLS instead of a URL; skein verify accepts URLs")
+	}
 	p.Check(len(c.Path) > 0 && c.Path[0] == '/', "path: %q does not begin with /", c.Path)
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
 	p.Check(c.Cooldown >= 0, "cooldown: must not be negative, got %s", c.Cooldown)
