@@ -155,13 +155,25 @@ haproxy: {enabled: true, trustedProxies: [10.0.0.0/8, "::1"], pod: {securityCont
 	}
 }
 
+func TestHAProxySendsThePROXYProtocolIfEdgesExpectIt(t *testing.T) {
+	t.Parallel()
+	for _, on := range []bool{false, true} {
+		setting := fmt.Sprint("haproxy.enabled=true,edge.settings.proxy_protocol=", on)
+		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", "--set", setting).CombinedOutput()
+		if err != nil || strings.Contains(string(out), "name: PROXY_PROTOCOL") != on {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+}
+
 func TestChartNamesUnusableSettings(t *testing.T) {
 	t.Parallel()
 	for setting, want := range map[string]string{
-		"router.settings.grpc=:7000":                     "must keep the port 5000",
-		"edge.settings.agent=:7000,haproxy.enabled=true": "must keep the port 4002",
-		"edge.settings.drain-delay=45":                   "write it like 45s",
-		"settings.token.audience=chat":                   "audience",
+		"router.settings.grpc=:7000":                               "must keep the port 5000",
+		"edge.settings.agent=:7000,haproxy.enabled=true":           "must keep the port 4002",
+		"edge.settings.drain-delay=45":                             "write it like 45s",
+		"edge.settings.public-tls-cert=a.crt,haproxy.enabled=true": "sends plain HTTP",
+		"settings.token.audience=chat":                             "audience",
 	} {
 		out, err := exec.CommandContext(t.Context(), root+"/.ci/tool", "helm", "template", "deploy/helm/skein", "--set", setting).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

@@ -44,6 +44,12 @@ spec:
             # HAProxy does not use the search domains of the cluster, so it needs the full name.
             - {name: EDGES, value: skein-edges.$(NAMESPACE).svc.{{ $haproxy.clusterDomain }}}
             - {name: MAXCONN, value: {{ $haproxy.maxClients | int | quote }}}
+            {{- if has (include "skein.option" (list . "edge" "proxy-protocol") | lower) (list "true" "yes" "on" "1") }}
+            - {name: PROXY_PROTOCOL, value: "on"}
+            {{- end }}
+            {{- if include "skein.option" (list . "edge" "public-tls-cert") }}
+            {{- fail "haproxy.enabled sends plain HTTP to the edges: end TLS before HAProxy and remove public-tls-cert, or disable haproxy" }}
+            {{- end }}
             {{- with $haproxy.trustedProxies }}
             - {name: TRUSTED_PROXIES, value: {{ join " " . | quote }}}
             - {name: TRUSTED_HOPS, value: {{ $haproxy.trustedHops | default 1 | quote }}}
