@@ -72,7 +72,7 @@ func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 // count: they publish until the router refuses them, and it waits for their outcomes after that.
 // Other sites never stop, and expect no outcome.
 func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
-	if !r.Backend && r.Origin != nil && x.members.Self() == meshv1.State_STATE_LEAVING {
+	if !r.Backend && r.GetSite() == "" && x.members.Self() == meshv1.State_STATE_LEAVING {
 		x.busy.Store(x.opts.Now().UnixNano())
 	}
 	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)

@@ -52,7 +52,7 @@ func TestPublishesOfOtherSitesDoNotKeepALeavingRouter(t *testing.T) {
 	b.SetMembers([]*meshv1.Member{member("self", leaving), member("next", ready)})
 	b.HandOver()
 	b.after(exchange.LeaveDelay)
-	b.PublishFromSite(&meshv1.Publish{Site: "east", Key: []byte("1"), Broadcast: &meshv1.Broadcast{Topic: topic, Event: "e"}})
+	b.Publish(exchange.FromSite, b, &meshv1.Publish{Site: "east", Key: []byte("1"), Broadcast: &meshv1.Broadcast{Topic: topic, Event: "e"}})
 	if b.CanLeave() {
 		t.Fatal("the router leaves before the next owner has the publish")
 	}

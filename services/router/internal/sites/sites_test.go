@@ -217,6 +217,20 @@ func TestOnlySeparateStoresAreInvalidated(t *testing.T) {
 	})
 }
 
+func TestSiteSharesTheStoreIfAllItsRoutersDo(t *testing.T) {
+	for stores, want := range map[string]bool{"ours": true, "ours,ours": true, "ours,memory": false, "ours,": false, "theirs": false} {
+		bubble.Test(t, func(t *testing.T) {
+			r := start(t, true)
+			for i, store := range strings.Split(stores, ",") {
+				r.hear("us", "ab"[i:], &meshv1.SiteStatus{Store: store})
+			}
+			if r.Shares("us") != want || r.Shares("unknown") {
+				t.Errorf("%s: want %t", stores, want)
+			}
+		})
+	}
+}
+
 func TestFirstRouterOfASiteInvalidatesItsSeparateStore(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, true)

@@ -43,6 +43,22 @@ func (s *Sites) storeIdentity() string {
 	return s.c.Store.Identity()
 }
 
+// Shares reports whether all known routers of a site have the store of this router.
+func (s *Sites) Shares(site string) (shares bool) {
+	own := s.storeIdentity()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for n, sender := range s.senders {
+		if n.site != site {
+			continue
+		}
+		if shares = own != "" && sender.status.GetStore() == own; !shares {
+			break
+		}
+	}
+	return shares
+}
+
 // AwaitStore waits briefly for the identity of the store, so that the first status has it.
 func (s *Sites) AwaitStore() {
 	for end := time.Now().Add(2 * tickInterval); s.storeIdentity() == "" && time.Now().Before(end); {

@@ -93,7 +93,7 @@ func (s *stored) Append(r publish.Request, limits namespace.History) {
 
 // advance begins the next append of t. Each topic has at most one in progress.
 func (s *stored) advance(t *calls) {
-	for !t.appending && len(t.waiting) > 0 && t.waiting[0].GetBroadcast().GetSkipHistory() {
+	for !t.appending && len(t.waiting) > 0 && s.passes(t.waiting[0]) {
 		r := t.waiting[0]
 		t.waiting = t.waiting[1:]
 		s.c.Budget.Return(r)
@@ -105,7 +105,7 @@ func (s *stored) advance(t *calls) {
 	}
 	publishes := make([]*meshv1.Publish, 0, min(len(t.waiting), maxAppend))
 	for _, r := range t.waiting[:cap(publishes)] {
-		if r.GetBroadcast().GetSkipHistory() {
+		if len(publishes) > 0 && s.passes(r) {
 			break
 		}
 		publishes = append(publishes, r.Publish)
@@ -113,6 +113,13 @@ func (s *stored) advance(t *calls) {
 	batch := t.waiting[:len(publishes)]
 	t.waiting = t.waiting[len(batch):]
 	s.call(t, t.limits, publishes, func(results []history.Appended, err error) { s.appended(t, batch, results, err) })
+}
+
+// passes reports whether r is delivered without an append. If a shared store has lost the publish of
+// another site, an append would put it behind the later ones of that site.
+func (s *stored) passes(r publish.Request) bool {
+	b := r.GetBroadcast()
+	return b.GetSkipHistory() || b.GetEpoch() != 0 && s.c.Sites != nil && s.c.Sites.Shares(r.GetSite())
 }
 
 func (s *stored) call(t *calls, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error)) {

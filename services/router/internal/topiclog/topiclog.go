@@ -68,6 +68,8 @@ type Sites interface {
 	Adopt(topic string) (recent []*meshv1.Publish, ok bool)
 	// Missed reports that the store may have a message that other sites did not receive.
 	Missed(topic string)
+	// Shares reports whether a site is known to append its publishes to the store of this router.
+	Shares(site string) bool
 }
 
 // Config connects the logs to the rest of the router.
