@@ -51,7 +51,7 @@ func TestUpgradeOfSitesLosesNoMessage(t *testing.T) {
 			defer close(upgraded)
 			for site, c := range clients {
 				running.Go(func() { count(t, c, site, upgraded) })
-				running.Go(func() { checkCounts(t, c, len(clients)) })
+				running.Go(func() { checkCounts(t, c, len(clients), store == "memory") })
 			}
 			for _, f := range fleets {
 				for _, p := range f.processes[:3] { // edges know nothing of sites
@@ -115,9 +115,10 @@ func count(t *testing.T, c *wsclient.Conn, site int, stop <-chan struct{}) {
 	}
 }
 
-// checkCounts expects every number of every site once and in order, and no error.
-func checkCounts(t *testing.T, c *wsclient.Conn, sites int) {
-	next := map[string]int{}
+// checkCounts expects every number of every site once, and no error. The order counts only in memory, because a
+// released router can hand a topic over before its appends have reached Redis.
+func checkCounts(t *testing.T, c *wsclient.Conn, sites int, inMemory bool) {
+	seen, received, sent := map[string]bool{}, map[string]int{}, map[string]int{}
 	for open := sites * rooms; open > 0; {
 		var topic, event string
 		var payload struct {
@@ -133,11 +134,15 @@ func checkCounts(t *testing.T, c *wsclient.Conn, sites int) {
 			continue
 		}
 		key := fmt.Sprint(topic, " of site ", payload.Site)
-		if err != nil || event != "count" || payload.N != next[key] {
-			t.Errorf("got %s, want number %d: %v", frame, next[key], err)
+		message := fmt.Sprint(key, ": ", payload.N)
+		if err != nil || event != "count" || seen[message] || inMemory && payload.N != received[key] {
+			t.Errorf("got %s, %v; received %v of %v", frame, err, received, sent)
 			return
 		}
-		if next[key]++; payload.Last {
+		if seen[message] = true; payload.Last {
+			sent[key] = payload.N + 1
+		}
+		if received[key]++; received[key] == sent[key] {
 			open--
 		}
 	}
