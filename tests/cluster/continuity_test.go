@@ -154,12 +154,15 @@ func (e *episode) outage(meanwhile func()) {
 		"no packets between an edge and a router": during(func(yes bool) { e.network.cut(edge.host, r.host, yes) }),
 	}
 	if len(s.routers) > 1 {
-		c["a router has no history"] = func() { s.reconfigure(func(s *size) { s.history = 0 }); meanwhile(); s.roll() }
+		// Separated routers meet first. If one stops before that, no other process knows of its
+		// messages, which is a limit of histories in memory (docs/never-miss-a-message.md).
+		restore := func() { s.converged(len(s.routers)); s.roll() }
+		c["a router has no history"] = func() { s.reconfigure(func(s *size) { s.history = 0 }); meanwhile(); restore() }
 		c["a router has another store"] = func() {
 			other := map[string]string{inMemory: secondRedis, firstRedis: secondRedis, secondRedis: inMemory}
 			s.reconfigure(func(s *size) { s.redis = other[s.redis] })
 			meanwhile()
-			s.roll()
+			restore()
 		}
 	}
 	if host := e.drawRedis(); host != inMemory {
