@@ -161,7 +161,7 @@ func (b *stream) receive(client *backend.Client, s backend.Subscription) {
 		case s.Since == nil:
 			// It continues in a new history, which does not know the keys of the previous one.
 			if earlier, again := cursors[numberOf(m)]; !again || sameHistory(earlier, m.Cursor) {
-				b.topics[m.Topic].Receive(numberOf(m), "")
+				b.topics[m.Topic].ReceiveByPrefix(numberOf(m), m.Cursor)
 			}
 			cursors[numberOf(m)] = m.Cursor
 		default:

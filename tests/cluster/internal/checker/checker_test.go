@@ -28,6 +28,8 @@ func observe(t *testing.T, script string) *Checker {
 			s.Load(words[1])
 		case "receive":
 			s.Receive(n, words[2])
+		case "prefix":
+			s.ReceiveByPrefix(n, words[2])
 		case "witness":
 			other := c.Subscriber("witness", "room")
 			other.Load("")
@@ -66,6 +68,8 @@ func TestDecisions(t *testing.T) {
 		{"binary message long before a reconnect", "load, binary, receive 0, wait, interrupt, receive 0", "duplicate"},
 		{"binary message with a cursor", "load, binary, receive 0 s:1:1, interrupt, receive 0 s:1:1", "duplicate"},
 		{"swapped messages", "load, publish, ack 0, publish, receive 1, receive 0", "wrong order"},
+		{"overtaken by the first message of a prefix", "load, publish, ack 0, publish, prefix 1 s:1:2, prefix 0 s:1:1", ""},
+		{"overtaken by a later one", "load, publish, publish, ack 1, publish, prefix 0 s:1:1, prefix 2 s:1:3, prefix 1 s:1:2", "wrong order"},
 		{"concurrent publishes", "load, publish, publish, ack 0, receive 1, receive 0", ""},
 		{"different sources", "load, publish a, ack 0, publish b, receive 1, receive 0", ""},
 		{"falling offsets", "load, publish, publish, receive 1 s:1:2, receive 0 s:1:1", "wrong position"},

@@ -23,6 +23,7 @@ type state struct {
 	loaded      int              // step, or 0 before the subscription begins
 	first, last channel.Position // zero while unknown
 	receipts    map[*message]*receipt
+	begin       channel.Position    // of the first message, if the subscriber does not resume
 	newest      map[string]*message // by source
 }
 
@@ -67,9 +68,25 @@ func (s *Subscriber) Interrupt() {
 
 // Receive records a message. The cursor may be empty.
 func (s *Subscriber) Receive(number int, cursor string) {
+	s.checker.mu.Lock()
+	defer s.checker.mu.Unlock()
+	s.receive(number, cursor, true)
+}
+
+// ReceiveByPrefix records a message of a subscriber that cannot resume. Its order begins with its
+// first message, which can overtake earlier ones. These must still arrive, and only once.
+func (s *Subscriber) ReceiveByPrefix(number int, cursor string) {
+	s.checker.mu.Lock()
+	defer s.checker.mu.Unlock()
+	at := s.checker.parse(cursor)
+	if s.begin.Epoch == 0 {
+		s.begin = at
+	}
+	s.receive(number, "", !follows(s.begin, at))
+}
+
+func (s *Subscriber) receive(number int, cursor string, ordered bool) {
 	c := s.checker
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if s.loaded == 0 || number < 0 || number >= len(c.messages) || c.messages[number].Topic != s.topic {
 		c.violate("unexpected message: %s received message %d", s, number)
 		return
@@ -77,10 +94,10 @@ func (s *Subscriber) Receive(number int, cursor string) {
 	m := c.messages[number]
 	m.received = true
 	at := c.name(m, cursor)
-	if earlier := s.receipts[m]; earlier == nil {
+	if earlier := s.receipts[m]; earlier == nil && ordered {
 		s.followSource(m)
 		s.followHistory(m, at)
-	} else if !earlier.repeatable {
+	} else if earlier != nil && !earlier.repeatable {
 		c.violate("duplicate: %s received %s again", s, m)
 	}
 	s.receipts[m] = &receipt{}
