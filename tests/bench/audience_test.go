@@ -24,7 +24,7 @@ import (
 
 const (
 	socketsPerProcess = 12_000
-	concurrentCalls   = 32 // of a backend
+	concurrentCalls   = 32 // of backends, for each edge
 )
 
 // audience controls clients in child processes, because a process has a limited number
@@ -105,10 +105,11 @@ func (a *audience) broadcast(t *testing.T, rounds int, call backend) {
 func (a *audience) publish(t *testing.T, rounds int, call backend) {
 	t.Helper()
 	var callers errgroup.Group
-	for first := range concurrentCalls {
+	calls := concurrentCalls * len(a.Edges)
+	for first := range calls {
 		callers.Go(func() error {
 			for round := range rounds {
-				for topic := first; topic*a.PerTopic < a.Sockets; topic += concurrentCalls {
+				for topic := first; topic*a.PerTopic < a.Sockets; topic += calls {
 					if err := call(t.Context(), topicName(topic), payloadOf(a.round+round+1)); err != nil {
 						return err
 					}
