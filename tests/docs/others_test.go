@@ -53,8 +53,6 @@ var rehearsed = []struct {
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/performance.md", "make bench"}, "it takes many minutes"},
 	{ref{"docs/performance.md", "bin/skein bench join"}, "it takes minutes, and contains process ids"},
-	{ref{"docs/performance.md", "go test"}, "it takes many minutes"},
-	{ref{"docs/performance.md", "bin/skein bench presence"}, "it contains placeholders for edges; a story runs bench"},
 	{ref{"docs/performance.md", "SKEIN_BIN=$PWD/bin SKEIN_USERS"}, "it takes minutes; tests/e2e runs it with fewer users"},
 	{ref{"docs/runbook.md", "skein verify"}, "it needs a public fleet; tests/chaos runs it while processes fail"},
 	{ref{"docs/security.md", "skein-router --id router-1"}, "it needs three machines; tests/e2e runs it on loopback"},
