@@ -154,7 +154,6 @@ func (o *office) checkAfter(d time.Duration, what string) {
 }
 
 func TestEventsOfRollingRestartAndKilledEdge(t *testing.T) {
-	t.Parallel()
 	for instances, n := range map[int]int{1: 30, 3: *eventUsers} {
 		inOffice(t, size{edges: 3, routers: 2, presence: instances}, n, func(o *office) {
 			for range instances {
@@ -233,7 +232,6 @@ func during(d time.Duration, set func(bool)) {
 
 // Users come and go just before each fault.
 func TestEventsSurviveFaults(t *testing.T) {
-	t.Parallel()
 	for seed := range *eventSeeds {
 		random := rand.New(rand.NewPCG(seed, 0))
 		inOffice(t, size{edges: 3, routers: 2, presence: 1 + int((seed+1)%3), seed: seed}, 20, func(o *office) {
@@ -255,7 +253,6 @@ func TestEventsSurviveFaults(t *testing.T) {
 }
 
 func TestEventsWaitForTheBackendInOrder(t *testing.T) {
-	t.Parallel()
 	inOffice(t, size{edges: 2, routers: 1, presence: 2}, 10, func(o *office) {
 		o.down.Store(true)
 		for _, change := range []func(int){o.leave, o.arrive, o.leave, o.arrive} {
@@ -276,7 +273,6 @@ func TestEventsWaitForTheBackendInOrder(t *testing.T) {
 
 // No connection breaks when the machine of an edge stops.
 func TestEventsOfASilentEdge(t *testing.T) {
-	t.Parallel()
 	inOffice(t, size{edges: 1, routers: 1, presence: 1}, 10, func(o *office) {
 		o.network.unplug(o.edges[0].host, true)
 		defer o.network.unplug(o.edges[0].host, false)
@@ -288,7 +284,6 @@ func TestEventsOfASilentEdge(t *testing.T) {
 }
 
 func TestRestartsOfSingleProcessesCauseNoEvents(t *testing.T) {
-	t.Parallel()
 	inOffice(t, size{edges: 1, routers: 1, presence: 1, directory: true}, 10, func(o *office) {
 		o.restartEdge(o.edges[0])
 		o.checkAfter(15*time.Second, "a restart of the edge")
@@ -301,7 +296,6 @@ func TestRestartsOfSingleProcessesCauseNoEvents(t *testing.T) {
 }
 
 func TestPresenceRestartsDuringDrainsWithoutEvents(t *testing.T) {
-	t.Parallel()
 	inOffice(t, size{edges: 2, routers: 2, presence: 2}, 40, func(o *office) {
 		for wait := 1900 * time.Millisecond; wait < 2500*time.Millisecond; wait += 100 * time.Millisecond {
 			o.edges[0].cancel()
