@@ -70,12 +70,13 @@ func roomFor(allocated, liveBefore, live uint64) int {
 type burst struct {
 	total uint64 // bytes that the process had allocated at the last call
 	bytes uint64
-	pause int // intervals until the next burst may end
+	live  uint64 // at the end of the last burst
+	pause int    // intervals until the next burst may end
 }
 
 // ended reports whether the last interval was quiet, and follows a burst that allocated at
 // least the size of the live data. It does so at most once in quietIntervals, so that
-// periodic work keeps its memory.
+// periodic work keeps its memory, unless the live data has grown by half.
 func (b *burst) ended(total, live uint64) bool {
 	recent, enough := total-b.total, max(live, minBurst)
 	b.total, b.pause = total, max(b.pause-1, 0)
@@ -83,9 +84,9 @@ func (b *burst) ended(total, live uint64) bool {
 		b.bytes += recent
 		return false
 	}
-	if b.bytes < enough || b.pause > 0 {
+	if b.bytes < enough || b.pause > 0 && live < b.live*3/2 {
 		return false
 	}
-	b.bytes, b.pause = 0, quietIntervals
+	b.bytes, b.live, b.pause = 0, live, quietIntervals
 	return true
 }

@@ -35,6 +35,14 @@ func TestOnlyTheEndOfABurstCausesACollection(t *testing.T) {
 	}
 }
 
+func TestSmallBurstDoesNotDelayTheCollectionAfterAWaveOfConnects(t *testing.T) {
+	var b burst
+	got := []bool{b.ended(10<<20, 5<<20), b.ended(10<<20, 5<<20), b.ended(200<<20, 30<<20), b.ended(200<<20, 30<<20)}
+	if !slices.Equal(got, []bool{false, true, false, true}) {
+		t.Errorf("collections: %v", got)
+	}
+}
+
 func TestOnlyASmallSteadyHeapGetsMoreRoom(t *testing.T) {
 	for name, c := range map[string]struct {
 		allocated, before, live uint64 // megabytes
