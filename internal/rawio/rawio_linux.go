@@ -31,13 +31,3 @@ func Events(epoll int, buf []unix.EpollEvent) []unix.EpollEvent {
 	}
 	return buf[:n]
 }
-
-// SetOption sets an option of a socket.
-func SetOption(fd, level, name, value int) error {
-	v := int32(value)                                                                                                                                  //nolint:gosec // the kernel's interface
-	_, _, errno := unix.RawSyscall6(unix.SYS_SETSOCKOPT, uintptr(fd), uintptr(level), uintptr(name), uintptr(unsafe.Pointer(&v)), unsafe.Sizeof(v), 0) //nolint:gosec // likewise
-	if errno != 0 {
-		return errno
-	}
-	return nil
-}

@@ -5,18 +5,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/gofiber/fiber/v2/middleware/adaptor"
 )
-
-// prober is a TCP connection that can send keepalive probes.
-type prober interface {
-	SetKeepAliveConfig(net.KeepAliveConfig) error
-}
-
-const probeInterval = 15 * time.Second
 
 // fallback returns the handler for all requests outside the WebSocket paths.
 func (s *Server) fallback() fiber.Handler {
@@ -26,9 +18,9 @@ func (s *Server) fallback() fiber.Handler {
 	serve := adaptor.HTTPHandler(withExchange(s.opts.Fallback))
 	return func(c *fiber.Ctx) error {
 		g := acceptedConnOf(c)
-		if tcp, ok := g.raw.(prober); ok && g.handshake.Load() {
+		if tcp, ok := g.raw.(*net.TCPConn); ok && g.handshake.Load() {
 			// Unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls.
-			_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval}) // fails if the client has disconnected
+			_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // fails if the client has disconnected
 		}
 		s.served(g) // the request may be a long-poll, which is not a handshake in progress
 		x := &exchange{tls: g.tlsState()}

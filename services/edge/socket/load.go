@@ -77,8 +77,8 @@ func (s *Server) Connections() (now, limit int) {
 // connection. With TLS, the connection is closed without a response, because a response
 // needs a handshake first.
 func (s *Server) reject(conn net.Conn, why refused, err error) {
-	if isTCP(conn) && conn.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = conn.Write(fullResponse) // errors are ignored: the client has disconnected
+	if tcp, plain := conn.(*net.TCPConn); plain && tcp.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
+		_, _ = tcp.Write(fullResponse) // errors are ignored: the client has disconnected
 	}
 	s.rejectConn(conn, why, err)
 }

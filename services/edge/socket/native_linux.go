@@ -10,9 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/socket/internal/accept"
 	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -69,31 +67,9 @@ func newNative(s *Server) (*native, error) {
 	return n, nil
 }
 
-// nativeListener returns a listener whose connections are cheaper to adopt, if that is possible.
-func nativeListener(o Options) net.Listener {
-	tcp, ok := o.Listener.(*net.TCPListener)
-	if !ok || o.Engine != Auto {
-		return o.Listener
-	}
-	l, err := accept.New(tcp)
-	if err != nil {
-		o.Log.Warn("taking over the listener failed, connects need more CPU time", "error", err)
-		return tcp
-	}
-	return l
-}
-
-// isTCP reports whether a connection is a socket without further layers.
-func isTCP(conn net.Conn) bool {
-	switch conn.(type) {
-	case *net.TCPConn, *accept.Conn:
-		return true
-	}
-	return false
-}
-
-// adopt takes a connection over from the HTTP server and from Go's poller, which frees the memory
-// that both use for it.
+// adopt takes a connection over from the HTTP server and from Go's poller. It uses a
+// duplicate of the file descriptor, so that closing the original frees the memory that
+// the runtime uses for it.
 func (n *native) adopt(g *acceptedConn) error {
 	fd, err := detach(g.raw)
 	if err != nil {
@@ -141,15 +117,12 @@ func (c *nativeConn) open(h transport.Handler) {
 // detach closes the connection and returns a duplicate of its file descriptor, which
 // Go's poller does not manage.
 func detach(conn net.Conn) (int, error) {
-	if own, ok := conn.(*accept.Conn); ok {
-		return own.Detach()
-	}
-	tcp, ok := conn.(*net.TCPConn) // from a listener that wraps a TCP listener
+	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return 0, fmt.Errorf("detach %T: not TCP", conn)
 	}
 	raw, err := tcp.SyscallConn()
-	if err = errors.Join(err, tcp.SetKeepAlive(false)); err != nil { // the idle timeout detects dead clients
+	if err != nil {
 		return 0, fmt.Errorf("detach: %w", err)
 	}
 	fd, dup := -1, error(nil)
@@ -166,15 +139,18 @@ func detach(conn net.Conn) (int, error) {
 }
 
 // tune limits how much data the kernel buffers for a client that does not read, and for
-// how long. Without SO_SNDBUF, the buffer can grow to megabytes.
+// how long. Without SO_SNDBUF, the buffer can grow to megabytes. Go's keepalive probes
+// are turned off, because the idle timeout already detects dead clients.
 func (n *native) tune(fd int, idle time.Duration) error {
-	timeout := rawio.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
+	timeout := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
 	if errors.Is(timeout, unix.ENOPROTOOPT) || errors.Is(timeout, unix.EOPNOTSUPP) {
 		timeout = nil // Multipath TCP lacks the option; the idle timeout still applies
 	}
 	return errors.Join(
 		os.NewSyscallError("set SO_SNDBUF",
-			rawio.SetOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer))),
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer))),
+		os.NewSyscallError("set SO_KEEPALIVE",
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)),
 		os.NewSyscallError("set TCP_USER_TIMEOUT", timeout),
 	)
 }

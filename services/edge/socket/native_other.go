@@ -2,10 +2,7 @@
 
 package socket
 
-import (
-	"errors"
-	"net"
-)
+import "errors"
 
 // native is not available on this system.
 type native struct{ portable }
@@ -15,10 +12,3 @@ func newNative(*Server) (*native, error) {
 }
 
 func (*native) adopt(*acceptedConn) error { return nil }
-
-func nativeListener(o Options) net.Listener { return o.Listener }
-
-func isTCP(conn net.Conn) bool {
-	_, ok := conn.(*net.TCPConn)
-	return ok
-}

@@ -67,7 +67,6 @@ type engine interface {
 // New returns a server. It starts with [Server.Run].
 func New(opts Options) *Server {
 	opts = opts.withDefaults()
-	opts.Listener = nativeListener(opts)
 	s := &Server{
 		opts:     opts,
 		start:    time.Now(),

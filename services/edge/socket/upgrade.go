@@ -148,7 +148,7 @@ func drainEarly(conn net.Conn) []byte {
 
 // nativeFor returns the epoll engine if it supports the connection, and otherwise nil.
 func (s *Server) nativeFor(g *acceptedConn) *native {
-	if !isTCP(g.raw) || s.opts.Engine != Auto {
+	if _, tcp := g.raw.(*net.TCPConn); !tcp || s.opts.Engine != Auto {
 		return nil
 	}
 	e, err := s.native()
