@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,7 @@ func TestFullEdges(t *testing.T) {
 	victim := f.edges[0]
 	victim.Kill(t)
 	killed := time.Now()
+	process.Eventually(t, time.Minute, "its clients have noticed", func() bool { return c.atFirstEdge.Load() == 0 })
 	c.await(t, s.clients)
 	t.Logf("%d edges of %d descriptors, %d clients: all joined again %s after an edge was killed; %s",
 		s.edges, s.descriptors, s.clients, time.Since(killed).Round(time.Millisecond), c.rejections())
@@ -107,6 +109,8 @@ type clientGroup struct {
 	edges   []*edge
 	running sync.WaitGroup
 
+	atFirstEdge atomic.Int64 // open sockets
+
 	// mu guards the fields below.
 	mu      sync.Mutex
 	members int
@@ -149,12 +153,16 @@ func (c *clientGroup) live(ctx context.Context, at int) {
 			continue
 		}
 		tries = 0
-		c.stay(ctx, conn)
+		c.stay(ctx, conn, at%len(c.edges))
 	}
 }
 
 // stay joins a channel and returns when the connection has ended.
-func (c *clientGroup) stay(ctx context.Context, conn *wsclient.Conn) {
+func (c *clientGroup) stay(ctx context.Context, conn *wsclient.Conn, edge int) {
+	if edge == 0 {
+		c.atFirstEdge.Add(1)
+		defer c.atFirstEdge.Add(-1)
+	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer conn.Close()
 	if conn.Text(`["1","1","room:full","phx_join",{}]`) != nil {
