@@ -146,18 +146,14 @@ func List(lines []string) func(yield func(string) bool) {
 // Phoenix's connect_info, so cookies are excluded. Secret headers of long-poll are
 // excluded, too; the token is in [Request.AuthToken].
 func Visible(name string) bool {
-	name = http.CanonicalHeaderKey(name) // most names have this form, and need no copy
+	name = strings.ToLower(name)
 	switch name {
-	case "Origin", "User-Agent", "Traceparent", "Tracestate":
+	case "origin", "user-agent", "traceparent", "tracestate":
 		return true
-	case "X-Phoenix-Authtoken", "X-Phoenix-Longpoll-Token":
+	case "x-phoenix-authtoken", "x-phoenix-longpoll-token":
 		return false
 	}
-	return hasPrefix(name, "x-") || hasPrefix(name, "sec-websocket-")
-}
-
-func hasPrefix(name, prefix string) bool {
-	return strings.EqualFold(name[:min(len(name), len(prefix))], prefix)
+	return strings.HasPrefix(name, "x-") || strings.HasPrefix(name, "sec-websocket-")
 }
 
 // VisibleHeader returns a copy of the headers that handlers may receive. Values are
@@ -173,9 +169,8 @@ func VisibleHeader(h http.Header) http.Header {
 			visible.Add(name, strings.ToValidUTF8(v, "\ufffd"))
 		}
 	}
-	const protocol = "Sec-Websocket-Protocol" // canonical
-	offered := visible.Values(protocol)
-	visible.Del(protocol)
+	offered := visible.Values("Sec-WebSocket-Protocol")
+	visible.Del("Sec-WebSocket-Protocol")
 	var rest []string
 	for p := range List(offered) {
 		if !strings.HasPrefix(p, tokenPrefix) {
@@ -183,7 +178,7 @@ func VisibleHeader(h http.Header) http.Header {
 		}
 	}
 	if len(rest) > 0 {
-		visible.Set(protocol, strings.Join(rest, ", "))
+		visible.Set("Sec-WebSocket-Protocol", strings.Join(rest, ", "))
 	}
 	return visible
 }

@@ -240,7 +240,7 @@ func (s *Server) receive(conn net.Conn) {
 //
 //go:noinline
 func growStack() {
-	var frame [12 << 10]byte
+	var frame [6 << 10]byte
 	runtime.KeepAlive(&frame)
 }
 
