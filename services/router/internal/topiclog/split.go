@@ -24,6 +24,9 @@ type absence struct {
 
 // reassign follows a change of the view.
 func (s *split) reassign() {
+	if s.c.Store != nil { // both sides of a split append to the same logs
+		return
+	}
 	o := s.c.Owners
 	s.report(func(m ring.Member) bool { return slices.Contains(o.Ring.Members(), m) })
 	for _, m := range o.Before.Members() {
@@ -42,7 +45,7 @@ func (s *split) connected(id string) {
 // appended records a message of a log.
 func (s *split) appended(group int, topic string) {
 	for _, a := range s.absent {
-		if s.c.Store == nil && len(a.topics[group]) < maxBypassed {
+		if len(a.topics[group]) < maxBypassed {
 			set(&a.topics[group], topic, struct{}{})
 		}
 	}
