@@ -37,7 +37,7 @@ func (c *Common) check(p *conf.Problems) {
 	for _, edge := range c.Edge {
 		p.Check(!strings.Contains(edge, "://"), "edge: give HOST:PORT of an edge without TLS instead of a URL; skein verify accepts URLs")
 	}
-	p.Check(len(c.Path) > 0 && c.Path[0] == '/', "path: %q does not begin with /", c.Path)
+	p.Check(len(c.Path) > 0 && c.Path[0] == '/', "path: does not begin with /") // it can contain a token
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
 	p.Check(c.Cooldown >= 0, "cooldown: must not be negative, got %s", c.Cooldown)
 	if _, err := parsePids(c.Pids); err != nil {
