@@ -23,10 +23,11 @@ func transfer(call uintptr, fd int, p []byte) (int, error) {
 	}
 }
 
-// Events returns the events that an epoll instance has now, in the array of buf.
+// Events returns the events that an epoll instance has now, in the array of buf. Without a
+// timeout, the call fails only for invalid arguments.
 func Events(epoll int, buf []unix.EpollEvent) []unix.EpollEvent {
 	n, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(epoll), uintptr(unsafe.Pointer(unsafe.SliceData(buf))), uintptr(cap(buf)), 0, 0, 0) //nolint:gosec // likewise
-	if errno != 0 {                                                                                                                                   // a call without a timeout fails only for invalid arguments
+	if errno != 0 {
 		n = 0
 	}
 	return buf[:n]
