@@ -89,7 +89,9 @@ func (g *Authorizer) Admit(ctx context.Context, r *handshake.Request) (session.C
 	switch {
 	case v.outcome == admitted:
 		g.deps.Refusals.admitted(r.Remote.Addr())
-		g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", userOf(client)))
+		if g.deps.Log.Enabled(ctx, slog.LevelDebug) {
+			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", userOf(client)))
+		}
 		return client, handshake.Refusal{}
 	case ctx.Err() == nil:
 		v.refusal.After = g.deps.Refusals.refused(r.Remote.Addr(), time.Now())

@@ -146,14 +146,12 @@ func List(lines []string) func(yield func(string) bool) {
 // Phoenix's connect_info, so cookies are excluded. Secret headers of long-poll are
 // excluded, too; the token is in [Request.AuthToken].
 func Visible(name string) bool {
-	name = strings.ToLower(name)
-	switch name {
-	case "origin", "user-agent", "traceparent", "tracestate":
-		return true
-	case "x-phoenix-authtoken", "x-phoenix-longpoll-token":
-		return false
+	is := func(lower string) bool { return len(name) == len(lower) && strings.EqualFold(name, lower) }
+	begins := func(lower string) bool { return strings.EqualFold(name[:min(len(name), len(lower))], lower) }
+	if begins("x-") {
+		return !strings.EqualFold(name, "x-phoenix-authtoken") && !strings.EqualFold(name, "x-phoenix-longpoll-token")
 	}
-	return strings.HasPrefix(name, "x-") || strings.HasPrefix(name, "sec-websocket-")
+	return begins("sec-websocket-") || is("origin") || is("user-agent") || is("traceparent") || is("tracestate")
 }
 
 // VisibleHeader returns a copy of the headers that handlers may receive. Values are
@@ -166,11 +164,12 @@ func VisibleHeader(h http.Header) http.Header {
 		}
 		name = http.CanonicalHeaderKey(strings.ToValidUTF8(name, ""))
 		for _, v := range values {
-			visible.Add(name, strings.ToValidUTF8(v, "\ufffd"))
+			visible[name] = append(visible[name], strings.ToValidUTF8(v, "\ufffd"))
 		}
 	}
-	offered := visible.Values("Sec-WebSocket-Protocol")
-	visible.Del("Sec-WebSocket-Protocol")
+	const protocol = "Sec-Websocket-Protocol" // in the canonical form
+	offered := visible[protocol]
+	delete(visible, protocol)
 	var rest []string
 	for p := range List(offered) {
 		if !strings.HasPrefix(p, tokenPrefix) {
@@ -178,7 +177,7 @@ func VisibleHeader(h http.Header) http.Header {
 		}
 	}
 	if len(rest) > 0 {
-		visible.Set("Sec-WebSocket-Protocol", strings.Join(rest, ", "))
+		visible.Set(protocol, strings.Join(rest, ", "))
 	}
 	return visible
 }

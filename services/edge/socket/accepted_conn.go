@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 )
@@ -15,30 +16,58 @@ import (
 type acceptedConn struct {
 	net.Conn // tls, or else raw
 
-	raw     net.Conn      // as the listener returned it
-	tls     *tlsconn.Conn // nil without [Options.TLS]
-	remote  net.Addr      // address of the client from the PROXY protocol header; nil without one
-	unread  []byte        // received, but not yet read; owned by the reader
-	upgrade *upgrade      // set by [Server.checkUpgrade], read by the engine
-	busy    atomic.Bool   // a request is in progress
-	done    chan struct{} // closed by finish
-	finish  func()        // called after the handover to an engine, and when the connection is closed
-	adopted bool          // an engine owns the connection; written before finish is called
-	closed  atomic.Bool   // Close was called, so no engine takes the connection over
+	raw      net.Conn       // as the listener returned it
+	tls      *tlsconn.Conn  // nil without [Options.TLS]
+	remote   net.Addr       // address of the client from the PROXY protocol header; nil without one
+	unread   []byte         // received, but not yet read; owned by the reader
+	upgrade  *upgrade       // set by [Server.checkUpgrade], read by the engine
+	busy     atomic.Bool    // a request is in progress
+	ended    sync.WaitGroup // until finish is called
+	once     sync.Once
+	upgraded bool // the HTTP server has released the connection; written before finish is called
+	adopted  bool // an engine owns the connection
 
 	surplus   bool        // accepted above the budget: the client gets a response, but no socket
 	handshake atomic.Bool // counted in load.handshakes
 }
 
+// loopConn is a connection that waits in a loop of the epoll engine.
+type loopConn interface {
+	OnInput(timeout time.Duration, start func())
+	KeepAlive() error
+}
+
+// isTCP reports whether nothing is between g and its TCP connection, except [Options.TLS].
+func (g *acceptedConn) isTCP() bool {
+	switch g.raw.(type) {
+	case loopConn, *net.TCPConn:
+		return true
+	}
+	return false
+}
+
+// keepAlive turns TCP's probes on. It ignores errors, because the client has then disconnected.
+func (g *acceptedConn) keepAlive() {
+	switch conn := g.raw.(type) {
+	case loopConn:
+		_ = conn.KeepAlive()
+	case *net.TCPConn:
+		_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true})
+	}
+}
+
 func newAcceptedConn(conn net.Conn, config *tls.Config) *acceptedConn {
-	done := make(chan struct{})
-	g := &acceptedConn{Conn: conn, raw: conn, done: done, finish: sync.OnceFunc(func() { close(done) })}
+	g := &acceptedConn{Conn: conn, raw: conn}
+	g.ended.Add(1)
 	if config != nil {
 		g.tls = tlsconn.Server(conn, config)
 		g.Conn = g.tls
 	}
 	return g
 }
+
+// finish is called after an upgrade, and when the connection is closed.
+func (g *acceptedConn) finish() { g.once.Do(g.ended.Done) }
 
 // RemoteAddr returns the address of the client.
 func (g *acceptedConn) RemoteAddr() net.Addr {
@@ -73,13 +102,12 @@ func (g *acceptedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Close closes the connection. It does nothing after the handover to an engine, because
+// Close closes the connection. It does nothing after an upgrade, because
 // the HTTP server closes every connection that it handed over.
 func (g *acceptedConn) Close() error {
-	if g.adopted {
+	if g.upgraded {
 		return nil
 	}
-	g.closed.Store(true)
 	defer g.finish() // the fallback handler may have taken the connection over
 	return g.Conn.Close()
 }

@@ -19,7 +19,8 @@
 //
 // # Engines
 //
-// On Linux, TCP sockets use the epoll engine after their handshake. One epoll loop
+// On Linux, TCP connections belong to an epoll loop from their start, and get a goroutine for
+// their HTTP requests when they have sent something. After a WebSocket handshake, the loop
 // reads many sockets into one buffer, and a flusher writes all queued frames of a socket
 // in one system call. An idle socket needs no goroutine and no buffer. The portable engine
 // serves all other connections: those of other operating systems and other listeners. It

@@ -38,11 +38,6 @@ func newEpoll() (*epoll, error) {
 	return e, nil
 }
 
-func (e *epoll) add(fd int, events uint32) error {
-	event := unix.EpollEvent{Events: events, Fd: int32(fd)} //nolint:gosec // a descriptor
-	return os.NewSyscallError("epoll_ctl", unix.EpollCtl(e.fd, unix.EPOLL_CTL_ADD, fd, &event))
-}
-
 // serve passes events to handle until the deadline or an interruption. It also returns if handle
 // has further work or more events wait, after other goroutines have had their turn.
 func (e *epoll) serve(handle func([]unix.EpollEvent) (more bool)) {

@@ -3,7 +3,6 @@ package socket
 import (
 	"crypto/tls"
 	"io"
-	"net"
 	"net/http"
 
 	"github.com/gofiber/fiber/v2"
@@ -18,9 +17,8 @@ func (s *Server) fallback() fiber.Handler {
 	serve := adaptor.HTTPHandler(withExchange(s.opts.Fallback))
 	return func(c *fiber.Ctx) error {
 		g := acceptedConnOf(c)
-		if tcp, ok := g.raw.(*net.TCPConn); ok && g.handshake.Load() {
-			// Unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls.
-			_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // fails if the client has disconnected
+		if g.handshake.Load() {
+			g.keepAlive() // unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls
 		}
 		s.served(g) // the request may be a long-poll, which is not a handshake in progress
 		x := &exchange{tls: g.tlsState()}

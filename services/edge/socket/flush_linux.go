@@ -221,6 +221,10 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	case full && !c.writable: // otherwise the event has already arrived, during the write
 		f.tally.stalls++
 		c.blocked = true
+		if !c.stalled {
+			c.stalled = true
+			c.watch()
+		}
 	case err != nil && !full && !errors.Is(err, unix.EINTR):
 		c.broken = true
 		c.nudge()

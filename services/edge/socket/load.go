@@ -3,7 +3,6 @@ package socket
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -76,11 +75,11 @@ func (s *Server) Connections() (now, limit int) {
 // write does not block, because the response fits into the empty send buffer of a new
 // connection. With TLS, the connection is closed without a response, because a response
 // needs a handshake first.
-func (s *Server) reject(conn net.Conn, why refused, err error) {
-	if tcp, plain := conn.(*net.TCPConn); plain && tcp.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
-		_, _ = tcp.Write(fullResponse) // errors are ignored: the client has disconnected
+func (s *Server) reject(g *acceptedConn, why refused, err error) {
+	if g.tls == nil && g.isTCP() && g.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
+		_, _ = g.Write(fullResponse) // errors are ignored: the client has disconnected
 	}
-	s.rejectConn(conn, why, err)
+	s.rejectConn(g.Conn, why, err)
 }
 
 // fullResponse is [Full] as an HTTP/1.1 response.

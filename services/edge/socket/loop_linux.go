@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/socket/internal/accept"
 )
 
 const (
@@ -17,17 +18,13 @@ const (
 	maxEvents  = 256      // per system call
 )
 
-// interest is edge-triggered, so no system call is necessary when a client pauses or
-// its send buffer is full. EPOLLOUT is cheap, because the kernel reports it only after
-// a write found the send buffer full.
-const interest = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
-
 // loop waits for events of many sockets and reads from them.
 type loop struct {
 	// Static after construction.
-	server  *Server
-	flusher *flusher
-	epoll   *epoll
+	server   *Server
+	flusher  *flusher
+	epoll    *epoll
+	requests *accept.Poller // has the listener, and the connections that are no WebSockets
 
 	stopping atomic.Bool
 
@@ -57,7 +54,7 @@ func newLoop(s *Server) (*loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &loop{server: s, flusher: newFlusher(s), epoll: e, buf: make([]byte, readBuffer)}, nil
+	return &loop{server: s, flusher: newFlusher(s), epoll: e, requests: accept.NewPoller(e.fd), buf: make([]byte, readBuffer)}, nil
 }
 
 func (l *loop) release() {
@@ -107,6 +104,8 @@ func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 	for i, c := range conns {
 		if c != nil {
 			l.event(c, events[i].Events)
+		} else {
+			l.requests.Notify(events[i])
 		}
 	}
 	clear(conns)
@@ -132,7 +131,7 @@ func (l *loop) scanInterval() time.Duration {
 
 // event handles the epoll events of a connection.
 func (l *loop) event(c *nativeConn, mask uint32) {
-	const ends = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR
+	const ends = accept.Ends
 	c.mu.Lock()
 	room := false
 	if mask&(unix.EPOLLOUT|ends) != 0 {

@@ -2,15 +2,17 @@ package socket
 
 import (
 	"errors"
-	"fmt"
+	"math/rand/v2"
 	"net"
-	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/socket/internal/accept"
 	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -34,14 +36,15 @@ type nativeConn struct {
 	fd   int32
 
 	// Owned by the loop.
+	inputDone bool // further data from the client is dropped
+	hangup    bool // the client has closed its side; read until the end
 	decoder   wsframe.Decoder
 	unparsed  []byte // received, but not parsed yet because of a pause or the handshake
-	inputDone bool   // further data from the client is dropped
-	hangup    bool   // the client has closed its side; read until the end
 
 	// Guarded by Conn.mu.
 	ready         bool // the handler exists
 	writing       bool // the flusher uses fd without the lock, so only the flusher may close it
+	stalled       bool // the send buffer has been full, so epoll also reports EPOLLOUT
 	blocked       bool // the send buffer is full; the loop waits for EPOLLOUT
 	writable      bool // EPOLLOUT arrived during a write
 	broken        bool // a write failed, or the server aborted the connection
@@ -67,11 +70,24 @@ func newNative(s *Server) (*native, error) {
 	return n, nil
 }
 
-// adopt takes a connection over from the HTTP server and from Go's poller. It uses a
-// duplicate of the file descriptor, so that closing the original frees the memory that
-// the runtime uses for it.
+// listen returns a listener whose connections wait in the loops.
+func (n *native) listen(tcp *net.TCPListener) (net.Listener, error) {
+	var pollers []*accept.Poller
+	for _, l := range n.loops {
+		pollers = append(pollers, l.requests)
+	}
+	return accept.Listen(tcp, pollers...)
+}
+
+// take moves a connection of another listener into a loop.
+func (n *native) take(tcp *net.TCPConn) (net.Conn, error) {
+	return n.loops[rand.IntN(len(n.loops))].requests.Take(tcp) //nolint:gosec // only spreads the load
+}
+
+// adopt takes a connection over from the HTTP server. It stays in its loop.
 func (n *native) adopt(g *acceptedConn) error {
-	fd, err := detach(g.raw)
+	raw, _ := g.raw.(*accept.Conn)
+	fd, err := raw.Detach()
 	if err != nil {
 		return err
 	}
@@ -79,9 +95,8 @@ func (n *native) adopt(g *acceptedConn) error {
 	if err := n.tune(fd, up.mount.IdleTimeout); err != nil {
 		return errors.Join(err, unix.Close(fd))
 	}
-	i := int(up.request.Connection % uint64(len(n.loops))) //nolint:gosec // a remainder
 	c := &nativeConn{
-		loop:     n.loops[i],
+		loop:     n.loops[slices.IndexFunc(n.loops, func(l *loop) bool { return l.requests == raw.Poller() })],
 		tls:      g.tls,
 		fd:       int32(fd), //nolint:gosec // a descriptor
 		unparsed: g.unread,
@@ -97,62 +112,40 @@ func (n *native) adopt(g *acceptedConn) error {
 	return nil
 }
 
-// open registers the connection with epoll. The first event follows immediately,
-// because the socket is writable, and also covers data that arrived before. mu prevents
-// the loop from closing the connection before its file descriptor is registered.
+// open lets the loop read the connection. mu prevents the loop from closing it meanwhile.
 func (c *nativeConn) open(h transport.Handler) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.handler, c.ready = h, true
 	c.parked = len(c.unparsed) > 0 || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
-	if err := c.loop.epoll.add(int(c.fd), interest); err != nil {
-		c.mount.server.opts.Log.Warn("starting a socket failed", "error", err)
-		c.broken = true
-	}
+	c.watch()
 	if c.parked || c.broken || c.phase != open {
 		c.nudge()
 	}
 }
 
-// detach closes the connection and returns a duplicate of its file descriptor, which
-// Go's poller does not manage.
-func detach(conn net.Conn) (int, error) {
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		return 0, fmt.Errorf("detach %T: not TCP", conn)
+// watch sets the events of the connection. epoll then reports those that already apply, such as
+// data that arrived before the handler existed. mu is held.
+func (c *nativeConn) watch() {
+	var events uint32 = accept.Reads
+	if c.stalled {
+		events = accept.ReadsAndWrites
 	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return 0, fmt.Errorf("detach: %w", err)
+	if err := rawio.Watch(c.loop.epoll.fd, unix.EPOLL_CTL_MOD, int(c.fd), events); err != nil {
+		c.mount.server.opts.Log.Warn("watching a socket failed", "error", err)
+		c.broken = true
+		c.nudge()
 	}
-	fd, dup := -1, error(nil)
-	err = raw.Control(func(old uintptr) {
-		fd, dup = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0)
-	})
-	if err = errors.Join(err, os.NewSyscallError("dup", dup)); err != nil {
-		return 0, err
-	}
-	if err := tcp.Close(); err != nil {
-		return 0, errors.Join(err, unix.Close(fd))
-	}
-	return fd, nil
 }
 
 // tune limits how much data the kernel buffers for a client that does not read, and for
-// how long. Without SO_SNDBUF, the buffer can grow to megabytes. Go's keepalive probes
-// are turned off, because the idle timeout already detects dead clients.
+// how long. Without SO_SNDBUF, the buffer can grow to megabytes.
 func (n *native) tune(fd int, idle time.Duration) error {
-	timeout := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
+	timeout := rawio.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
 	if errors.Is(timeout, unix.ENOPROTOOPT) || errors.Is(timeout, unix.EOPNOTSUPP) {
 		timeout = nil // Multipath TCP lacks the option; the idle timeout still applies
 	}
-	return errors.Join(
-		os.NewSyscallError("set SO_SNDBUF",
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer))),
-		os.NewSyscallError("set SO_KEEPALIVE",
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)),
-		os.NewSyscallError("set TCP_USER_TIMEOUT", timeout),
-	)
+	return errors.Join(rawio.SetOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer)), timeout)
 }
 
 func (n *native) each(yield func(*Conn) bool) {

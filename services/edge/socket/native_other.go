@@ -2,7 +2,10 @@
 
 package socket
 
-import "errors"
+import (
+	"errors"
+	"net"
+)
 
 // native is not available on this system.
 type native struct{ portable }
@@ -10,5 +13,9 @@ type native struct{ portable }
 func newNative(*Server) (*native, error) {
 	return nil, errors.New("the epoll engine needs Linux")
 }
+
+func (*native) listen(tcp *net.TCPListener) (net.Listener, error) { return tcp, nil }
+
+func (*native) take(tcp *net.TCPConn) (net.Conn, error) { return tcp, nil }
 
 func (*native) adopt(*acceptedConn) error { return nil }

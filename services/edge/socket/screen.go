@@ -8,11 +8,13 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/gofiber/fiber/v2"
+	"github.com/valyala/fasthttp"
 
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -197,10 +199,7 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 		}
 		params.Set(strings.Clone(name), strings.Clone(value))
 	}
-	all := http.Header{}
-	for name, value := range head.AllInOrder() { // All would parse the cookies, and drop some
-		all.Add(string(name), string(value))
-	}
+	all := headers(head)
 	header := handshake.VisibleHeader(all)
 	_, hasOrigin := header["Origin"]
 	return &handshake.Request{
@@ -214,6 +213,28 @@ func (s *Server) request(c *fiber.Ctx) (*handshake.Request, error) {
 		Header:     header,
 		AllHeaders: all,
 	}, nil
+}
+
+// headers copies all headers. Their names and values share one allocation.
+func headers(head *fasthttp.RequestHeader) http.Header {
+	const usual = 16 // of a browser
+	var text strings.Builder
+	text.Grow(len(head.RawHeaders()))
+	keep := func(b []byte) string {
+		text.Write(b)
+		return text.String()[text.Len()-len(b):]
+	}
+	all, values := http.Header{}, make([]string, 0, usual)
+	for name, value := range head.AllInOrder() { // All would parse the cookies, and drop some
+		values = append(values, keep(value))
+		key := http.CanonicalHeaderKey(keep(name))
+		if earlier := all[key]; earlier != nil {
+			all[key] = append(earlier, values[len(values)-1])
+		} else {
+			all[key] = slices.Clip(values[len(values)-1:])
+		}
+	}
+	return all
 }
 
 // normalise removes everything from the request that package websocket does not need.

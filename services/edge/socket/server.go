@@ -3,10 +3,8 @@ package socket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"net"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -41,13 +39,14 @@ type Server struct {
 	behind         atomic.Int32 // flushers that cannot keep up
 	load           load
 
-	unlisten func() error           // closes the listener; only the first call has an effect
-	native   func() (engine, error) // starts the epoll engine on first use
-	portable *portable
-	sockets  sync.WaitGroup // counts the connections of the engines
+	unlisten    func() error   // closes the listener; only the first call has an effect
+	epollEngine func() *native // starts it on first use
+	portable    *portable
+	sockets     sync.WaitGroup // counts the connections of the engines
 
 	// mu guards the fields below.
 	mu       sync.Mutex
+	listener net.Listener // [Options.Listener], or the one of the epoll engine that wraps it
 	accepted map[*acceptedConn]struct{}
 	serving  sync.WaitGroup // counts the accepted connections
 	engines  []engine
@@ -70,6 +69,7 @@ func New(opts Options) *Server {
 	s := &Server{
 		opts:     opts,
 		start:    time.Now(),
+		listener: opts.Listener,
 		accepted: map[*acceptedConn]struct{}{},
 	}
 	s.backlog = backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}
@@ -77,10 +77,10 @@ func New(opts Options) *Server {
 		m.MountConfig = m.withDefaults()
 		s.mounts = append(s.mounts, &mount{Mount: m, server: s})
 	}
-	s.unlisten = sync.OnceValue(func() error { return s.opts.Listener.Close() })
+	s.unlisten = sync.OnceValue(s.closeListener)
 	s.portable = newPortable(s)
 	s.engines = []engine{s.portable}
-	s.native = sync.OnceValues(s.startNative)
+	s.epollEngine = sync.OnceValue(s.startNative)
 	return s
 }
 
@@ -159,7 +159,8 @@ func (s *Server) Run(ctx context.Context) error {
 	defer end()
 	s.runCtx, s.http = runCtx, s.routes()
 	accepting := make(chan error, 1)
-	go func() { accepting <- s.accept(ctx) }()
+	listener := s.listen()
+	go func() { accepting <- s.accept(ctx, listener) }()
 	select {
 	case <-ctx.Done():
 		s.draining.Store(true)
@@ -175,73 +176,6 @@ func (s *Server) Run(ctx context.Context) error {
 	end()
 	s.drain()
 	return err
-}
-
-// accept starts one goroutine for each connection. It does not use the worker pool of
-// the HTTP server, because the idle workers run for another ten seconds after a stop.
-func (s *Server) accept(ctx context.Context) error {
-	pause := time.Duration(0)
-	for {
-		conn, err := s.opts.Listener.Accept()
-		switch {
-		case err == nil:
-			pause = 0
-			s.receive(conn)
-		case s.draining.Load() || s.listenerClosed.Load():
-			return nil
-		case errors.Is(err, net.ErrClosed):
-			return fmt.Errorf("accept: %w", err)
-		default: // an error of one client, or not enough file descriptors or memory
-			if pause == 0 {
-				s.opts.Log.Warn("accepting a connection failed, retrying", "error", err)
-			}
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
-		}
-	}
-}
-
-func (s *Server) receive(conn net.Conn) {
-	if len(s.opts.Balancers) > 0 && !s.opts.trusted(conn.RemoteAddr()) {
-		s.rejectConn(conn, refusedPeer, errNotTrusted)
-		return
-	}
-	g := newAcceptedConn(conn, s.opts.TLS)
-	if why, err := s.enter(g); err != nil {
-		s.reject(g.Conn, why, err)
-		return
-	}
-	s.mu.Lock()
-	s.accepted[g] = struct{}{}
-	s.mu.Unlock()
-	s.serving.Go(func() {
-		growStack()
-		if s.checkProxyHeader(g) {
-			_ = s.http.ServeConn(g) // errors are ignored: the client has disconnected or received an error response
-		}
-		if !g.closed.Load() {
-			<-g.done
-		}
-		s.mu.Lock()
-		delete(s.accepted, g)
-		s.mu.Unlock()
-		s.served(g)
-		if !g.adopted {
-			s.load.connections.Add(-1)
-		}
-	})
-}
-
-// growStack gives a new goroutine the stack that a handshake needs, while the stack is
-// almost empty. Otherwise the runtime copies it several times, with all its frames.
-//
-//go:noinline
-func growStack() {
-	var frame [6 << 10]byte
-	runtime.KeepAlive(&frame)
 }
 
 // drain ends all requests and sockets. [Server.draining] is already set.
@@ -299,17 +233,20 @@ func (s *Server) eachAccepted(do func(*acceptedConn)) {
 	}
 }
 
-// startNative starts the epoll engine. It is called for the first TCP connection.
-func (s *Server) startNative() (engine, error) {
+// startNative starts the epoll engine, or returns nil if it is not available or not wanted.
+func (s *Server) startNative() *native {
+	if s.opts.Engine != Auto {
+		return nil
+	}
 	e, err := newNative(s)
 	if err != nil {
 		s.opts.Log.Warn("starting the epoll engine failed, using the portable engine", "error", err)
-		return nil, err
+		return nil
 	}
 	s.mu.Lock()
 	s.engines = append(slices.Clip(s.engines), e)
 	s.mu.Unlock()
-	return e, nil
+	return e
 }
 
 // now returns the time since the server was created, in nanoseconds.

@@ -5,17 +5,12 @@ import (
 	"net"
 	"net/http"
 	"runtime/debug"
-	"sync"
 	"time"
 
 	"github.com/gofiber/contrib/websocket"
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
 )
-
-// packageBuffer is the size of the buffers of package websocket. It is small, because
-// the engines do not use the package to read and write.
-const packageBuffer = 128
 
 // writeTimeout is the timeout for responses to plain HTTP requests.
 const writeTimeout = 60 * time.Second
@@ -39,7 +34,7 @@ func (s *Server) routes() *fasthttp.Server {
 		StreamRequestBody:            true,
 		DisablePreParseMultipartForm: true,
 	})
-	upgrade := s.upgrader()
+	upgrade := upgrader()
 	app.Use(s.handleRequest)
 	for _, m := range s.mounts {
 		app.All(m.Path+suffix, s.screen(m), upgrade)
@@ -47,7 +42,7 @@ func (s *Server) routes() *fasthttp.Server {
 	app.Use(s.fallback())
 	app.Handler() // builds the routes
 	server := app.Server()
-	// The server gets its buffers back when adopt returns. Otherwise each handshake
+	// The server gets its buffers back after an upgrade. Otherwise each handshake
 	// would allocate new ones, because a streamed body keeps its reader.
 	server.KeepHijackedConns = false
 	server.ConnState = s.idle
@@ -87,46 +82,33 @@ func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 	}
 }
 
-func (s *Server) upgrader() fiber.Handler {
-	return websocket.New(s.adopt, websocket.Config{
+// upgrader returns the handler that responds to a checked upgrade. It replaces the function with which
+// package websocket would take the connection over, because the engines do not read and write with it.
+func upgrader() fiber.Handler {
+	respond := websocket.New(nil, websocket.Config{
 		Origins:           []string{"*"}, // already checked by [Server.screen]
 		EnableCompression: true,          // only if [Server.screen] keeps the offer
-		ReadBufferSize:    packageBuffer,
-		WriteBufferSize:   packageBuffer,
-		WriteBufferPool:   &sync.Pool{},
-		RecoverHandler: func(*websocket.Conn) {
-			if p := recover(); p != nil {
-				s.opts.Log.Error("upgrade panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
-			}
-		},
 	})
+	return func(c *fiber.Ctx) error {
+		if err := respond(c); err != nil {
+			return err
+		}
+		g := acceptedConnOf(c)
+		c.Context().Hijack(func(conn net.Conn) { // in a new goroutine, after the response was sent
+			g.unread, g.upgraded = drainEarly(conn), true
+			g.finish()
+		})
+		return nil
+	}
 }
 
-// adopt passes an upgraded connection to an engine, with the data that the HTTP server
-// has already read. It runs after the response was sent. After adopt returns, the HTTP
-// server reuses its buffers for other requests.
-func (s *Server) adopt(c *websocket.Conn) {
-	inner, ok := c.NetConn().(interface {
-		net.Conn
-		UnsafeConn() net.Conn
-	})
-	if !ok {
-		return
+// adopt passes an upgraded connection to an engine.
+func (s *Server) adopt(g *acceptedConn) {
+	if _, ok := g.raw.(loopConn); !ok {
+		s.portable.adopt(g)
+	} else if err := s.epollEngine().adopt(g); err != nil {
+		s.opts.Log.Warn("starting a socket failed", "error", err)
 	}
-	g, ok := inner.UnsafeConn().(*acceptedConn)
-	if !ok {
-		return
-	}
-	defer g.finish()
-	g.unread = drainEarly(inner)
-	if n := s.nativeFor(g); n != nil {
-		if err := n.adopt(g); err != nil {
-			s.opts.Log.Warn("starting a socket failed", "error", err)
-			_ = g.Conn.Close()
-		}
-		return
-	}
-	s.portable.adopt(g)
 }
 
 // drainEarly returns the data that the client sent right after its handshake and that
@@ -144,19 +126,6 @@ func drainEarly(conn net.Conn) []byte {
 			return early
 		}
 	}
-}
-
-// nativeFor returns the epoll engine if it supports the connection, and otherwise nil.
-func (s *Server) nativeFor(g *acceptedConn) *native {
-	if _, tcp := g.raw.(*net.TCPConn); !tcp || s.opts.Engine != Auto {
-		return nil
-	}
-	e, err := s.native()
-	if err != nil {
-		return nil
-	}
-	n, _ := e.(*native)
-	return n
 }
 
 // respondWithError sends only the status, because error texts may contain data from the

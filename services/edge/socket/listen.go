@@ -1,0 +1,116 @@
+package socket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"runtime"
+	"time"
+)
+
+// listen returns the listener for [Server.accept].
+func (s *Server) listen() net.Listener {
+	tcp, ok := s.opts.Listener.(*net.TCPListener)
+	if !ok || s.epollEngine() == nil {
+		return s.opts.Listener
+	}
+	listener, err := s.epollEngine().listen(tcp)
+	if err != nil {
+		return tcp // Accept reports a closed listener, and its connections meet any other cause again
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listener = listener
+	return listener
+}
+
+func (s *Server) closeListener() error {
+	s.mu.Lock()
+	listener := s.listener
+	s.mu.Unlock()
+	return listener.Close()
+}
+
+// accept starts one goroutine for each connection. It does not use the worker pool of
+// the HTTP server, because the idle workers run for another ten seconds after a stop.
+func (s *Server) accept(ctx context.Context, listener net.Listener) error {
+	pause := time.Duration(0)
+	for {
+		conn, err := listener.Accept()
+		if tcp, ok := conn.(*net.TCPConn); ok && err == nil && s.epollEngine() != nil {
+			conn, err = s.epollEngine().take(tcp)
+		}
+		switch {
+		case err == nil:
+			pause = 0
+			s.receive(conn)
+		case s.draining.Load() || s.listenerClosed.Load():
+			return nil
+		case errors.Is(err, net.ErrClosed):
+			return fmt.Errorf("accept: %w", err)
+		default: // an error of one client, or not enough file descriptors or memory
+			if pause == 0 {
+				s.opts.Log.Warn("accepting a connection failed, retrying", "error", err)
+			}
+			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// receive rejects a connection or serves it. In the epoll engine, its goroutine starts when the
+// client has sent something.
+func (s *Server) receive(conn net.Conn) {
+	if len(s.opts.Balancers) > 0 && !s.opts.trusted(conn.RemoteAddr()) {
+		s.rejectConn(conn, refusedPeer, errNotTrusted)
+		return
+	}
+	g := newAcceptedConn(conn, s.opts.TLS)
+	if why, err := s.enter(g); err != nil {
+		s.reject(g, why, err)
+		return
+	}
+	s.mu.Lock()
+	s.accepted[g] = struct{}{}
+	s.mu.Unlock()
+	s.serving.Add(1)
+	start := func() { go s.serve(g) }
+	if waiting, ok := conn.(loopConn); ok {
+		waiting.OnInput(s.opts.Limits.Handshake, start)
+	} else {
+		start()
+	}
+}
+
+// serve handles the requests of a connection until it is closed or an engine takes it over.
+func (s *Server) serve(g *acceptedConn) {
+	defer s.serving.Done()
+	growStack()
+	if s.checkProxyHeader(g) {
+		_ = s.http.ServeConn(g) // errors are ignored: the client has disconnected or received an error response
+	}
+	g.ended.Wait()
+	if g.upgraded {
+		s.adopt(g)
+	}
+	s.mu.Lock()
+	delete(s.accepted, g)
+	s.mu.Unlock()
+	s.served(g)
+	if !g.adopted {
+		s.load.connections.Add(-1)
+	}
+}
+
+// growStack gives a new goroutine the stack that a handshake needs, while the stack is
+// almost empty. Otherwise the runtime copies it several times, with all its frames.
+//
+//go:noinline
+func growStack() {
+	var frame [6 << 10]byte
+	runtime.KeepAlive(&frame)
+}
