@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -19,6 +20,14 @@ const (
 	elementBytes = 8
 	maxDepth     = 1000
 )
+
+// gRPC clears a whole buffer before it uses it again, and has no size between 32 KiB and 1 MiB. A
+// batch of 40 KB would cost as much as one of a megabyte, and would empty the CPU's cache.
+func init() { //nolint:gochecknoinits // gRPC allows no later time
+	if pool, err := mem.NewBinaryTieredBufferPool(8, 12, 14, 15, 16, 17, 18, 19, 20); err == nil { // fails only for sizes beyond the address space
+		experimental.SetDefaultBufferPool(pool)
+	}
+}
 
 // codec rejects requests that would need far more memory than their size. gRPC
 // reads a request before it checks the caller, and an empty element of a list
