@@ -44,6 +44,11 @@ type Message struct {
 // and stores only incomplete frames and messages, so that an idle decoder uses no memory.
 // The zero value is ready. Do not use a decoder after an error.
 type Decoder struct {
+	kept *progress // nil between messages
+}
+
+// progress is the received part of a frame and a message.
+type progress struct {
 	partial  []byte // a frame that is not complete yet
 	message  []byte // payload so far of a fragmented message
 	op       Opcode // of that message, Continuation if there is none
@@ -56,6 +61,22 @@ type Decoder struct {
 // Next is called again, or z is used again. z decompresses messages. It is nil if
 // compression was not negotiated; then compressed messages are an [Error].
 func (d *Decoder) Next(data []byte, limits Limits, z *Inflater) (m Message, rest []byte, ok bool, err error) {
+	if d.kept != nil {
+		if m, rest, ok, err = d.kept.next(data, limits, z); d.kept.idle() {
+			d.kept = nil
+		}
+		return m, rest, ok, err
+	}
+	var p progress
+	if m, rest, ok, err = p.next(data, limits, z); !p.idle() {
+		d.kept = new(p)
+	}
+	return m, rest, ok, err
+}
+
+func (d *progress) idle() bool { return len(d.partial) == 0 && d.op == Continuation }
+
+func (d *progress) next(data []byte, limits Limits, z *Inflater) (m Message, rest []byte, ok bool, err error) {
 	frame, rest, h, err := d.frame(data, limits, z != nil)
 	if err != nil || frame == nil {
 		return Message{}, nil, false, err
@@ -68,7 +89,7 @@ func (d *Decoder) Next(data []byte, limits Limits, z *Inflater) (m Message, rest
 
 // frame returns the next frame from the stored bytes and data. If it is incomplete, frame
 // stores data.
-func (d *Decoder) frame(data []byte, limits Limits, deflate bool) (frame, rest []byte, h header, err error) {
+func (d *progress) frame(data []byte, limits Limits, deflate bool) (frame, rest []byte, h header, err error) {
 	if len(d.partial) == 0 {
 		h, err = d.header(data, limits, deflate)
 		if err != nil {
@@ -108,7 +129,7 @@ const smallFrame = 4 << 10
 
 // keep appends data to the incomplete frame. A large buffer grows with the received data,
 // not with the length in the header.
-func (d *Decoder) keep(data []byte, h header) {
+func (d *progress) keep(data []byte, h header) {
 	need := len(d.partial) + len(data)
 	if need > cap(d.partial) {
 		size := max(need, 2*cap(d.partial), 16)
@@ -121,7 +142,7 @@ func (d *Decoder) keep(data []byte, h header) {
 }
 
 // accept processes a complete frame.
-func (d *Decoder) accept(h header, payload []byte, limits Limits, z *Inflater) (Message, error) {
+func (d *progress) accept(h header, payload []byte, limits Limits, z *Inflater) (Message, error) {
 	if h.op.IsControl() {
 		return Message{Op: h.op, Payload: payload}, nil
 	}
@@ -183,7 +204,7 @@ func headerWant(b []byte) int {
 
 // header parses the header at the start of b. It returns an error as soon as the received
 // bytes violate the protocol or the limits.
-func (d *Decoder) header(b []byte, limits Limits, deflate bool) (header, error) {
+func (d *progress) header(b []byte, limits Limits, deflate bool) (header, error) {
 	if len(b) < 2 {
 		return header{}, nil
 	}
@@ -214,7 +235,7 @@ func (d *Decoder) header(b []byte, limits Limits, deflate bool) (header, error) 
 }
 
 // check checks the first two bytes of a frame.
-func (d *Decoder) check(h header, b []byte) error {
+func (d *progress) check(h header, b []byte) error {
 	reserved := b[0] & 0x70
 	if h.deflated {
 		reserved &^= rsv1
