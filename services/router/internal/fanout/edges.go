@@ -102,7 +102,7 @@ func NewEdges(o *ownership.Owners, p peers.Set) *Edges {
 // deliver sends b to the synced edges with interest in its topic, and floods the edges that
 // are not synced.
 func (es *Edges) deliver(group int, b *meshv1.Broadcast) (interests, floods, dropped int) {
-	for _, a := range es.Interests.groups[group][b.GetTopic()] {
+	for _, a := range es.Interests.groups[group].of(b.GetTopic()) {
 		if a.current() && a.edge.Synced {
 			interests++
 			dropped += a.edge.deliver(b)
@@ -184,7 +184,7 @@ func (es *Edges) LinkUp(id string) { es.peers.Send(id, &meshv1.PeerRequest{Edges
 // Reset deletes the interest entries of e, which begins to register its topics under a view.
 func (es *Edges) Reset(e *Edge, view uint64) {
 	if es.byID[e.Hello.GetId()] == e {
-		es.Interests.replace(e, &announcement{edge: e, view: view})
+		es.Interests.replace(e, newAnnouncement(e, view))
 	}
 }
 

@@ -62,7 +62,7 @@ func (h *HandOver) Step() (more bool) {
 		if o.Before.Owner(topic) != o.Self {
 			continue
 		}
-		for _, a := range list {
+		for _, a := range *list {
 			d := destination{a, o.Ring.Owner(topic)}
 			if p := h.parcels[d]; p != nil {
 				if p.topics = append(p.topics, topic); len(p.topics) == maxNames {

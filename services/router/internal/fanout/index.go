@@ -65,6 +65,13 @@ func (x *index[T]) remove(f Filter, v T) (last bool) {
 	return table[f.Name] == nil
 }
 
+// put sets a list of a map, which has no empty lists.
+func put[T any](m map[string][]T, key string, list []T) {
+	if m[key] = list; len(list) == 0 {
+		delete(m, key)
+	}
+}
+
 func (x *index[T]) count(f Filter, change int) {
 	if x.size += change; !f.Prefix {
 		return

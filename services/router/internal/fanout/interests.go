@@ -17,6 +17,13 @@ type announcement struct {
 	view     uint64 // for which the edge selected its topics
 	complete bool   // the edge has registered all of them
 	topics   atomic.Int64
+	alone    []*announcement // only itself; the entries of all topics that no other edge has
+}
+
+func newAnnouncement(e *Edge, view uint64) *announcement {
+	a := &announcement{edge: e, view: view}
+	a.alone = []*announcement{a}
+	return a
 }
 
 // current reports whether a is the latest announcement of its edge.
@@ -41,9 +48,37 @@ func (e *Edge) Advance(step *meshv1.Interest) {
 	}
 }
 
+// entries has the interest entries of a group by topic. Many topics belong to one user, and so
+// to one edge. They share their list, which saves a third of their memory.
+type entries map[string]*[]*announcement
+
+// of returns the entries of a topic, which the caller must not change.
+func (es entries) of(topic string) []*announcement {
+	if list := es[topic]; list != nil {
+		return *list
+	}
+	return nil
+}
+
+// edit replaces the entries of a topic by the result of change, which may modify its argument.
+func (es entries) edit(topic string, change func([]*announcement) []*announcement) {
+	own := es[topic]
+	if own == nil || len(*own) == 1 {
+		own = new(slices.Clone(es.of(topic)))
+	}
+	switch *own = change(*own); len(*own) {
+	case 0:
+		delete(es, topic)
+	case 1:
+		es[topic] = &(*own)[0].alone
+	default:
+		es[topic] = own
+	}
+}
+
 // Interests has the interest entries of all edges by group and topic.
 type Interests struct {
-	groups  [ring.Groups]map[string][]*announcement
+	groups  [ring.Groups]entries
 	unswept int // number of groups that may have outdated entries
 	cursor  int // the first of them
 }
@@ -55,10 +90,10 @@ func (in *Interests) Add(topic string, e *Edge) bool {
 		return false
 	}
 	if in.groups[g] == nil {
-		in.groups[g] = map[string][]*announcement{}
+		in.groups[g] = entries{}
 	}
-	if list := in.groups[g][topic]; !slices.Contains(list, a) {
-		in.groups[g][topic] = append(slices.DeleteFunc(list, outdated), a)
+	if !slices.Contains(in.groups[g].of(topic), a) {
+		in.groups[g].edit(topic, func(list []*announcement) []*announcement { return append(withoutOutdated(list), a) })
 		a.topics.Add(1)
 	}
 	return true
@@ -66,26 +101,21 @@ func (in *Interests) Add(topic string, e *Edge) bool {
 
 func outdated(a *announcement) bool { return !a.current() }
 
+func withoutOutdated(list []*announcement) []*announcement { return slices.DeleteFunc(list, outdated) }
+
 // Remove removes the interest of e in a topic.
 func (in *Interests) Remove(topic string, e *Edge) {
 	topics := in.groups[ring.Group(topic)]
-	if i := slices.Index(topics[topic], e.interests); i >= 0 {
+	if i := slices.Index(topics.of(topic), e.interests); i >= 0 {
 		e.interests.topics.Add(-1)
-		put(topics, topic, slices.Delete(topics[topic], i, i+1))
-	}
-}
-
-// put sets a list of a map, which has no empty lists.
-func put[T any](m map[string][]T, key string, list []T) {
-	if m[key] = list; len(list) == 0 {
-		delete(m, key)
+		topics.edit(topic, func(list []*announcement) []*announcement { return slices.Delete(list, i, i+1) })
 	}
 }
 
 // Of returns the edges with interest in a topic.
 func (in *Interests) Of(topic string) iter.Seq[*Edge] {
 	return func(yield func(*Edge) bool) {
-		for _, a := range in.groups[ring.Group(topic)][topic] {
+		for _, a := range in.groups[ring.Group(topic)].of(topic) {
 			if a.current() && !yield(a.edge) {
 				return
 			}
@@ -95,14 +125,14 @@ func (in *Interests) Of(topic string) iter.Seq[*Edge] {
 
 // Has reports whether any edge has interest in a topic.
 func (in *Interests) Has(topic string) bool {
-	return slices.ContainsFunc(in.groups[ring.Group(topic)][topic], (*announcement).current)
+	return slices.ContainsFunc(in.groups[ring.Group(topic)].of(topic), (*announcement).current)
 }
 
 // Topics returns the topics of a group in which an edge has interest. Edges that are away
 // count only with away.
 func (in *Interests) Topics(group int, away bool) (topics []string) {
 	for topic, list := range in.groups[group] {
-		if slices.ContainsFunc(list, func(a *announcement) bool { return a.current() && (away || !a.edge.Away) }) {
+		if slices.ContainsFunc(*list, func(a *announcement) bool { return a.current() && (away || !a.edge.Away) }) {
 			topics = append(topics, topic)
 		}
 	}
@@ -124,7 +154,9 @@ func (in *Interests) replace(e *Edge, next *announcement) {
 func (in *Interests) sweep() (more bool) {
 	for range min(in.unswept, 4) {
 		for topic, list := range in.groups[in.cursor] {
-			put(in.groups[in.cursor], topic, slices.DeleteFunc(list, outdated))
+			if slices.ContainsFunc(*list, outdated) {
+				in.groups[in.cursor].edit(topic, withoutOutdated)
+			}
 		}
 		in.cursor = (in.cursor + 1) % ring.Groups
 		in.unswept--

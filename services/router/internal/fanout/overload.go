@@ -12,7 +12,7 @@ type Limited interface {
 // So one slow edge cannot set the pace of a large fleet.
 func (es *Edges) Admits(group int, b *meshv1.Broadcast) bool {
 	edges, congested := 0, 0
-	for _, a := range es.Interests.groups[group][b.GetTopic()] {
+	for _, a := range es.Interests.groups[group].of(b.GetTopic()) {
 		if stream, ok := a.edge.Stream.(Limited); ok && a.current() && a.edge.Lost.IsZero() {
 			if edges++; !stream.Admits(b) {
 				congested++
