@@ -6,15 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Read reads from a descriptor that does not block.
-func Read(fd int, p []byte) (int, error) { return transfer(unix.SYS_READ, fd, p) }
+// Read reads from a socket that does not block.
+func Read(fd int, p []byte) (int, error) { return transfer(unix.SYS_RECVFROM, fd, p, 0) }
 
-// Write writes to a descriptor that does not block.
-func Write(fd int, p []byte) (int, error) { return transfer(unix.SYS_WRITE, fd, p) }
+// Write writes to a socket that does not block.
+func Write(fd int, p []byte) (int, error) { return transfer(unix.SYS_SENDTO, fd, p, unix.MSG_NOSIGNAL) }
 
-func transfer(call uintptr, fd int, p []byte) (int, error) {
+// transfer uses the calls for sockets, because read and write first pass the checks for files.
+func transfer(call uintptr, fd int, p []byte, flags uintptr) (int, error) {
 	for {
-		n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p))) //nolint:gosec // the kernel's interface
+		n, _, errno := unix.RawSyscall6(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), flags, 0, 0) //nolint:gosec // the kernel's interface
 		if errno == 0 {
 			return int(n), nil
 		} else if errno != unix.EINTR {

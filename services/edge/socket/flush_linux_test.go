@@ -1,14 +1,24 @@
 package socket
 
 import (
-	"os"
+	"net"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
 func TestSocketThatReceivesMoreThanOthersCatchesUp(t *testing.T) {
-	fastClient, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	sink, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sink.Close()
+	conn, err := net.Dial("udp", sink.LocalAddr().String()) // its send buffer is never full
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fastClient, err := conn.(*net.UDPConn).File()
 	if err != nil {
 		t.Fatal(err)
 	}
