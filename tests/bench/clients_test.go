@@ -24,11 +24,30 @@ type population struct {
 	Edges          []string
 	First, Sockets int           // the sockets are numbered from First
 	PerTopic       int           // sockets that join the same topics
+	Span           int           // edges that share the sockets of a topic; 0 for all
 	Joins          int           // of each socket
 	Concurrency    int           // of handshakes and joins
 	Spread         time.Duration // of the first connects
 	Secret         string
 	TLS            bool
+}
+
+// firstEdge returns the index of the edge to which a client connects first.
+func (p population) firstEdge(id int) int {
+	if p.Span > 0 {
+		id = id/p.PerTopic*p.Span + id%p.Span
+	}
+	return id % len(p.Edges)
+}
+
+// socketsOf returns the number of clients that connect to an edge first.
+func (p population) socketsOf(edge int) (n int) {
+	for id := range p.Sockets {
+		if p.firstEdge(id) == edge {
+			n++
+		}
+	}
+	return n
 }
 
 // counts is what clients have experienced.
@@ -77,7 +96,7 @@ func (c *clients) count(change func(*counts)) {
 // run keeps one client connected. The clients of a failed edge spread over all edges.
 func (c *clients) run(id int) {
 	for attempt := range 100 {
-		edge := id
+		edge := c.firstEdge(id)
 		if attempt > 0 {
 			edge = id/len(c.Edges) + attempt
 		}

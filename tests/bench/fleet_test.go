@@ -24,27 +24,34 @@ const (
 	socketsPerEdge = 8000
 )
 
+// TestFleet compares a large fleet with a small one. On one machine, the large one also has ten times
+// the processes and kernel memory on the same cores. The control has these too, but each of its
+// topics is on as few edges as in the small fleet. So it shows the growth that the machine causes.
 func TestFleet(t *testing.T) {
-	var columns []column
-	for _, sockets := range []int{*largeFleet, smallFleet} {
-		c := column{name: fmt.Sprint(sockets, " sockets")}
-		t.Run(fmt.Sprint(sockets), func(t *testing.T) { c.runs = append(c.runs, fleet(t, sockets)) })
-		columns = append(columns, c)
+	measure := func(name string, sockets, span int) column {
+		c := column{name: name}
+		t.Run(name, func(t *testing.T) { c.runs = append(c.runs, fleet(t, sockets, span)) })
+		return c
 	}
-	printHead(columns)
-	printRows("fleet", columns)
+	large := measure(fmt.Sprint(*largeFleet, " sockets"), *largeFleet, 0)
+	small := measure(fmt.Sprint(smallFleet, " sockets"), smallFleet, 0)
+	control := measure("control", *largeFleet, smallFleet/socketsPerEdge)
+	for _, other := range []column{small, control} {
+		printHead([]column{large, other})
+		printRows("fleet", []column{large, other})
+	}
 }
 
 // fleet connects clients, broadcasts, and kills
 // an edge and a router. After each failure, a broadcast must reach every client.
-func fleet(t *testing.T, sockets int) []figure {
+func fleet(t *testing.T, sockets, span int) []figure {
 	const rounds = 3
 	edges := max(2, sockets/socketsPerEdge)
 	s := skein(t).start(t, setup{edges: edges, routers: 3, flags: []string{"--idle-timeout", "1h"}})
 	call := overGRPC(t, s)
 	var a *audience
 	join := s.measure(t, sockets, func() {
-		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: *subscribers, Joins: 1, Concurrency: 64, Spread: *spread})
+		a = connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: *subscribers, Span: span, Joins: 1, Concurrency: 64, Spread: *spread})
 		<-time.After(quietTime)
 	})
 	delivery := s.measure(t, rounds*sockets, func() {
@@ -57,7 +64,7 @@ func fleet(t *testing.T, sockets int) []figure {
 	edgeLost := seconds(func() {
 		s.edges[0].Kill(t)
 		a.await(t, "the clients of the edge have joined again", func(n counts) bool {
-			return n.Interrupted >= before.Interrupted+sockets/edges && a.complete(n)
+			return n.Interrupted >= before.Interrupted+a.socketsOf(0) && a.complete(n)
 		})
 	})
 	a.broadcast(t, 1, call)
@@ -74,7 +81,7 @@ func fleet(t *testing.T, sockets int) []figure {
 	return []figure{
 		{"edges", float64(edges), target{}},
 		{"CPU per connect and join, us", join.micros, atMost(1.3)},
-		{"memory per socket, KB", join.kilobytes, atMost(1.3)},
+		{"memory per socket, KB", join.ownKilobytes, atMost(1.3)},
 		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
 		{"killed edge: all joined again, s", edgeLost, target{}},
 		{"killed router: all topics deliver, s", routerLost, target{}},

@@ -93,29 +93,33 @@ func (s *server) pids() (list []string) {
 }
 
 // cost is what all processes of a server need for one operation.
-type cost struct{ micros, kilobytes, perSecond float64 }
+type cost struct {
+	micros, kilobytes, perSecond float64
+	ownKilobytes                 float64 // without the pages of the program, which the kernel can drop in a long run
+}
 
 // measure returns the cost of work, which consists of a number of operations.
 func (s *server) measure(t *testing.T, operations int, work func()) cost {
 	t.Helper()
-	cpu, rss := s.usage(t)
+	cpu, rss, own := s.usage(t)
 	took := seconds(work)
-	cpuAfter, rssAfter := s.usage(t)
+	cpuAfter, rssAfter, ownAfter := s.usage(t)
 	n := float64(operations)
-	return cost{(cpuAfter - cpu) * 1e6 / n, (rssAfter - rss) / 1e3 / n, n / took}
+	return cost{(cpuAfter - cpu) * 1e6 / n, (rssAfter - rss) / 1e3 / n, n / took, (ownAfter - own) / 1e3 / n}
 }
 
-func (s *server) usage(t *testing.T) (cpuSeconds, rssBytes float64) {
+func (s *server) usage(t *testing.T) (cpuSeconds, rssBytes, ownBytes float64) {
 	t.Helper()
 	for _, p := range slices.Concat(s.edges, s.routers) {
 		running := &ps.Process{Pid: int32(p.Cmd.Process.Pid)}
 		times, err := running.Times()
 		check(t, err)
-		memory, err := running.MemoryInfo()
+		memory, err := running.MemoryInfoEx()
 		check(t, err)
 		cpuSeconds, rssBytes = cpuSeconds+times.User+times.System, rssBytes+float64(memory.RSS)
+		ownBytes += float64(memory.RSS - memory.Shared)
 	}
-	return cpuSeconds, rssBytes
+	return cpuSeconds, rssBytes, ownBytes
 }
 
 func seconds(work func()) float64 {
