@@ -60,7 +60,7 @@ type Sockets struct {
 	ConnectInfo      []string      `conf:"connect-info" usage:"parts of the connection request that handlers receive: any of peer_data, x_headers, uri, user_agent, trace_context_headers, sec_websocket_headers, auth_token"`
 	JoinRejection    time.Duration `conf:"join-rejection-delay" usage:"delay before the error reply to a rejected join; raise it to slow down clients that retry immediately. Other messages of the client wait, too"`
 	Engine           string        `conf:"engine" usage:"socket engine: auto uses epoll on Linux, which needs the least memory, and portable everywhere else; portable uses two goroutines per connection"`
-	Writer           string        `conf:"writer" usage:"system calls of the epoll engine: auto uses io_uring if the kernel and the container allow it, and write(2) otherwise; uring does the same, but logs a warning when it falls back; write never uses io_uring"`
+	Writer           string        `conf:"writer" usage:"system calls of the epoll engine: auto uses io_uring if the kernel and the container allow it, and one call for each socket otherwise; uring does the same, but logs a warning when it falls back; write never uses io_uring"`
 	Loops            int           `conf:"loops" usage:"number of epoll loops; 0 starts one for every two CPUs"`
 
 	ProxyProtocol

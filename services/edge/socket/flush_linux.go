@@ -34,7 +34,7 @@ type flusher struct {
 	gather []byte
 	tally  tally
 	behind int32       // its part of [Server.behind]
-	ring   *uring.Ring // nil if the flusher uses write(2)
+	ring   *uring.Ring // nil if the flusher uses send(2)
 	flight []write
 
 	plaintext []byte // frames that are gathered for encryption
@@ -152,7 +152,7 @@ func (f *flusher) count() {
 	f.tally = tally{}
 }
 
-// flush writes once to a connection, with write(2).
+// flush writes once to a connection, with send(2).
 func (f *flusher) flush(c *nativeConn) {
 	if w, ok := f.next(c, f.gather[:0]); ok {
 		n, err := rawio.Write(int(c.fd), w.data)

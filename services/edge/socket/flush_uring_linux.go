@@ -20,7 +20,7 @@ func (f *flusher) openRing() (release func()) {
 	ring, err := uring.New(ringEntries)
 	if err != nil {
 		if f.server.opts.Writer == UringWriter {
-			f.server.opts.Log.Warn("io_uring is not available, using write(2)", "error", err)
+			f.server.opts.Log.Warn("io_uring is not available, using send(2)", "error", err)
 		}
 		return func() {}
 	}
@@ -40,7 +40,7 @@ func (f *flusher) dropRing() {
 
 // flushRing writes once to each connection of the batch, with one system call for many
 // connections. A connection with remaining frames is marked again. A connection with a
-// full send buffer waits for an event, as after write(2).
+// full send buffer waits for an event, as after send(2).
 func (f *flusher) flushRing() {
 	used := 0 // bytes of f.gather
 	for _, c := range f.batch {
@@ -69,7 +69,7 @@ func (f *flusher) submit() {
 		f.flight[tag] = write{}
 	})
 	if err != nil {
-		f.server.opts.Log.Error("io_uring failed, using write(2)", "error", err)
+		f.server.opts.Log.Error("io_uring failed, using send(2)", "error", err)
 		f.dropRing()
 		for _, w := range f.flight {
 			if w.conn != nil {

@@ -11,7 +11,7 @@ import (
 type native struct{ portable }
 
 func newNative(*Server) (*native, error) {
-	return nil, errors.New("the epoll engine needs Linux")
+	return nil, errors.ErrUnsupported
 }
 
 func (*native) listen(tcp *net.TCPListener) (net.Listener, error) { return tcp, nil }

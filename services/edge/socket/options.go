@@ -58,7 +58,7 @@ const (
 type Writer string
 
 // The writers. [AutoWriter] uses io_uring if the kernel allows it, and otherwise
-// write(2).
+// send(2).
 const (
 	AutoWriter  Writer = "auto"
 	WriteCalls  Writer = "write"

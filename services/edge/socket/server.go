@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -240,7 +241,9 @@ func (s *Server) startNative() *native {
 	}
 	e, err := newNative(s)
 	if err != nil {
-		s.opts.Log.Warn("starting the epoll engine failed, using the portable engine", "error", err)
+		if runtime.GOOS == "linux" {
+			s.opts.Log.Warn("starting the epoll engine failed, using the portable engine", "error", err)
+		}
 		return nil
 	}
 	s.mu.Lock()
