@@ -20,9 +20,9 @@ type Conn struct {
 	remote net.Addr // static after construction
 
 	// Guarded by mu.
-	ahead  []byte // received, but not yet returned by Read
-	silent bool   // OnInput timed out, and no Read has reported that
-	writes bool   // epoll also reports room in the send buffer
+	ahead    []byte // received, but not yet returned by Read
+	timedOut bool   // OnInput timed out, and no Read has reported that
+	writes   bool   // epoll also reports room in the send buffer
 }
 
 // open returns the connection of a descriptor, which it closes after an error.
@@ -65,7 +65,7 @@ func (c *Conn) OnInput(timeout time.Duration, start func()) {
 	}
 	timer := time.AfterFunc(timeout, func() {
 		c.mu.Lock()
-		c.silent = c.first != nil
+		c.timedOut = c.first != nil
 		c.unlockAndWake()
 	})
 	c.first = func() {
@@ -79,8 +79,8 @@ func (c *Conn) OnInput(timeout time.Duration, start func()) {
 func (c *Conn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent {
-		c.silent = false
+	if c.timedOut {
+		c.timedOut = false
 		return 0, c.failed("read", os.ErrDeadlineExceeded)
 	}
 	for len(c.ahead) == 0 && len(p) > 0 {
