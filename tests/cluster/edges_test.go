@@ -76,6 +76,7 @@ func (c *fleet) killEdge(e *edgeNode) {
 func (c *fleet) killPresence(p *presenceNode) {
 	c.t.Helper()
 	c.gossip.Isolate(p.gossip)
+	c.network.unplug(p.host, true) // its goroutines run on while it stops, and must not connect again
 	c.network.kill(p.host)
 	c.presence = slices.DeleteFunc(c.presence, func(o *presenceNode) bool { return o == p })
 	p.cancel()
