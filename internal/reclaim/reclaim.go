@@ -23,8 +23,9 @@ const (
 	quietIntervals = 60
 	idleBytes      = 256 << 10 // for gossip and heartbeats in an interval
 
-	// A heap of less than smallHeap bytes gets more room if it needs this number of collections in an interval.
-	manyCollections     = 8
+	// A heap of less than smallHeap bytes gets more room if it needs a collection in each interval,
+	// and keeps less than one in keptShare allocated bytes. A wave of connects keeps one in eight.
+	keptShare           = 24
 	smallHeap           = 32 << 20
 	usualRoom, moreRoom = 100, 400 // values of GOGC
 )
@@ -60,7 +61,7 @@ func Run(ctx context.Context) error {
 // roomFor returns the GOGC after an interval. A heap that grows gets no more room, because its new
 // data would be scattered over pages that can then not be returned.
 func roomFor(allocated, liveBefore, live uint64) int {
-	if allocated > manyCollections*live && live < min(smallHeap, liveBefore*3/2) {
+	if allocated > live && live < min(smallHeap, liveBefore+allocated/keptShare) {
 		return moreRoom
 	}
 	return usualRoom

@@ -49,8 +49,10 @@ func TestOnlyASmallSteadyHeapGetsMoreRoom(t *testing.T) {
 		want                    int
 	}{
 		"many messages":    {200, 5, 6, moreRoom},
-		"few messages":     {20, 5, 5, usualRoom},
-		"wave of connects": {200, 5, 12, usualRoom},
+		"moderate load":    {8, 5, 5, moreRoom},
+		"few messages":     {2, 5, 5, usualRoom},
+		"wave of connects": {60, 5, 12, usualRoom},
+		"end of the wave":  {60, 20, 27, usualRoom},
 		"large heap":       {2000, 100, 100, usualRoom},
 	} {
 		if got := roomFor(c.allocated<<20, c.before<<20, c.live<<20); got != c.want {
