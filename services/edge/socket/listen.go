@@ -17,7 +17,10 @@ func (s *Server) listen() net.Listener {
 	}
 	listener, err := s.epollEngine().listen(tcp)
 	if err != nil {
-		return tcp // Accept reports a closed listener, and its connections meet any other cause again
+		if !errors.Is(err, net.ErrClosed) { // Accept reports that
+			s.opts.Log.Warn("watching the listener failed, accepting with Go's poller", "error", err)
+		}
+		return tcp
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,7 +35,7 @@ func (s *Server) closeListener() error {
 	return listener.Close()
 }
 
-// accept starts one goroutine for each connection. It does not use the worker pool of
+// accept receives connections until the listener closes. It does not use the worker pool of
 // the HTTP server, because the idle workers run for another ten seconds after a stop.
 func (s *Server) accept(ctx context.Context, listener net.Listener) error {
 	pause := time.Duration(0)

@@ -176,3 +176,17 @@ func TestAcceptEndsWithEitherListener(t *testing.T) {
 		}
 	}
 }
+
+func TestEverySecondConnectionReachesBothPollers(t *testing.T) {
+	t.Parallel()
+	l, _ := listen(t, "127.0.0.1:0")
+	used := map[*accept.Poller]bool{}
+	for range 64 {
+		connect(t, l)
+		server, _ := connect(t, l)
+		used[server.Poller()] = true
+	}
+	if len(used) != 2 {
+		t.Errorf("%d pollers", len(used))
+	}
+}

@@ -2,6 +2,7 @@ package accept
 
 import (
 	"errors"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -25,11 +26,10 @@ type Listener struct {
 	tcp     *net.TCPListener
 	raw     syscall.RawConn
 	pollers []*Poller
-
-	accepted int // guarded by mu
 }
 
-// Listen accepts the connections of tcp. The pollers receive them in turn.
+// Listen accepts the connections of tcp. Each gets a random poller: in turns, clients that
+// send an HTTP request before each WebSocket would leave all sockets to every second loop.
 func Listen(tcp *net.TCPListener, pollers ...*Poller) (*Listener, error) {
 	raw, err := tcp.SyscallConn()
 	if err != nil {
@@ -79,8 +79,7 @@ func (l *Listener) open(fd int, remote netip.AddrPort) (net.Conn, error) {
 	if err := rawio.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1); err != nil {
 		return nil, errors.Join(err, unix.Close(fd))
 	}
-	l.accepted++
-	c, err := l.pollers[l.accepted%len(l.pollers)].open(fd, net.TCPAddrFromAddrPort(remote))
+	c, err := l.pollers[rand.IntN(len(l.pollers))].open(fd, net.TCPAddrFromAddrPort(remote)) //nolint:gosec // only spreads the load
 	if err != nil {
 		return nil, err
 	}
