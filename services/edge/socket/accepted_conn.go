@@ -2,6 +2,7 @@ package socket
 
 import (
 	"crypto/tls"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -27,13 +28,15 @@ type acceptedConn struct {
 	upgraded bool // the HTTP server has released the connection; written before finish is called
 	adopted  bool // an engine owns the connection
 
+	due       time.Time   // of the first request; static after construction
+	lingers   bool        // the client may still be sending a request that was rejected; owned by the reader
 	surplus   bool        // accepted above the budget: the client gets a response, but no socket
 	handshake atomic.Bool // counted in load.handshakes
 }
 
 // loopConn is a connection that waits in a loop of the epoll engine.
 type loopConn interface {
-	OnInput(timeout time.Duration, start func())
+	OnInput(deadline time.Time, start func())
 	KeepAlive() error
 }
 
@@ -56,8 +59,8 @@ func (g *acceptedConn) keepAlive() {
 	}
 }
 
-func newAcceptedConn(conn net.Conn, config *tls.Config) *acceptedConn {
-	g := &acceptedConn{Conn: conn, raw: conn}
+func newAcceptedConn(conn net.Conn, config *tls.Config, due time.Time) *acceptedConn {
+	g := &acceptedConn{Conn: conn, raw: conn, due: due}
 	g.ended.Add(1)
 	if config != nil {
 		g.tls = tlsconn.Server(conn, config)
@@ -102,6 +105,21 @@ func (g *acceptedConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
+// SetReadDeadline does not move the deadline of the first request. Otherwise it would begin again
+// after the PROXY protocol header, and after the first byte.
+func (g *acceptedConn) SetReadDeadline(t time.Time) error {
+	if g.handshake.Load() && (t.IsZero() || t.After(g.due)) {
+		t = g.due
+	}
+	return g.Conn.SetReadDeadline(t)
+}
+
+// Limits for discarding the rest of a request.
+const (
+	lingerTime  = 500 * time.Millisecond
+	lingerBytes = 1 << 20
+)
+
 // Close closes the connection. It does nothing after an upgrade, because
 // the HTTP server closes every connection that it handed over.
 func (g *acceptedConn) Close() error {
@@ -109,5 +127,9 @@ func (g *acceptedConn) Close() error {
 		return nil
 	}
 	defer g.finish() // the fallback handler may have taken the connection over
+	// With unread data, the kernel would reset the connection, and the client would lose the response.
+	if g.lingers && g.raw.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
+		_, _ = io.CopyN(io.Discard, g.raw, lingerBytes) // ends with an error in any case
+	}
 	return g.Conn.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/gofiber/fiber/v2/middleware/adaptor"
@@ -18,9 +19,11 @@ func (s *Server) fallback() fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		g := acceptedConnOf(c)
 		if g.handshake.Load() {
+			s.served(g)   // the request may be a long-poll, which is not a handshake in progress
 			g.keepAlive() // unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls
+			tune(g.raw, int(s.opts.Limits.SendBuffer))
+			_ = g.SetReadDeadline(time.Now().Add(s.opts.Limits.Handshake)) // for the body, whose read reports a closed connection
 		}
-		s.served(g) // the request may be a long-poll, which is not a handshake in progress
 		x := &exchange{tls: g.tlsState()}
 		for name, value := range c.Request().Header.AllInOrder() {
 			if string(name) == fiber.HeaderCookie {

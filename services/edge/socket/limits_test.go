@@ -49,3 +49,42 @@ func TestIdleHTTPConnectionOutlivesThoseOfLoadBalancers(t *testing.T) {
 		})
 	}
 }
+
+func TestHandshakeTimeoutCoversAllPartsOfTheRequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		listener := fasthttputil.NewInmemoryListener()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go socket.New(socket.Options{Listener: listener, Mounts: at(echoes)}).Run(ctx)
+		conn, _ := listener.Dial()
+		defer conn.Close()
+		began := time.Now()
+		time.Sleep(8 * time.Second) // virtual time
+		conn.Write([]byte(hello[:5]))
+		if response, _ := io.ReadAll(conn); time.Since(began) != socket.Defaults().Handshake {
+			t.Errorf("closed after %s: %q", time.Since(began), response)
+		}
+	})
+}
+
+// A close with unread data resets the connection, and the client would not read the status.
+func TestClientCanFinishAHeaderThatIsTooLarge(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		listener := fasthttputil.NewInmemoryListener()
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go socket.New(socket.Options{Listener: listener, Mounts: at(echoes)}).Run(ctx)
+		conn, _ := listener.Dial()
+		defer conn.Close()
+		conn.Write([]byte("GET / HTTP/1.1\r\nCookie: a="))
+		for i := range 50 {
+			time.Sleep(5 * time.Millisecond) // virtual time
+			if _, err := conn.Write([]byte(strings.Repeat("x", 1400))); err != nil {
+				t.Fatalf("packet %d: %v", i, err)
+			}
+		}
+		if response, _ := io.ReadAll(conn); !strings.HasPrefix(string(response), "HTTP/1.1 431 ") {
+			t.Errorf("got %q", response)
+		}
+	})
+}

@@ -72,7 +72,7 @@ func (s *Server) receive(conn net.Conn) {
 		s.rejectConn(conn, refusedPeer, errNotTrusted)
 		return
 	}
-	g := newAcceptedConn(conn, s.opts.TLS)
+	g := newAcceptedConn(conn, s.opts.TLS, time.Now().Add(s.opts.Limits.Handshake))
 	if why, err := s.enter(g); err != nil {
 		s.reject(g, why, err)
 		return
@@ -83,7 +83,7 @@ func (s *Server) receive(conn net.Conn) {
 	s.serving.Add(1)
 	start := func() { go s.serve(g) }
 	if waiting, ok := conn.(loopConn); ok {
-		waiting.OnInput(s.opts.Limits.Handshake, start)
+		waiting.OnInput(g.due, start)
 	} else {
 		start()
 	}

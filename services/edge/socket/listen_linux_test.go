@@ -5,9 +5,14 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
+	"os"
 	"runtime/pprof"
+	"strconv"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/services/edge/socket"
 )
@@ -43,4 +48,35 @@ func TestSilentConnectionIsCutOff(t *testing.T) {
 		}
 		eventually(t, "it does not count", func() bool { now, _ := s.Connections(); return now == 0 })
 	})
+}
+
+func TestSendBufferAppliesToHTTPResponses(t *testing.T) {
+	onEngines(t, func(t *testing.T, e mode) {
+		const size = 24 << 10
+		s := start(t, socket.Options{Engine: e.engine, Fallback: http.NotFoundHandler(), Limits: socket.Limits{SendBuffer: size}})
+		conn := idleConn(t, s)
+		conn.Write([]byte("GET / HTTP/1.1\r\nHost: edge\r\n\r\n"))
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		if got := sendBufferTo(t, conn.LocalAddr()); got != 2*size { // the kernel adds room for its own data
+			t.Errorf("got %d bytes", got)
+		}
+	})
+}
+
+// sendBufferTo returns the size of the send buffer of this process's connection to a client.
+func sendBufferTo(t *testing.T, client net.Addr) int {
+	t.Helper()
+	open, _ := os.ReadDir("/proc/self/fd")
+	for _, entry := range open {
+		fd, _ := strconv.Atoi(entry.Name())
+		peer, _ := unix.Getpeername(fd)
+		if a, ok := peer.(*unix.SockaddrInet4); ok && (&net.TCPAddr{IP: a.Addr[:], Port: a.Port}).String() == client.String() {
+			size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF)
+			return size
+		}
+	}
+	t.Fatal("no such connection")
+	return 0
 }

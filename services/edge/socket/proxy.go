@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/pires/go-proxyproto"
 )
@@ -51,14 +50,11 @@ func (s *Server) checkProxyHeader(g *acceptedConn) bool {
 	if len(s.opts.Balancers) == 0 {
 		return true
 	}
-	err := g.SetReadDeadline(time.Now().Add(s.opts.Limits.Handshake))
+	err := g.SetReadDeadline(g.due)
 	if err == nil {
 		err = g.readProxyHeader()
 	}
-	switch {
-	case err == nil:
-		err = g.SetReadDeadline(time.Time{}) // the HTTP server sets its own deadline
-	case errors.Is(err, io.EOF): // a load balancer's health check, which only connects
+	if errors.Is(err, io.EOF) { // a load balancer's health check, which only connects
 		_ = g.Close()
 		return false
 	}

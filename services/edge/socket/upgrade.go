@@ -137,6 +137,7 @@ func (s *Server) respondWithError(c *fiber.Ctx, err error) error {
 	}
 	if status == http.StatusRequestHeaderFieldsTooLarge {
 		s.countRefusal(c, refusedHeader)
+		acceptedConnOf(c).lingers = true
 	}
 	return c.SendStatus(status)
 }

@@ -108,9 +108,11 @@ func TestOnInput(t *testing.T) {
 			l, _ := listen(t, "127.0.0.1:0")
 			server, client := connect(t, l)
 			started := make(chan struct{})
-			server.OnInput(c.timeout, func() { close(started) }) // a second call would panic
+			deadline := time.Now().Add(c.timeout)
+			server.OnInput(deadline, func() { close(started) }) // a second call would panic
 			c.act(server, client)
 			<-started
+			server.SetReadDeadline(deadline)
 			if _, err := server.Read(make([]byte, 1)); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}

@@ -20,9 +20,8 @@ type Conn struct {
 	remote net.Addr // static after construction
 
 	// Guarded by mu.
-	ahead    []byte // received, but not yet returned by Read
-	timedOut bool   // OnInput timed out, and no Read has reported that
-	writes   bool   // epoll also reports room in the send buffer
+	ahead  []byte // received, but not yet returned by Read
+	writes bool   // epoll also reports room in the send buffer
 }
 
 // open returns the connection of a descriptor, which it closes after an error.
@@ -53,21 +52,16 @@ func (p *Poller) Take(tcp *net.TCPConn) (*Conn, error) {
 // Poller returns the poller of the connection.
 func (c *Conn) Poller() *Poller { return c.poller }
 
-// OnInput calls start once, as soon as a Read would not wait, so that no goroutine has to wait
-// for the client. After the timeout, that Read fails. start must not block. Call OnInput before
-// all other methods.
-func (c *Conn) OnInput(timeout time.Duration, start func()) {
+// OnInput calls start once: as soon as a Read would not wait, or at the deadline. So no goroutine
+// has to wait for the client. start must not block. Call OnInput before all other methods.
+func (c *Conn) OnInput(deadline time.Time, start func()) {
 	c.mu.Lock()
 	if c.in.ready || c.closed {
 		c.first = start
 		c.unlockAndWake()
 		return
 	}
-	timer := time.AfterFunc(timeout, func() {
-		c.mu.Lock()
-		c.timedOut = c.first != nil
-		c.unlockAndWake()
-	})
+	timer := time.AfterFunc(time.Until(deadline), func() { c.notify(0) })
 	c.first = func() {
 		timer.Stop()
 		start()
@@ -79,10 +73,6 @@ func (c *Conn) OnInput(timeout time.Duration, start func()) {
 func (c *Conn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.timedOut {
-		c.timedOut = false
-		return 0, c.failed("read", os.ErrDeadlineExceeded)
-	}
 	for len(c.ahead) == 0 && len(p) > 0 {
 		if err := c.await(&c.in); err != nil {
 			return 0, c.failed("read", err)
@@ -178,6 +168,16 @@ func (c *Conn) KeepAlive() error {
 		rawio.SetOption(c.fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, seconds),
 		rawio.SetOption(c.fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
 	)
+}
+
+// SetWriteBuffer sets the size of the kernel's send buffer.
+func (c *Conn) SetWriteBuffer(size int) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return net.ErrClosed
+	}
+	return rawio.SetOption(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUF, size)
 }
 
 // RemoteAddr implements [net.Conn].
