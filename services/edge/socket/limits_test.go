@@ -1,9 +1,9 @@
 package socket_test
 
 import (
-	"context"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -32,15 +32,23 @@ func TestLargeHeadersConnectOrAreReported(t *testing.T) {
 	}
 }
 
+// connectInBubble connects to a new server in memory. Both end with the test.
+func connectInBubble(t *testing.T, limits socket.Limits) net.Conn {
+	t.Helper()
+	listener := fasthttputil.NewInmemoryListener()
+	go socket.New(socket.Options{Listener: listener, Mounts: at(echoes), Limits: limits}).Run(t.Context())
+	conn, err := listener.Dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
 func TestIdleHTTPConnectionOutlivesThoseOfLoadBalancers(t *testing.T) {
 	for option, want := range map[time.Duration]time.Duration{0: 16 * time.Minute, time.Hour: time.Hour} {
 		bubble.Test(t, func(t *testing.T) {
-			listener := fasthttputil.NewInmemoryListener()
-			ctx, stop := context.WithCancel(t.Context())
-			defer stop()
-			go socket.New(socket.Options{Listener: listener, Mounts: at(echoes), Limits: socket.Limits{KeepAlive: option}}).Run(ctx)
-			conn, _ := listener.Dial()
-			defer conn.Close()
+			conn := connectInBubble(t, socket.Limits{KeepAlive: option})
 			conn.Write([]byte("GET / HTTP/1.1\r\nHost: edge\r\n\r\n"))
 			began := time.Now()
 			if response, _ := io.ReadAll(conn); time.Since(began) != want {
@@ -52,12 +60,7 @@ func TestIdleHTTPConnectionOutlivesThoseOfLoadBalancers(t *testing.T) {
 
 func TestHandshakeTimeoutCoversAllPartsOfTheRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		listener := fasthttputil.NewInmemoryListener()
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		go socket.New(socket.Options{Listener: listener, Mounts: at(echoes)}).Run(ctx)
-		conn, _ := listener.Dial()
-		defer conn.Close()
+		conn := connectInBubble(t, socket.Limits{})
 		began := time.Now()
 		time.Sleep(8 * time.Second) // virtual time
 		conn.Write([]byte(hello[:5]))
@@ -70,12 +73,7 @@ func TestHandshakeTimeoutCoversAllPartsOfTheRequest(t *testing.T) {
 // A close with unread data resets the connection, and the client would not read the status.
 func TestClientCanFinishAHeaderThatIsTooLarge(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		listener := fasthttputil.NewInmemoryListener()
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		go socket.New(socket.Options{Listener: listener, Mounts: at(echoes)}).Run(ctx)
-		conn, _ := listener.Dial()
-		defer conn.Close()
+		conn := connectInBubble(t, socket.Limits{})
 		conn.Write([]byte("GET / HTTP/1.1\r\nCookie: a="))
 		for i := range 50 {
 			time.Sleep(5 * time.Millisecond) // virtual time
