@@ -14,11 +14,12 @@ import (
 	gossip "github.com/hashicorp/serf/serf"
 )
 
-// Limits of queries. A response is a single packet that can be lost, so a query can be
-// repeated.
+// Limits of queries. A query and its responses are packets that can be lost. If a fifth of
+// the packets is lost, about one member in twenty misses a round. All rounds together must
+// be shorter than the default timeout of skein keys list.
 const (
-	queryRounds  = 3
-	queryTimeout = time.Second
+	queryRounds  = 8
+	queryTimeout = 500 * time.Millisecond
 	queryRelays  = 2 // other members that forward each response
 	maxNamed     = 6 // members that a query can list by name
 )

@@ -2,6 +2,7 @@ package serf_test
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -100,6 +101,35 @@ func TestKeysRotateWithoutASplit(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The members stay in the fleet without packets, because gossip also probes them over TCP.
+func TestRotationContinuesAfterLostPackets(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		r := newRing(newFleet(t, clustertest.Options{Delay: time.Millisecond}), "a", "b", "c")
+		r.network.SetLoss(1)
+		time.AfterFunc(3*time.Second, func() { r.network.SetLoss(0) })
+		if rotation := r.rotate(r.nodes[0]); rotation.Stopped != "" || len(rotation.Members) != 3 {
+			t.Errorf("stopped at %q: %v", rotation.Stopped, rotation.Members)
+		}
+		stopAll(r.nodes)
+	})
+}
+
+// The result must be complete within the default timeout of skein keys list.
+func TestKeysNameMembersThatDoNotRespond(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		r := newRing(newFleet(t, clustertest.Options{Delay: time.Millisecond}), "a", "b", "c")
+		r.network.SetLoss(1)
+		ctx, cancel := context.WithTimeout(t.Context(), 4500*time.Millisecond)
+		defer cancel()
+		members, err := r.nodes[0].Keys(ctx)
+		if err != nil || len(members) != 3 || members[2].Problem != "the member does not respond" {
+			t.Errorf("%v, %v", members, err)
+		}
+		r.network.SetLoss(0)
+		stopAll(r.nodes)
+	})
 }
 
 // watch fails the test if a member is missing anywhere until stop is called.
