@@ -219,10 +219,12 @@ func TestIdleStreamStaysOpen(t *testing.T) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			return answers(numbers(), ignore[request]).Server(stream.Context(), stream)
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
+		// gRPC would pass a deadline on to the server, and either side could end the stream first.
+		ctx, cancel := context.WithCancelCause(t.Context())
+		over := errors.New("a minute has passed")
+		defer time.AfterFunc(time.Minute, func() { cancel(over) }).Stop()
 		err := client(names(), ignore[response]).Client(ctx, c.Peer)
-		if !errors.Is(err, context.DeadlineExceeded) {
+		if !errors.Is(err, over) {
 			t.Errorf("ended with %v", err)
 		}
 	})
