@@ -34,7 +34,7 @@ var hosts atomic.Int64 //nolint:gochecknoglobals // all tests of a process share
 func Start(tb testing.TB, args ...string) *Server {
 	tb.Helper()
 	pid := os.Getpid()
-	s := &Server{Host: fmt.Sprintf("127.%d.%d.%d", 128+pid>>8&63, pid&255, hosts.Add(1)), folder: tb.TempDir(), Args: args}
+	s := &Server{Host: fmt.Sprintf("127.%d.%d.%d", 128+pid>>8&63, pid&255, 1+hosts.Add(1)%250), folder: tb.TempDir(), Args: args}
 	s.Run(tb)
 	return s
 }
