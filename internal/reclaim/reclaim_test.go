@@ -66,8 +66,11 @@ var garbage []byte
 func TestGarbageReturnsToTheSystem(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		time.AfterFunc(interval/2, func() {
-			garbage = make([]byte, 16*minBurst)
-			garbage = nil
+			for range 2 { // a collection can find the last buffer alive, and a burst must exceed the live data
+				runtime.GC()
+				garbage = make([]byte, 16*minBurst)
+				garbage = nil
+			}
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
