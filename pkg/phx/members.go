@@ -7,11 +7,11 @@ import "iter"
 // only until the next step. Values are parts of data.
 func Each(data []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
-		s := scanner{data: data}
+		s := scanner{data: data, tolerant: true}
 		if s.next() != '{' {
 			return
 		}
-		for s.at(s.pos) == '{' || s.at(s.pos) == ',' {
+		for more := true; more; more = s.next() == ',' {
 			s.pos++
 			name, ok := s.name()
 			if !ok {
@@ -21,9 +21,37 @@ func Each(data []byte) iter.Seq2[[]byte, []byte] {
 			if !ok || !yield(name, value.raw) {
 				return
 			}
-			s.start()
 		}
 	}
+}
+
+// Elements returns the elements of a JSON array, which are parts of data. It returns nothing
+// for any other value, and stops where data is not valid JSON. It needs no memory for an
+// element, so callers can count a list before they decode it.
+func Elements(data []byte) iter.Seq[[]byte] {
+	return func(yield func(element []byte) bool) {
+		s := scanner{data: data, tolerant: true}
+		if s.next() != '[' {
+			return
+		}
+		for more := true; more; more = s.next() == ',' {
+			s.pos++
+			if element, ok := s.term(); !ok || !yield(element.raw) {
+				return
+			}
+		}
+	}
+}
+
+// LongerThan reports whether data is a JSON array with more than limit elements. It does not
+// read the rest of such an array.
+func LongerThan(data []byte, limit int) bool {
+	for range Elements(data) {
+		if limit--; limit < 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Members returns the values of the named members of a JSON object, and nil for missing

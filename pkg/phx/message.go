@@ -1,5 +1,7 @@
 package phx
 
+import "unicode/utf8"
+
 // list consumes a whole message of [V2]: its first four elements and its payload.
 func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 	if s.next() != '[' {
@@ -102,7 +104,7 @@ func (s *scanner) name() ([]byte, bool) {
 	}
 	name := s.data[start : s.pos-1]
 	if s.escapes {
-		name = unquote(nil, name)
+		name, _ = unquote(nil, name) // str has checked it
 	}
 	if s.next() != ':' {
 		return nil, false
@@ -111,8 +113,17 @@ func (s *scanner) name() ([]byte, bool) {
 	return name, true
 }
 
-// Valid reports whether data is one JSON term that may be a payload.
+// Valid reports whether data is one JSON term that a client may send as a payload. Use
+// [WellFormed] for the JSON of backends and tokens.
 func Valid(data []byte) bool {
 	s := scanner{data: data}
 	return s.value() && s.start() == len(data)
+}
+
+// WellFormed reports whether data is one JSON term in UTF-8, which clients can receive. Unlike
+// [Valid], it accepts all that JSON libraries write: half a surrogate pair, numbers of any
+// size, and [MaxBackendDepth] levels.
+func WellFormed(data []byte) bool {
+	s := scanner{data: data, tolerant: true}
+	return s.value() && s.start() == len(data) && utf8.Valid(data)
 }

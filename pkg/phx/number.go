@@ -32,7 +32,7 @@ func (s *scanner) number() bool {
 			return false
 		}
 	}
-	return !float || finite(mantissa, point-start+exponent)
+	return !float || s.tolerant || finite(mantissa, point-start+exponent)
 }
 
 // digits consumes at least one digit.

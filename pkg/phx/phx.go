@@ -7,6 +7,10 @@
 // are neither copied nor encoded again. Topic, event and refs may be any JSON term, see
 // [Term].
 //
+// Only the decoder and [Valid] are that strict. The functions that read parts of JSON, such as
+// [Each] and [Term.Text], also receive claims, payloads of backends and stored messages. They
+// accept the same text as encoding/json, and return the same values.
+//
 // A binary frame from a client contains 0, four lengths of one byte (join_ref, ref,
 // topic, event), these four strings, and the payload. V1 has no binary frames.
 package phx
@@ -35,6 +39,10 @@ const (
 	MaxDepth  = 512  // of nested arrays and objects, the message itself not counted
 	MaxRefLen = 1024 // bytes of a join_ref or ref, which stay in memory as long as the channel
 )
+
+// MaxBackendDepth is the limit of nested arrays and objects for [WellFormed]. encoding/json
+// has the same limit.
+const MaxBackendDepth = 10_000
 
 // ErrMalformed means that data is not a message of the protocol. The connection cannot
 // continue; Phoenix closes it with 1011.

@@ -2,6 +2,7 @@ package phx
 
 import (
 	"bytes"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -10,7 +11,11 @@ import (
 type scanner struct {
 	data    []byte
 	pos     int
-	escapes bool // the last string has escapes
+	escapes bool // the last string has escapes, or bytes that are not UTF-8
+
+	// A tolerant scanner accepts the same text as encoding/json. Otherwise, it also applies
+	// the rules for the messages of clients.
+	tolerant bool
 }
 
 // start skips white space and returns where it ends.
@@ -44,9 +49,10 @@ func (s *scanner) value() bool {
 		switch c := s.next(); c {
 		case '{', '[':
 			s.pos++
-			if !open.push(c == '{') {
+			if open.depth >= MaxDepth && (!s.tolerant || open.depth == MaxBackendDepth) {
 				return false
 			}
+			open.push(c == '{')
 			if s.next() != c+2 { // its closing bracket, in ASCII
 				if c == '{' && !s.key() {
 					return false
@@ -126,16 +132,19 @@ func (s *scanner) str() bool {
 			s.pos++
 			return true
 		case c == '\\':
-			if _, n = unescape(s.data[s.pos:]); n == 0 {
+			var r rune
+			if r, n = unescape(s.data[s.pos:]); n == 0 || utf16.IsSurrogate(r) && !s.tolerant {
 				return false
 			}
 			s.escapes = true
 		case c < ' ':
 			return false
 		case c >= utf8.RuneSelf:
-			var r rune
-			if r, n = utf8.DecodeRune(s.data[s.pos:]); r == utf8.RuneError && n == 1 {
-				return false
+			if _, n = utf8.DecodeRune(s.data[s.pos:]); n == 1 {
+				if !s.tolerant {
+					return false
+				}
+				s.escapes = true
 			}
 		}
 		s.pos += n
@@ -143,27 +152,31 @@ func (s *scanner) str() bool {
 	return false
 }
 
-// nesting is a stack of open arrays and objects, one bit each.
+// nesting is a stack of open arrays and objects.
 type nesting struct {
-	objects [MaxDepth / 64]uint64
+	objects [MaxDepth / 64]uint64 // one bit for each level
+	deeper  []bool                // the levels above MaxDepth, which few texts have
 	depth   int
 }
 
-func (n *nesting) push(object bool) bool {
-	if n.depth == MaxDepth {
-		return false
-	}
-	word, bit := n.depth/64, uint64(1)<<(n.depth%64)
-	n.objects[word] &^= bit
-	if object {
-		n.objects[word] |= bit
+func (n *nesting) push(object bool) {
+	if n.depth >= MaxDepth {
+		n.deeper = append(n.deeper[:n.depth-MaxDepth], object)
+	} else {
+		word, bit := n.depth/64, uint64(1)<<(n.depth%64)
+		n.objects[word] &^= bit
+		if object {
+			n.objects[word] |= bit
+		}
 	}
 	n.depth++
-	return true
 }
 
 // object reports whether the innermost open value is an object.
 func (n *nesting) object() bool {
 	top := n.depth - 1
+	if top >= MaxDepth {
+		return n.deeper[top-MaxDepth]
+	}
 	return n.objects[top/64]>>(top%64)&1 == 1
 }

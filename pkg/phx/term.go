@@ -1,7 +1,7 @@
 package phx
 
 import (
-	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -14,22 +14,36 @@ type Term string
 // Null is JSON's null.
 const Null Term = "null"
 
-// Text returns the term of a string, which must be UTF-8.
+// Text returns the term of a string. Bytes that are not UTF-8 become U+FFFD.
 func Text(s string) Term { return Term(AppendText(make([]byte, 0, len(s)+2), s)) }
 
 // AppendText appends the term of a string to b.
 func AppendText(b []byte, s string) []byte { return appendQuoted(b, s) }
 
-// Text returns the string value of t, and whether t is a string.
+// Text returns the string value of t, and whether t is a string. Like encoding/json, it
+// reads U+FFFD for half a surrogate pair and for bytes that are not UTF-8.
 func (t Term) Text() (string, bool) {
-	if len(t) < 2 || t[0] != '"' {
+	if len(t) < 2 || t[0] != '"' || t[len(t)-1] != '"' {
 		return "", false
 	}
 	s := string(t[1 : len(t)-1])
-	if strings.IndexByte(s, '\\') < 0 {
+	if isLiteral(s) {
 		return s, true
 	}
-	return string(unquote(make([]byte, 0, len(s)), s)), true
+	text, ok := unquote(make([]byte, 0, len(s)), s)
+	return string(text), ok
+}
+
+// isLiteral reports whether the text between the quotes of a string is also its value.
+func isLiteral(s string) bool {
+	var bits byte
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] == '"' || s[i] == '\\' {
+			return false
+		}
+		bits |= s[i]
+	}
+	return bits < utf8.RuneSelf || utf8.ValidString(s)
 }
 
 // header returns t in the format of a binary frame's header, which is that of Elixir's
@@ -66,7 +80,8 @@ func (t token) appendTo(b []byte) []byte {
 	case verbatim:
 		return append(b, t.raw...)
 	case escaped:
-		return appendQuoted(b, unquote(make([]byte, 0, len(t.raw)), t.raw[1:len(t.raw)-1]))
+		text, _ := unquote(make([]byte, 0, len(t.raw)), t.raw[1:len(t.raw)-1]) // the scanner has checked it
+		return appendQuoted(b, text)
 	default:
 		return appendQuoted(b, t.raw)
 	}
@@ -77,40 +92,58 @@ func appendQuoted[S ~string | ~[]byte](b []byte, s S) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
 	done := 0
-	for i := range len(s) {
+	for i := 0; i < len(s); i++ {
 		c := s[i]
-		if c >= ' ' && c != '"' && c != '\\' {
+		if c >= utf8.RuneSelf {
+			if _, n := decodeRune(s[i:]); n > 1 {
+				i += n - 1
+				continue
+			}
+		} else if c >= ' ' && c != '"' && c != '\\' {
 			continue
 		}
 		b = append(b, s[done:i]...)
 		done = i + 1
-		if c < ' ' {
+		switch {
+		case c < ' ':
 			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&0xf])
-		} else {
+		case c >= utf8.RuneSelf:
+			b = utf8.AppendRune(b, utf8.RuneError)
+		default:
 			b = append(b, '\\', c)
 		}
 	}
 	return append(append(b, s[done:]...), '"')
 }
 
-// unquote appends the value of a valid JSON string, which is given without quotes.
-func unquote[S ~string | ~[]byte](b []byte, s S) []byte {
+// decodeRune is [utf8.DecodeRune] for both kinds of text.
+func decodeRune[S ~string | ~[]byte](s S) (rune, int) {
+	return utf8.DecodeRuneInString(string(s[:min(len(s), utf8.UTFMax)]))
+}
+
+// unquote appends the value of a JSON string, which is given without quotes. It returns nil
+// and false if s is not the content of a string.
+func unquote[S ~string | ~[]byte](b []byte, s S) ([]byte, bool) {
 	for i := 0; i < len(s); {
-		if s[i] != '\\' {
-			b = append(b, s[i])
-			i++
-			continue
+		r, n := rune(s[i]), 1
+		switch {
+		case r < ' ' || r == '"':
+			return nil, false
+		case r == '\\':
+			if r, n = unescape(s[i:]); n == 0 {
+				return nil, false
+			}
+		case r >= utf8.RuneSelf:
+			r, n = decodeRune(s[i:])
 		}
-		r, n := unescape(s[i:])
-		b = utf8.AppendRune(b, r)
+		b = utf8.AppendRune(b, r) // U+FFFD for a surrogate
 		i += n
 	}
-	return b
+	return b, true
 }
 
 // unescape reads the escape sequence at the start of s. It returns the character and the
-// length of the sequence, or 0 if it is invalid. A surrogate is only valid as part of a
-// pair.
+// length of the sequence, or 0 if it is invalid. For half a pair, it returns the surrogate.
 func unescape[S ~string | ~[]byte](s S) (rune, int) {
 	if len(s) < 2 {
 		return 0, 0
@@ -130,18 +163,17 @@ func unescape[S ~string | ~[]byte](s S) (rune, int) {
 		return '\t', 2
 	}
 	const one, two = len(`\u0000`), len(`\u0000\u0000`)
-	high, ok := codeUnit(s)
-	switch {
-	case !ok || high >= 0xDC00 && high < 0xE000:
-		return 0, 0
-	case high < 0xD800 || high >= 0xE000:
-		return high, one
-	}
-	low, ok := codeUnit(s[one:])
-	if !ok || low < 0xDC00 || low >= 0xE000 {
+	first, ok := codeUnit(s)
+	if !ok {
 		return 0, 0
 	}
-	return 0x10000 + (high-0xD800)<<10 + (low - 0xDC00), two
+	if utf16.IsSurrogate(first) {
+		second, _ := codeUnit(s[one:])
+		if r := utf16.DecodeRune(first, second); r != utf8.RuneError {
+			return r, two
+		}
+	}
+	return first, one
 }
 
 // codeUnit reads \uXXXX at the start of s.
