@@ -40,6 +40,9 @@ type Broadcast struct {
 	// Durable is set by the publisher if the topic has a history. The publish is then sent
 	// again if the connection to the owner breaks, and the owner ignores the repetition.
 	Durable bool
+	// Key makes the owner ignore a durable broadcast if its history has one with the same key.
+	// Without it, only the repetitions of this process are recognized.
+	Key string
 	// Published is the time of the publish, in microseconds since 1970. Only broadcasts from
 	// a history have it.
 	Published uint64

@@ -37,6 +37,8 @@ type Caller struct {
 	Assigns    []byte // of the channel as JSON text, or of the socket if the channel has none
 	Trace      []byte // context of the trace that the call belongs to; nil for none
 	Private    bool   // a private channel of a Supabase client; Topic is its name
+	Key        string // that the client attached to a push; empty for none
+	ScopedKey  string // the same for histories, in which the keys of different users never match
 }
 
 // Payload is JSON text, or opaque bytes.
@@ -84,13 +86,15 @@ type PushResponse struct {
 	StopReason string      // for the client
 	Presence   *Presence   // the new entry in the presence list; nil for no change
 	Untrack    bool        // removes the channel from the presence list
+	Failed     error       // why a router could not publish a broadcast; the client receives it in place of Reply
 }
 
 // Broadcast is an event for all subscribers of the channel's topic, or of another one.
 type Broadcast struct {
 	Topic         string // empty for the channel's own
 	Event         Event
-	ExcludeSender bool // this client does not receive it
+	ExcludeSender bool   // this client does not receive it
+	Key           string // idempotency key from the handler; empty for none
 }
 
 // LeaveReason is the reason for the end of a channel.

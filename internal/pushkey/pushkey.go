@@ -1,0 +1,61 @@
+// Package pushkey reads the key that a client attaches to a push, and derives the keys by which
+// a history recognizes the repetition of that push.
+//
+// The key travels in the ref, because every serializer has one and payloads stay unchanged:
+//
+//	7;key=5f1c       the push has the key 5f1c
+//	8;next;key=9ab0  it is also refused if the previous push with a key has to be repeated
+package pushkey
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"strings"
+)
+
+// MaxLen is the maximum size of a key in bytes. A ref in a binary frame has at most 255.
+const MaxLen = 128
+
+// Parse reads the text of a ref. ok is false if the ref has no key. next is true if the push must
+// not overtake the previous push with a key.
+func Parse(ref string) (key string, next, ok bool) {
+	before, key, ok := strings.Cut(ref, ";key=")
+	return key, ok && strings.HasSuffix(before, ";next"), ok
+}
+
+// Push is a push with a key.
+type Push struct {
+	User    string // empty if the edge does not know it
+	Topic   string
+	Key     string
+	Event   string
+	Payload []byte
+}
+
+// Scoped returns the key of the push in a history. The keys of different users never match.
+// Clients without a user cannot be distinguished, so their keys match only for equal messages.
+func (p Push) Scoped() string {
+	if p.User != "" {
+		return digest([]byte(p.User), []byte(p.Topic), []byte(p.Key))
+	}
+	return digest(nil, []byte(p.Topic), []byte(p.Key), []byte(p.Event), p.Payload)
+}
+
+// Nth returns the key of a broadcast with which a handler responds to a push. n counts the earlier
+// broadcasts of the response to the same topic.
+func Nth(scoped string, n int) string {
+	return digest([]byte(scoped), binary.AppendVarint(nil, int64(n)))
+}
+
+// prefix does not occur in UTF-8, so no key of a backend begins with it.
+const prefix = "\xff"
+
+func digest(parts ...[]byte) string {
+	const size = 16
+	h := sha256.New()
+	for _, part := range parts {
+		h.Write(binary.AppendUvarint(nil, uint64(len(part))))
+		h.Write(part)
+	}
+	return prefix + string(h.Sum(nil)[:size])
+}

@@ -1,0 +1,54 @@
+package pushkey_test
+
+import (
+	"testing"
+	"unicode/utf8"
+
+	"github.com/skein-mesh/skein/internal/pushkey"
+)
+
+func TestParse(t *testing.T) {
+	type result struct {
+		key      string
+		next, ok bool
+	}
+	for ref, want := range map[string]result{
+		"7":                 {},
+		"7;next":            {},
+		"7;key=a":           {"a", false, true},
+		"7;key=":            {"", false, true},
+		"7;next;key=a":      {"a", true, true},
+		"7;key=a;next;key=": {"a;next;key=", false, true},
+	} {
+		var got result
+		if got.key, got.next, got.ok = pushkey.Parse(ref); got != want {
+			t.Errorf("%s: got %+v, want %+v", ref, got, want)
+		}
+	}
+}
+
+func TestOnlyRepetitionsHaveTheSameKey(t *testing.T) {
+	ada := pushkey.Push{User: "ada", Topic: "t", Key: "k", Event: "e", Payload: []byte("1")}
+	changed := ada
+	changed.Payload = []byte("2")
+	if ada.Scoped() != changed.Scoped() {
+		t.Error("the payload changes the key of a user")
+	}
+	seen := map[string]int{}
+	for i, key := range []string{
+		ada.Scoped(), pushkey.Nth(ada.Scoped(), 0), pushkey.Nth(ada.Scoped(), 1),
+		pushkey.Push{User: "bob", Topic: "t", Key: "k"}.Scoped(),
+		pushkey.Push{User: "ada", Topic: "u", Key: "k"}.Scoped(),
+		pushkey.Push{User: "ad", Topic: "at", Key: "k"}.Scoped(),
+		pushkey.Push{Topic: "t", Key: "k", Event: "e", Payload: []byte("1")}.Scoped(),
+		pushkey.Push{Topic: "t", Key: "k", Event: "e", Payload: []byte("2")}.Scoped(),
+		pushkey.Push{Topic: "t", Key: "k", Event: "f", Payload: []byte("1")}.Scoped(),
+	} {
+		if j, twice := seen[key]; twice {
+			t.Errorf("keys %d and %d are equal", j, i)
+		}
+		if seen[key] = i; utf8.ValidString(key) {
+			t.Errorf("a backend can use key %d", i)
+		}
+	}
+}
