@@ -14,6 +14,7 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
 	"github.com/skein-mesh/skein/internal/cores"
+	"github.com/skein-mesh/skein/internal/logpipe"
 	"github.com/skein-mesh/skein/internal/reclaim"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -33,10 +34,12 @@ import (
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	err := run(ctx, os.Args[1:], os.Getenv, os.Stderr)
+	stderr := logpipe.Open(os.Stderr)
+	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "skein-edge:", err)
+		fmt.Fprintln(stderr, "skein-edge:", err)
 	}
+	stderr.Flush()
 	os.Exit(conf.ExitCode(err))
 }
 

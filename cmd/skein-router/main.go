@@ -10,6 +10,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
+	"github.com/skein-mesh/skein/internal/logpipe"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/daemon"
@@ -24,10 +25,12 @@ const name = "skein-router"
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	err := run(ctx, os.Args[1:], os.Getenv, os.Stderr)
+	stderr := logpipe.Open(os.Stderr)
+	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
-		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
+		fmt.Fprintf(stderr, "%s: %v\n", name, err)
 	}
+	stderr.Flush()
 	os.Exit(conf.ExitCode(err))
 }
 

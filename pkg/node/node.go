@@ -66,6 +66,7 @@ func New(o Options) *Node {
 		id: o.ID, service: o.Service, version: o.Version, incarnation: o.Incarnation, startTime: time.Now(),
 		telemetry: o.Telemetry, entered: o.StartsTraces, refusals: o.Refusals, shared: map[string]string{},
 	}
+	n.AddFindings(func() []*adminv1.Finding { return unhealthy(o.ID, o.Telemetry) })
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
 	}

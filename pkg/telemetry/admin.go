@@ -25,8 +25,13 @@ type Admin struct {
 // cannot serve now, or nil. It is called concurrently.
 func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { respond(w, nil) })
-	mux.Handle("GET /readyz", Readiness(ready))
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { respond(w, t.alive()) })
+	mux.Handle("GET /readyz", Readiness(func() error {
+		if err := t.alive(); err != nil {
+			return err // ready may need a lock that the stuck loop holds
+		}
+		return ready()
+	}))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(t.registry, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
 	}))
@@ -42,6 +47,15 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 		MaxHeaderBytes:    32 << 10,
 		ErrorLog:          slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
 	}}
+}
+
+// alive returns an error if a loop is stuck. It logs this, because a restart usually follows.
+func (t *Telemetry) alive() error {
+	err := t.Loops.Check()
+	if err != nil {
+		t.Log.Error("health check failed", "error", err)
+	}
+	return err
 }
 
 // Handle adds a handler for a pattern of [http.ServeMux]. Call it before Run.

@@ -1,7 +1,8 @@
 // Package telemetry provides the logger, the meter, the tracer and the admin port of a
-// process. It sets no global variables, so that several services can run in one process.
+// process. Several services can run in one process and share them.
 //
-// Logs are JSON lines with the trace id of their context. Metrics are available at
+// Logs are JSON lines with the trace id of their context. The size of their values and the rate
+// of repeated lines are limited. Metrics are available at
 // /metrics. Traces and metrics go to a collector if the options or the OTEL_* variables name one.
 package telemetry
 
@@ -26,6 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
@@ -88,6 +91,11 @@ type Telemetry struct {
 	// Hosts are the allowed host names of HTTP ports without authentication.
 	Hosts hostcheck.Names
 
+	// Loops are checked by /healthz and /readyz.
+	Loops *watchdog.Loops
+
+	repeats  *repeats      // nil for [Nop]
+	pipe     *logpipe.Pipe // nil if the log has another writer
 	meters   metric.MeterProvider
 	tracers  trace.TracerProvider
 	registry *prometheus.Registry
@@ -99,6 +107,7 @@ func Nop() *Telemetry {
 	t := &Telemetry{
 		Log:      slog.New(slog.DiscardHandler),
 		Level:    NewLevel(slog.LevelInfo),
+		Loops:    &watchdog.Loops{},
 		meters:   metricnoop.NewMeterProvider(),
 		tracers:  tracenoop.NewTracerProvider(),
 		registry: prometheus.NewRegistry(),
@@ -109,15 +118,12 @@ func Nop() *Telemetry {
 
 // New returns the telemetry of a process that logs to stderr. With an OTLP endpoint, it
 // starts the goroutine that exports spans. [Telemetry.Run] ends it.
+//
+// The programs of Skein pass a [logpipe.Pipe], which never blocks. New then also redirects the
+// global loggers of libraries. Other writers are called by the goroutine that logs.
 func New(ctx context.Context, cfg Config, id Identity, stderr io.Writer) (*Telemetry, error) {
-	level := NewLevel(cfg.LogLevel)
-	handler := slog.NewJSONHandler(stderr, &slog.HandlerOptions{Level: level, ReplaceAttr: readable})
-	t := &Telemetry{
-		Level:    level,
-		Log:      slog.New(traceHandler{handler}).With("service", id.Service, "id", id.ID),
-		Hosts:    cfg.AllowedHosts,
-		registry: prometheus.NewRegistry(),
-	}
+	t := &Telemetry{Level: NewLevel(cfg.LogLevel), Hosts: cfg.AllowedHosts, Loops: &watchdog.Loops{}, registry: prometheus.NewRegistry()}
+	t.startLog(stderr, id)
 	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", id.Service),
 		attribute.String("service.instance.id", id.ID),
@@ -159,7 +165,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, to target, res *resource.R
 	provider := sdkmetric.NewMeterProvider(options...)
 	t.meters, t.Meter = provider, provider.Meter(scope)
 	t.flush = append(t.flush, provider.Shutdown)
-	return nil
+	return t.observeLog()
 }
 
 // secondsView sets the buckets of histograms in seconds. The first bucket is 50
@@ -232,6 +238,9 @@ func (t *Telemetry) Run(ctx context.Context) error {
 	}
 	if err := errors.Join(errs...); err != nil {
 		t.Log.WarnContext(ctx, "telemetry was not flushed", "error", err)
+	}
+	if t.repeats != nil {
+		t.repeats.flush()
 	}
 	return nil
 }

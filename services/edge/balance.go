@@ -39,6 +39,9 @@ func (e *Edge) agentStatus(now time.Time) agentStatus {
 		return agentStatus{since: since}
 	}
 	changed, full := e.overload.status()
+	if full == nil {
+		full = e.deps.Telemetry.Loops.Check() // a stuck edge accepts no clients either
+	}
 	if full != nil {
 		// The planner moves clients away from edges with the minimum weight.
 		return agentStatus{weight: hints.MinWeight, since: changed, full: true}

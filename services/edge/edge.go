@@ -140,6 +140,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Slow:      e.slow.add,
 		Loops:     cfg.Loops,
 		Rejected:  e.rejected,
+		Watchdog:  deps.Telemetry.Loops,
 		Log:       deps.Telemetry.Log,
 		Meter:     deps.Telemetry.Meter,
 	})
@@ -157,7 +158,7 @@ func (e *Edge) newParts() error {
 		ID: cfg.ID, Incarnation: e.incarnation, Version: version.Version, QueueBytes: int(cfg.UplinkBytes),
 	}, uplink.Deps{
 		Behind: func() bool { return e.sockets.Behind() },
-		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer,
+		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
 	})
 	calling := cfg.callouts()
 	calling.Incarnation = e.incarnation
@@ -224,6 +225,9 @@ var (
 
 // Ready returns the reason why the edge accepts no new clients, or nil.
 func (e *Edge) Ready() error {
+	if err := e.deps.Telemetry.Loops.Check(); err != nil {
+		return err
+	}
 	draining, _ := e.drain.Draining()
 	switch {
 	case draining:

@@ -117,6 +117,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		Members: deps.Membership, Bridge: sites, Dial: deps.Dial, Trusted: deps.Security.Trusted, Polled: polled, Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
 		NewPlanner: func() rpc.Planner { return balance.New(cfg.Settings, self.ID) },
 		Node:       process,
+		Watchdog:   deps.Telemetry.Loops,
 	})
 	if err != nil {
 		return nil, err

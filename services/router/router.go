@@ -235,11 +235,14 @@ func (r *Router) serve(ctx context.Context) error { return rpc.Serve(ctx, r.serv
 
 // clock calls Tick of the exchange.
 func (r *Router) clock(ctx context.Context) error {
+	watch := r.deps.Telemetry.Loops.Add("orders messages") // Tick needs all locks of the exchange
 	for {
+		watch.Begin()
 		alarm, interval := r.exchange.NeedsTick(), exchange.IdleInterval
 		if r.exchange.Tick() {
 			alarm, interval = nil, exchange.TickInterval
 		}
+		watch.End()
 		next := time.NewTimer(interval)
 		select {
 		case <-ctx.Done():

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/logpipe"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -45,6 +47,7 @@ type Env struct {
 // 0 for success, 1 for failure, 2 for wrong usage.
 func Main(ctx context.Context, env Env) int {
 	a := &app{Env: env, common: defaults()}
+	defer a.flush()
 	root := newRoot(a)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
@@ -66,7 +69,7 @@ func Main(ctx context.Context, env Env) int {
 		return exitFailed
 	case errors.As(err, &usage):
 		a.note("skein: " + err.Error())
-		fmt.Fprintf(env.Stderr, "See: %s --help\n", usage.command)
+		fmt.Fprintf(a.Stderr, "See: %s --help\n", usage.command)
 		return exitUsage
 	case errors.As(err, &bad):
 		a.note("skein: " + err.Error())
@@ -83,9 +86,28 @@ type app struct {
 	resolve func() error // fills common from flags and the environment
 	secure  secure
 
+	pipes []*logpipe.Pipe // see [app.serve]
+
 	helpError error // of a request for help about an unknown command
 
 	fallback sync.Once // reports that another member than the configured ones is called
+}
+
+// serve makes the output of a command that runs a server independent of its reader. Other
+// commands wait for their reader, and end with it.
+func (a *app) serve() {
+	for _, w := range []*io.Writer{&a.Stdout, &a.Stderr} {
+		if file, ok := (*w).(*os.File); ok {
+			pipe := logpipe.Open(file)
+			*w, a.pipes = pipe, append(a.pipes, pipe)
+		}
+	}
+}
+
+func (a *app) flush() {
+	for _, pipe := range a.pipes {
+		pipe.Flush()
+	}
 }
 
 // common are the flags of every command.

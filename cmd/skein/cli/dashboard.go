@@ -54,6 +54,7 @@ func (a *app) dashboard(ctx context.Context, f dashboardFlags) error {
 		_ = listener.Close() // not used
 		return fmt.Errorf("listen: %s: other machines would connect without TLS; use a loopback address such as 127.0.0.1:6002, or --insecure if you trust the network", f.listen)
 	}
+	a.serve()
 	ticket, path := "", "/dashboard/"
 	if !f.noLogin {
 		ticket = dashboard.NewTicket()

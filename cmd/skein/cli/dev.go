@@ -41,6 +41,7 @@ func (a *app) devCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		a.serve()
 		return dev.Run(cmd.Context(), &cfg, a.Stdout, a.Stderr)
 	}
 	return cmd

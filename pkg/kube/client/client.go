@@ -10,9 +10,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,6 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
+	"k8s.io/klog/v2"
 
 	"github.com/skein-mesh/skein/pkg/kube"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -46,6 +49,9 @@ const serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount"
 // pageSize is the maximum number of pods in one response. A pod has about 10 KB.
 const pageSize = 250
 
+// redirectLog keeps client-go from writing to stderr itself, which can block.
+var redirectLog sync.Once //nolint:gochecknoglobals // the logger of client-go is global
+
 // InCluster returns a client for the cluster that this process runs in. It reads the
 // credentials of the pod and does not connect yet.
 func InCluster() (dynamic.Interface, error) {
@@ -56,6 +62,7 @@ func InCluster() (dynamic.Interface, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; the pod needs automountServiceAccountToken", err)
 	}
+	redirectLog.Do(func() { klog.SetSlogLogger(slog.Default()) })
 	return New(config)
 }
 

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/internal/rawio"
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/socket/uring"
 )
@@ -19,6 +20,7 @@ const maxExtraWrites = 32
 // frames; without load, frames are written immediately.
 type flusher struct {
 	server *Server
+	watch  *watchdog.Loop
 	wake   chan struct{} // capacity one
 	done   chan struct{}
 
@@ -53,6 +55,7 @@ type tally struct{ frames, bytes, writes, stalls int64 }
 func newFlusher(s *Server) *flusher {
 	return &flusher{
 		server: s,
+		watch:  s.opts.Watchdog.Add("writes to sockets"),
 		wake:   make(chan struct{}, 1),
 		done:   make(chan struct{}),
 		gather: make([]byte, 0, gatherBytes),
@@ -81,8 +84,10 @@ func (f *flusher) run() {
 			return
 		}
 		for f.take() {
+			f.watch.Begin()
 			f.round()
 		}
+		f.watch.End()
 		f.setBehind(false)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -24,6 +25,7 @@ type loop struct {
 	server   *Server
 	flusher  *flusher
 	epoll    *epoll
+	watch    *watchdog.Loop
 	requests *accept.Poller // has the listener, and the connections that are no WebSockets
 
 	stopping atomic.Bool
@@ -54,7 +56,10 @@ func newLoop(s *Server) (*loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &loop{server: s, flusher: newFlusher(s), epoll: e, requests: accept.NewPoller(e.fd), buf: make([]byte, readBuffer)}, nil
+	return &loop{
+		server: s, flusher: newFlusher(s), epoll: e, watch: s.opts.Watchdog.Add("reads sockets"),
+		requests: accept.NewPoller(e.fd), buf: make([]byte, readBuffer),
+	}, nil
 }
 
 func (l *loop) release() {
@@ -98,6 +103,8 @@ func (l *loop) run() {
 
 // handle handles events and posts. It reports whether a socket has more data.
 func (l *loop) handle(events []unix.EpollEvent) (more bool) {
+	l.watch.Begin()
+	defer l.watch.End()
 	l.now = l.server.now()
 	conns := l.ready[:len(events)]
 	l.table.resolve(events, conns)
@@ -221,6 +228,8 @@ func (l *loop) finish(c *nativeConn) {
 
 // scan closes connections after their timeouts and frees unused memory.
 func (l *loop) scan() {
+	l.watch.Begin()
+	defer l.watch.End()
 	for from, more := 0, true; more; from += scanChunk {
 		l.spare, more = l.table.chunk(l.spare[:0], from)
 		for _, c := range l.spare {

@@ -105,6 +105,8 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	callCtx, over := context.WithCancel(ctx)
 	defer over()
 	r := &receiver{link: l, stream: p, accepted: accepted}
+	watch := l.uplink.deps.Watchdog.Add("delivers broadcasts")
+	defer l.uplink.deps.Watchdog.Remove(watch)
 	err := pump.Stream[item, meshv1.AttachRequest, meshv1.AttachResponse]{
 		First: &meshv1.AttachRequest{Hello: l.uplink.hello(l.id)},
 		Queue: p.out,
@@ -113,7 +115,11 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Heartbeat: func() *meshv1.AttachRequest {
 			return &meshv1.AttachRequest{Heartbeat: true, Received: p.received.Load()}
 		},
-		Handle: func(m *meshv1.AttachResponse) error { return r.handle(callCtx, m) },
+		Handle: func(m *meshv1.AttachResponse) error {
+			watch.Begin()
+			defer watch.End()
+			return r.handle(callCtx, m)
+		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
 	l.uplink.core.detached(p, &r.fx)
 	l.uplink.apply(&r.fx, l.local)

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/latency"
@@ -57,6 +58,9 @@ type Deps struct {
 	Tracer telemetry.Tracer
 	Calls  Calls       // handles the calls of routers; nil if there are none
 	Behind func() bool // reports that the edge cannot write deliveries as fast as they arrive; may be nil
+
+	// Watchdog watches the delivery of broadcasts to clients of all transports; it may be nil.
+	Watchdog *watchdog.Loops
 }
 
 // Local receives the results of an uplink. Its methods must not block.

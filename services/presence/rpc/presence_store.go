@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
 
@@ -23,7 +24,8 @@ const (
 
 // presenceStore is the store of online users, shared by all streams.
 type presenceStore struct {
-	waits chan struct{} // signals that the store needs ticks; capacity 1
+	waits chan struct{}  // signals that the store needs ticks; capacity 1
+	watch *watchdog.Loop // a step is one use of the store
 
 	// mu guards the store. The store only adds messages to queues. When an edge attaches, the
 	// mutex of the events is locked under it.
@@ -31,14 +33,16 @@ type presenceStore struct {
 	store *store.Store
 }
 
-func newPresenceStore() *presenceStore {
-	return &presenceStore{waits: make(chan struct{}, 1), store: store.New(store.DefaultLimits(), time.Now())}
+func newPresenceStore(watch *watchdog.Loop) *presenceStore {
+	return &presenceStore{waits: make(chan struct{}, 1), watch: watch, store: store.New(store.DefaultLimits(), time.Now())}
 }
 
 // do calls f with exclusive access to the store.
 func (r *presenceStore) do(f func(l *store.Store, now time.Time)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.watch.Begin()
+	defer r.watch.End()
 	now := time.Now()
 	r.store.Awake(now)
 	f(r.store, now)
@@ -72,8 +76,10 @@ func (r *presenceStore) tick(ctx context.Context) {
 			return
 		case now := <-ticker.C:
 			r.mu.Lock()
+			r.watch.Begin()
 			r.store.Awake(now)
 			more = r.store.Tick(now)
+			r.watch.End()
 			r.mu.Unlock()
 		}
 	}

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -75,6 +76,7 @@ type Deps struct {
 	NewPlanner func() Planner                                 // called at the start of each term
 	Polled     func() bool                                    // reports whether a load balancer receives the weights from this instance; may be nil
 	Bridge     *bridge.Bridge                                 // to other sites; nil if there is only one
+	Watchdog   *watchdog.Loops                                // watches the store of online users; may be nil
 	Log        *slog.Logger
 	Meter      metric.Meter
 }
@@ -83,7 +85,7 @@ type Deps struct {
 func New(d Deps) (*Service, error) {
 	self := d.Members.Self().ID
 	s := &Service{
-		fleetState: newFleetState(self), store: newPresenceStore(), members: d.Members, peers: newPeers(d.Members, d.Dial),
+		fleetState: newFleetState(self), store: newPresenceStore(d.Watchdog.Add("tracks online users")), members: d.Members, peers: newPeers(d.Members, d.Dial),
 		node: d.Node, queues: defaultQueues(),
 	}
 	if s.polled = d.Polled; s.polled == nil {

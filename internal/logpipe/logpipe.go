@@ -1,0 +1,172 @@
+// Package logpipe separates a process from the reader of its output. The reader can stall or
+// end, and its disk can fill up. The process then loses lines, but it neither waits nor exits.
+package logpipe
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	maxBytes  = 512 << 10             // of the lines that wait
+	lastBytes = 8 << 10               // of the lines that a slow reader receives at the exit
+	flushTime = time.Second           // [Pipe.Flush] waits this long for all lines, and again for the last ones
+	retryTime = 10 * time.Millisecond // between two writes to a full descriptor that does not block
+)
+
+// Pipe passes lines to a writer without waiting for it. If too many lines wait, it drops the
+// oldest, because the newest explain why a process has ended. All methods may be called
+// concurrently.
+type Pipe struct {
+	// Static after construction.
+	to io.Writer
+
+	// Owned by drain.
+	torn bool // the last line was written in part
+
+	mu        sync.Mutex // guards the fields below
+	lines     [][]byte
+	bytes     int
+	drained   chan struct{} // closed when drain returns; nil while it does not run
+	status    Status
+	reported  uint64 // dropped lines that recovered has received
+	recovered func(dropped uint64)
+}
+
+// Status describes the lines that did not reach the reader.
+type Status struct {
+	Full    uint64    // lines that were dropped because too many waited
+	Failed  uint64    // lines whose write failed
+	Dropped time.Time // when the last line was dropped
+	Err     error     // why this write failed; nil if too many lines waited
+	Writing time.Time // when the current write began; zero if there is none
+}
+
+// New returns a pipe to a writer.
+func New(to io.Writer) *Pipe { return &Pipe{to: to} }
+
+// Open returns a pipe to stdout or stderr. From now on, the process survives if their reader ends.
+func Open(to io.Writer) *Pipe {
+	// Child processes would inherit the effect of signal.Ignore.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	return New(to)
+}
+
+// OnRecovery sets a function that is called when the reader has caught up after lines were
+// dropped. It may write to the pipe.
+func (p *Pipe) OnRecovery(recovered func(dropped uint64)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.recovered = recovered
+}
+
+// Status returns the current status.
+func (p *Pipe) Status() Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.status
+}
+
+// Write queues a copy of line. It never fails.
+func (p *Pipe) Write(line []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lines, p.bytes = append(p.lines, bytes.Clone(line)), p.bytes+len(line)
+	p.trim(maxBytes)
+	if p.drained == nil {
+		p.drained = make(chan struct{})
+		go p.drain()
+	}
+	return len(line), nil
+}
+
+// Flush waits until the lines are written, but at most two seconds. Call it before the exit.
+func (p *Pipe) Flush() {
+	for _, keep := range []int{maxBytes, lastBytes} {
+		p.mu.Lock()
+		p.trim(keep)
+		drained := p.drained
+		p.mu.Unlock()
+		if drained == nil {
+			return
+		}
+		select {
+		case <-drained:
+		case <-time.After(flushTime):
+		}
+	}
+}
+
+// trim drops the oldest lines above a limit, but never the newest one. The caller holds mu.
+func (p *Pipe) trim(limit int) {
+	for p.bytes > limit && len(p.lines) > 1 {
+		p.pop()
+		p.status.Full++
+		p.status.Dropped, p.status.Err = time.Now(), nil
+	}
+}
+
+// pop removes the oldest line. The caller holds mu.
+func (p *Pipe) pop() []byte {
+	line := p.lines[0]
+	p.lines[0] = nil
+	p.lines, p.bytes = p.lines[1:], p.bytes-len(line)
+	return line
+}
+
+// drain writes until no line waits. Each line has its own write, so that the lines of processes
+// that share a pipe do not mix.
+func (p *Pipe) drain() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.lines) > 0 {
+		line := p.pop()
+		p.status.Writing = time.Now()
+		p.mu.Unlock()
+		err := p.write(line)
+		p.mu.Lock()
+		p.status.Writing = time.Time{}
+		if err != nil {
+			p.status.Failed++
+			p.status.Dropped, p.status.Err = time.Now(), err
+		} else if len(p.lines) == 0 {
+			p.report()
+		}
+	}
+	close(p.drained)
+	p.lines, p.drained = nil, nil
+}
+
+// report calls recovered if lines were dropped. The caller holds mu, which is free during the call.
+func (p *Pipe) report() {
+	dropped, recovered := p.status.Full+p.status.Failed-p.reported, p.recovered
+	if dropped == 0 || recovered == nil {
+		return
+	}
+	p.reported += dropped
+	p.mu.Unlock()
+	defer p.mu.Lock()
+	recovered(dropped)
+}
+
+func (p *Pipe) write(line []byte) error {
+	if p.torn {
+		line = append([]byte{'\n'}, line...)
+	}
+	for {
+		n, err := p.to.Write(line)
+		if n > 0 {
+			p.torn, line = err != nil && line[n-1] != '\n', line[n:]
+		}
+		if !errors.Is(err, syscall.EAGAIN) { // another process can make a shared descriptor non-blocking
+			return err
+		}
+		<-time.After(retryTime)
+	}
+}
