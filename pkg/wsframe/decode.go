@@ -13,13 +13,12 @@ type Limits struct {
 	Message int // payload of one message, over all of its fragments and inflated
 }
 
-// wire returns the maximum size of a message on the wire. Deflate adds five bytes to each
-// block that it cannot compress, and no library uses blocks below 16 KiB for this.
+// wire returns the maximum size of a message on the wire.
 func (l Limits) wire(deflated bool) int {
 	if !deflated {
 		return l.Message
 	}
-	return l.Message + l.Message>>10 + 64
+	return deflateBound(l.Message)
 }
 
 // Error is a client's violation of RFC 6455 or of [Limits]. The connection must be closed

@@ -83,10 +83,12 @@ var errWasteful error = &Error{CodePolicy, "compressed data is longer than its c
 // wasteful reports whether n compressed bytes are more than a compressor produces for
 // this content. Thousands of code tables without content would take 25 times the CPU time
 // of a normal message.
-func wasteful(n, content int) bool { return n > content+content>>10+maxOverhead }
+func wasteful(n, content int) bool { return n > deflateBound(content) }
 
-// maxOverhead is more than a compressor adds to a short message, in bytes.
-const maxOverhead = 256
+// deflateBound returns more than a compressor produces for n bytes that it cannot compress.
+// The fixed codes of deflate need up to nine bits for a byte, and with the least memory,
+// zlib begins a new block after 127 bytes.
+func deflateBound(n int) int { return n + n>>3 + n>>6 + 256 }
 
 // feeder passes the source to an inflater, as long as this results in output.
 type feeder struct{ z *Inflater }

@@ -3,10 +3,12 @@ package wsframe_test
 import (
 	"bytes"
 	"compress/flate"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -128,7 +130,7 @@ func TestInflateLimits(t *testing.T) {
 		{"one more, fragmented", halves(deflate(zeros + "x")), wsframe.CodeTooBig},
 		{"at the limit, cannot be compressed", frame(deflatedBinary, true, deflate(string(random))), 0},
 		{"the same, fragmented", halves(deflate(string(random))), 0},
-		{"many empty blocks on the wire", frame(deflatedBinary, true, strings.Repeat("\x00\x00\x00\xff\xff", limits.Message/5+50)), wsframe.CodeTooBig},
+		{"many empty blocks on the wire", frame(deflatedBinary, true, strings.Repeat("\x00\x00\x00\xff\xff", limits.Message/4)), wsframe.CodeTooBig},
 		{"frame over its limit", frame(deflatedBinary, true, strings.Repeat("x", 1<<20)), wsframe.CodeTooBig},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -136,6 +138,31 @@ func TestInflateLimits(t *testing.T) {
 				t.Errorf("got %v, want code %d", err, tt.code)
 			}
 		})
+	}
+}
+
+// zlib stores data that it cannot compress in blocks of 127 bytes to 64 KiB, depending on its
+// memLevel. Small compressors use the fixed codes for everything.
+func TestIncompressibleDataFitsUpToTheLimit(t *testing.T) {
+	limits := wsframe.Limits{Frame: 2 << 20, Message: 1 << 20}
+	content := bytes.Repeat([]byte{0xff}, limits.Message)
+	streams := map[string][]byte{}
+	for _, size := range []int{127, 1023, 2047, 65535} {
+		var stream []byte
+		for block := range slices.Chunk(content, size) {
+			n := uint16(len(block))
+			stream = append(binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint16(append(stream, 0), n), ^n), block...)
+		}
+		streams[fmt.Sprint("stored blocks of ", size)] = append(stream, 0)
+	}
+	// Three bits of header, nine ones for each byte, and zeros for the end and the flush.
+	streams["fixed codes"] = slices.Concat([]byte{0xfa}, bytes.Repeat([]byte{0xff}, len(content)/8*9-1), []byte{0x07, 0})
+	for name, stream := range streams {
+		var d wsframe.Decoder
+		m, _, _, err := d.Next(frame(deflatedBinary, true, string(stream)), limits, new(wsframe.Inflater))
+		if err != nil || !bytes.Equal(m.Payload, content) {
+			t.Errorf("%s: got %d bytes, %v", name, len(m.Payload), err)
+		}
 	}
 }
 
