@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -68,6 +69,19 @@ func TestMountsHaveTheirOwnLimits(t *testing.T) {
 		unused.expect("a")
 		s.stop()
 		unused.expect("close 1012")
+	})
+}
+
+// Operators use a long timeout instead of none. The kernel's timeout ends at 596 hours.
+func TestIdleTimeoutCanBeVeryLong(t *testing.T) {
+	onEngines(t, func(t *testing.T, e mode) {
+		for _, idle := range []time.Duration{597 * time.Hour, 1000 * time.Hour, math.MaxInt64} {
+			c := dial(t, start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: []socket.Mount{
+				{Path: "/socket", Admit: admit(echoes), MountConfig: socket.MountConfig{IdleTimeout: idle}},
+			}}))
+			c.text("a")
+			c.expect("a")
+		}
 	})
 }
 

@@ -2,6 +2,7 @@ package socket
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -141,7 +142,8 @@ func (c *nativeConn) watch() {
 // tune limits how much data the kernel buffers for a client that does not read, and for
 // how long. Without SO_SNDBUF, the buffer can grow to megabytes.
 func (n *native) tune(fd int, idle time.Duration) error {
-	timeout := rawio.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(idle.Milliseconds()))
+	millis := min(idle.Milliseconds(), math.MaxInt32) // the kernel's maximum, about 25 days
+	timeout := rawio.SetOption(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(millis))
 	if errors.Is(timeout, unix.ENOPROTOOPT) || errors.Is(timeout, unix.EOPNOTSUPP) {
 		timeout = nil // Multipath TCP lacks the option; the idle timeout still applies
 	}
