@@ -1,6 +1,7 @@
 package handshake
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -8,21 +9,41 @@ import (
 // deflateName is the extension of RFC 7692.
 const deflateName = "permessage-deflate"
 
-// OffersDeflate reports whether the lines of a Sec-WebSocket-Extensions header contain an
-// offer of permessage-deflate that this response accepts:
-//
-//	permessage-deflate; server_no_context_takeover; client_no_context_takeover
+// deflateResponse accepts an offer, and asks both sides to compress each message alone.
+const deflateResponse = deflateName + "; server_no_context_takeover; client_no_context_takeover"
+
+// OffersDeflate reports whether [AcceptDeflate] accepts an offer.
+func OffersDeflate(lines []string) bool { return AcceptDeflate(lines) != "" }
+
+// AcceptDeflate returns the response to the lines of a Sec-WebSocket-Extensions header, or ""
+// if they contain no acceptable offer of permessage-deflate.
 //
 // An offer is rejected if it requires a smaller window than deflate normally uses, or has
 // an unknown, repeated or malformed parameter (RFC 7692, section 7). A malformed header
 // contains no offer.
-func OffersDeflate(lines []string) bool {
-	offers, ok := parseExtensions(lines)
-	if !ok {
+func AcceptDeflate(lines []string) string {
+	offers, _ := parseExtensions(lines)
+	for _, o := range offers {
+		switch {
+		case o.name != deflateName || !o.acceptable():
+		case slices.ContainsFunc(o.params, func(p param) bool { return p.name == "server_max_window_bits" }):
+			return deflateResponse + "; server_max_window_bits=15" // RFC 7692, section 7.1.2.1
+		default:
+			return deflateResponse
+		}
+	}
+	return ""
+}
+
+// KeepsContext reports whether a User-Agent belongs to Safari 15.0 to 15.3, or to another
+// browser on these versions of iOS. They ignore client_no_context_takeover, so an edge
+// cannot decompress their second message.
+func KeepsContext(userAgent string) bool {
+	if !strings.Contains(userAgent, "AppleWebKit/605.") {
 		return false
 	}
-	for _, o := range offers {
-		if o.name == deflateName && o.acceptable() {
+	for _, prefix := range []string{" Version/15.", " OS 15_"} {
+		if _, minor, _ := strings.Cut(userAgent, prefix); minor != "" && minor[0] >= '0' && minor[0] <= '3' {
 			return true
 		}
 	}
@@ -40,7 +61,7 @@ type param struct {
 	given       bool // it has a value
 }
 
-// acceptable reports whether the response of [OffersDeflate] accepts an offer.
+// acceptable reports whether [AcceptDeflate] accepts an offer.
 func (e extension) acceptable() bool {
 	seen := map[string]bool{}
 	for _, p := range e.params {

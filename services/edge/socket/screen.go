@@ -25,14 +25,14 @@ type upgrade struct {
 	request *handshake.Request
 	mount   *mount
 	open    func(transport.Conn) transport.Handler
-	deflate bool // compression was negotiated
+	deflate string // the response to the offer of compression; empty without compression
 }
 
 // conn creates the connection of an upgrade.
 func (u *upgrade) conn(d driver) Conn {
 	r := u.request
 	return Conn{
-		id: r.Connection, mount: u.mount, driver: d, addr: r.Remote.Addr(), deflate: u.deflate, handler: transport.NoHandler{},
+		id: r.Connection, mount: u.mount, driver: d, addr: r.Remote.Addr(), deflate: u.deflate != "", handler: transport.NoHandler{},
 	}
 }
 
@@ -141,9 +141,9 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if !s.opts.Addresses.below(r.Remote.Addr()) {
 		return nil, "", &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress}
 	}
-	up := &upgrade{
-		request: r, mount: m,
-		deflate: m.Compress && handshake.OffersDeflate(lines(c, fiber.HeaderSecWebSocketExtensions)),
+	up := &upgrade{request: r, mount: m}
+	if m.Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
+		up.deflate = handshake.AcceptDeflate(lines(c, fiber.HeaderSecWebSocketExtensions))
 	}
 	if no := s.admit(up); no != nil {
 		return nil, "", no
@@ -238,8 +238,7 @@ func headers(head *fasthttp.RequestHeader) http.Header {
 }
 
 // normalise removes everything from the request that package websocket does not need.
-// Otherwise the package copies every header and parameter into maps, accepts any extension that looks
-// like compression, and reads only one line of each header.
+// Otherwise the package copies every header and parameter into maps, and reads only one line of each header.
 func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
 	h := &c.Request().Header
 	key := strings.Clone(c.Get(fiber.HeaderSecWebSocketKey))
@@ -249,9 +248,6 @@ func (u *upgrade) normalise(c *fiber.Ctx, protocol string) {
 	h.Set(fiber.HeaderUpgrade, "websocket")
 	h.Set(fiber.HeaderSecWebSocketVersion, "13")
 	h.Set(fiber.HeaderSecWebSocketKey, key)
-	if u.deflate {
-		h.Set(fiber.HeaderSecWebSocketExtensions, "permessage-deflate") // the response always has no_context_takeover
-	}
 	if protocol != "" {
 		c.Set(fiber.HeaderSecWebSocketProtocol, protocol)
 	}
@@ -275,6 +271,7 @@ func upgradeProblem(c *fiber.Ctx) string {
 		return "'sec-websocket-key' header is absent"
 	}
 	if c.Get(fiber.HeaderSecWebSocketVersion) != "13" {
+		c.Set(fiber.HeaderSecWebSocketVersion, "13") // RFC 6455, section 4.4
 		return "'sec-websocket-version' header must equal '13', got " + quoted(c, fiber.HeaderSecWebSocketVersion)
 	}
 	return ""

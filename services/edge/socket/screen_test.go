@@ -160,6 +160,13 @@ func TestHandshake(t *testing.T) {
 	})
 }
 
+func TestAnotherVersionLearnsTheSupportedOne(t *testing.T) {
+	resp, _ := call(t, start(t, socket.Options{}), request("GET /socket/websocket", "Sec-WebSocket-Version: 8"))
+	if got := resp.Header.Get("Sec-WebSocket-Version"); resp.StatusCode != http.StatusBadRequest || got != "13" {
+		t.Errorf("got %s with version %q", resp.Status, got)
+	}
+}
+
 // Each mount negotiates compression and subprotocols with its own options.
 func TestNegotiation(t *testing.T) {
 	const (
@@ -167,6 +174,7 @@ func TestNegotiation(t *testing.T) {
 		token    = "base64url.bearer.phx.dG9rMTIz"
 		protocol = "Sec-WebSocket-Protocol: "
 		offer    = "Sec-WebSocket-Extensions: "
+		apple    = "\r\nUser-Agent: Mozilla/5.0 AppleWebKit/605.1.15 (KHTML, like Gecko) "
 	)
 	tests := []struct {
 		name, mount, header  string
@@ -176,7 +184,10 @@ func TestNegotiation(t *testing.T) {
 		{"compression offered, off", "/plain", offer + "permessage-deflate; client_max_window_bits", 101, "", ""},
 		{"compression not offered", "/full", offer, 101, "", ""},
 		{"compression as browsers offer it", "/full", offer + "permessage-deflate; client_max_window_bits", 101, deflate, ""},
-		{"compression with all options", "/full", offer + deflate + "; server_max_window_bits=15; client_max_window_bits=9", 101, deflate, ""},
+		{"compression with all options", "/full", offer + deflate + "; server_max_window_bits=15; client_max_window_bits=9", 101, deflate + "; server_max_window_bits=15", ""},
+		{"Safari 15.3", "/full", offer + "permessage-deflate" + apple + "Version/15.3 Safari/605.1.15", 101, "", ""},
+		{"Chrome on iOS 15.1", "/full", offer + "permessage-deflate" + apple + "(iPhone; CPU iPhone OS 15_1 like Mac OS X) CriOS/96.0", 101, "", ""},
+		{"Safari 15.4", "/full", offer + "permessage-deflate" + apple + "Version/15.4 Safari/605.1.15", 101, deflate, ""},
 		{"second offer fits", "/full", offer + "permessage-deflate; server_max_window_bits=9, permessage-deflate", 101, deflate, ""},
 		{"small server window", "/full", offer + "permessage-deflate; server_max_window_bits=9", 101, "", ""},
 		{"unknown extension", "/full", offer + "permessage-deflatex", 101, "", ""},

@@ -86,14 +86,16 @@ func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 // package websocket would take the connection over, because the engines do not read and write with it.
 func upgrader() fiber.Handler {
 	respond := websocket.New(nil, websocket.Config{
-		Origins:           []string{"*"}, // already checked by [Server.screen]
-		EnableCompression: true,          // only if [Server.screen] keeps the offer
+		Origins: []string{"*"}, // already checked by [Server.screen], which also negotiates compression
 	})
 	return func(c *fiber.Ctx) error {
 		if err := respond(c); err != nil {
 			return err
 		}
 		g := acceptedConnOf(c)
+		if g.upgrade.deflate != "" { // package websocket refuses to respond if this is set earlier
+			c.Set(fiber.HeaderSecWebSocketExtensions, g.upgrade.deflate)
+		}
 		c.Context().Hijack(func(conn net.Conn) { // in a new goroutine, after the response was sent
 			g.unread, g.upgraded = drainEarly(conn), true
 			g.finish()
