@@ -1,6 +1,8 @@
 package handshake
 
 import (
+	"errors"
+	"io"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -47,4 +49,31 @@ func (r *Request) Bearer() string {
 		return strings.TrimSpace(token)
 	}
 	return ""
+}
+
+// Errors of [ReadBody].
+var (
+	ErrBodyTooLarge = errors.New("the body is too large")
+	ErrBodyEncoded  = errors.New("the body is compressed; send it without Content-Encoding")
+)
+
+// ReadBody returns the complete body of a request, which may have limit bytes. All other
+// errors than its own mean that the body is incomplete.
+func ReadBody(r *http.Request, limit int) ([]byte, error) {
+	for coding := range List(r.Header.Values("Content-Encoding")) {
+		if !strings.EqualFold(coding, "identity") {
+			return nil, ErrBodyEncoded
+		}
+	}
+	if r.ContentLength > int64(limit) {
+		return nil, ErrBodyTooLarge
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(body) > limit:
+		return nil, ErrBodyTooLarge
+	}
+	return body, nil
 }

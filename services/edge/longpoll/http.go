@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/http"
 	"strings"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/handshake"
 )
 
 // Headers that phoenix.js sends.
@@ -114,8 +114,10 @@ func (q request) post() {
 	}
 	messages, err := q.messages()
 	switch {
-	case errors.Is(err, errTooLarge), errors.Is(err, errBatch):
+	case errors.Is(err, handshake.ErrBodyTooLarge), errors.Is(err, errBatch):
 		q.published(status(http.StatusRequestEntityTooLarge))
+	case errors.Is(err, handshake.ErrBodyEncoded):
+		q.refuse(http.StatusUnsupportedMediaType)
 	case err != nil: // the client has disconnected or violated HTTP
 		q.refuse(http.StatusBadRequest)
 	default:
@@ -141,16 +143,10 @@ func (q request) check(t token) *meshv1.PollResponse {
 	return q.server.call(q.r.Context(), t, &meshv1.PollRequest{Mount: q.mount, Publish: true})
 }
 
-var errTooLarge = errors.New("longpoll: body too large")
-
 func (q request) messages() ([]*meshv1.PollMessage, error) {
-	limit := q.server.opts.Limits.BodyBytes
-	body, err := io.ReadAll(io.LimitReader(q.r.Body, int64(limit)+1))
+	body, err := handshake.ReadBody(q.r, q.server.opts.Limits.BodyBytes)
 	if err != nil {
 		return nil, err
-	}
-	if len(body) > limit {
-		return nil, errTooLarge
 	}
 	kind, _, _ := mime.ParseMediaType(q.r.Header.Get("Content-Type")) // only ndjson matters, so errors are ignored
 	return parseBody(kind, body)

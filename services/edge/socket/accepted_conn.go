@@ -117,7 +117,7 @@ func (g *acceptedConn) SetReadDeadline(t time.Time) error {
 // Limits for discarding the rest of a request.
 const (
 	lingerTime  = 500 * time.Millisecond
-	lingerBytes = 1 << 20
+	lingerBytes = 16 << 20
 )
 
 // Close closes the connection. It does nothing after an upgrade, because

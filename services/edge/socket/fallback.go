@@ -30,20 +30,26 @@ func (s *Server) fallback() fiber.Handler {
 				x.cookies = append(x.cookies, string(value))
 			}
 		}
-		if body := c.Context().RequestBodyStream(); body != nil {
-			x.body, x.length = body, int64(c.Request().Header.ContentLength())
+		if stream := c.Context().RequestBodyStream(); stream != nil {
+			x.length = int64(c.Request().Header.ContentLength())
+			x.body = &body{stream: stream, left: x.length}
 			c.Request().ResetBody() // otherwise the adaptor reads the whole body into memory
 		}
 		c.Context().SetUserValue(exchangeKey{}, x)
-		return serve(c)
+		err := serve(c)
+		if x.body != nil && x.body.abandoned() {
+			c.Context().SetConnectionClose()
+			g.lingers = true
+		}
+		return err
 	}
 }
 
 // exchange contains the parts of a request that the adaptor does not pass to the
 // handler.
 type exchange struct {
-	body    io.Reader // streams from the connection; nil without a body
-	length  int64     // from Content-Length; -1 without it
+	body    *body // nil without a body
+	length  int64 // from Content-Length; -1 without it
 	tls     *tls.ConnectionState
 	cookies []string // as sent; the adaptor drops values with quotes
 }
@@ -62,3 +68,32 @@ func withExchange(h http.Handler) http.Handler {
 		h.ServeHTTP(w, r)
 	})
 }
+
+// body streams from the connection. Like net/http, it returns an error if the connection
+// ends before the announced length; fasthttp does that only for chunks.
+type body struct {
+	stream io.Reader
+	left   int64 // bytes that are announced, but not read; negative for chunks, until the last one
+}
+
+// Read implements [io.Reader].
+func (b *body) Read(p []byte) (int, error) {
+	n, err := b.stream.Read(p)
+	if b.left > 0 {
+		b.left -= int64(n)
+	}
+	if err == io.EOF { //nolint:errorlint // an error that wraps it is no regular end
+		if b.left > 0 {
+			return n, io.ErrUnexpectedEOF
+		}
+		b.left = 0
+	}
+	return n, err
+}
+
+// maxSkipped is the largest rest of a body that the server skips to keep the connection, in
+// bytes.
+const maxSkipped = 64 << 10
+
+// abandoned reports whether the client may still send much that the handler did not read.
+func (b *body) abandoned() bool { return b.left < 0 || b.left > maxSkipped }

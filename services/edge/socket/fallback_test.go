@@ -77,3 +77,52 @@ func TestUnreadBodyIsSkipped(t *testing.T) {
 		}
 	}
 }
+
+// A handler gets an error for a body that ends at any point before its end. Otherwise an
+// interrupted upload would be published.
+func TestCutBodyIsAnError(t *testing.T) {
+	const head = "POST / HTTP/1.1\r\nHost: a\r\n"
+	content := strings.Repeat("x", 20_000)
+	s := start(t, socket.Options{Fallback: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := io.ReadAll(r.Body); err != nil {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})})
+	for name, request := range map[string]string{
+		"length":   head + "Content-Length: 20000\r\n\r\n" + content,
+		"HTTP/1.0": "POST / HTTP/1.0\r\nContent-Length: 20000\r\n\r\n" + content,
+		"chunks":   head + "Transfer-Encoding: chunked\r\n\r\n4e20\r\n" + content + "\r\n10;a\r\n" + content[:16] + "\r\n0\r\nA: b\r\n\r\n",
+	} {
+		missing := []int{len(content), len(content) - 8<<10, 5000}
+		for n := range 45 {
+			missing = append(missing, n)
+		}
+		for _, n := range missing {
+			if accepted := statusOf(t, s.addr, request[:len(request)-n]) == http.StatusOK; accepted != (n == 0) {
+				t.Errorf("%s without its last %d bytes is accepted: %v", name, n, accepted)
+			}
+		}
+	}
+}
+
+// statusOf sends a request and then ends its side of the connection. It returns 0 if the
+// server does not respond.
+func statusOf(t *testing.T, addr, request string) int {
+	t.Helper()
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	_ = conn.SetDeadline(time.Now().Add(timeout))
+	if _, err := io.WriteString(conn, request); err != nil {
+		t.Fatal(err)
+	}
+	_ = conn.(*net.TCPConn).CloseWrite()
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		return 0
+	}
+	_ = resp.Body.Close()
+	return resp.StatusCode
+}

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"mime"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/handshake"
 )
 
 // maxBatch is the maximum number of broadcasts in a request.
@@ -36,12 +36,14 @@ func (m *message) topic() string { return namespace.SupabasePrefix + m.Name }
 
 // read returns the broadcasts of a request, or none if one of them is invalid.
 func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *failure) {
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(maxBytes)+1))
+	body, err := handshake.ReadBody(r, maxBytes)
 	switch {
+	case errors.Is(err, handshake.ErrBodyTooLarge):
+		return nil, fail(http.StatusRequestEntityTooLarge, "the body has more than %d bytes (max-fragmented-message-size)", maxBytes)
+	case errors.Is(err, handshake.ErrBodyEncoded):
+		return nil, fail(http.StatusUnsupportedMediaType, "%v", err)
 	case err != nil:
 		return nil, fail(http.StatusBadRequest, "the body is incomplete")
-	case len(body) > maxBytes:
-		return nil, fail(http.StatusRequestEntityTooLarge, "the body has more than %d bytes (max-fragmented-message-size)", maxBytes)
 	}
 	var messages []message
 	if r.PathValue("topic") == "" {
@@ -61,21 +63,32 @@ func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *fail
 }
 
 func parseBatch(body []byte) ([]message, error) {
+	const form = `the body must be {"messages": [{"topic", "event", "payload", "private"}]}: %w`
+	if !utf8.Valid(body) { // encoding/json would change the topic instead
+		return nil, errors.New("the body must be UTF-8")
+	}
 	var batch struct {
-		Messages []message `json:"messages"`
+		Messages json.RawMessage `json:"messages"`
 	}
 	if err := json.Unmarshal(body, &batch); err != nil {
-		return nil, fmt.Errorf(`the body must be {"messages": [{"topic", "event", "payload", "private"}]}: %w`, err)
+		return nil, fmt.Errorf(form, err)
 	}
-	if n := len(batch.Messages); n == 0 || n > maxBatch {
-		return nil, fmt.Errorf("messages: must have 1 to %d items, got %d", maxBatch, n)
+	if phx.LongerThan(batch.Messages, maxBatch) {
+		return nil, fmt.Errorf("messages: must have 1 to %d items, got more", maxBatch)
 	}
-	for i := range batch.Messages {
-		if m := &batch.Messages[i]; m.Payload == nil { // as supabase-js does over a socket
+	var messages []message
+	if err := json.Unmarshal(batch.Messages, &messages); err != nil && batch.Messages != nil {
+		return nil, fmt.Errorf(form, err)
+	}
+	if len(messages) == 0 {
+		return nil, fmt.Errorf("messages: must have 1 to %d items, got 0", maxBatch)
+	}
+	for i := range messages {
+		if m := &messages[i]; m.Payload == nil { // as supabase-js does over a socket
 			m.Payload = []byte("{}")
 		}
 	}
-	return batch.Messages, nil
+	return messages, nil
 }
 
 func parseSingle(r *http.Request, body []byte) ([]message, error) {
@@ -105,13 +118,21 @@ func (m *message) validate(names *namespace.Set) error {
 	case ns == nil || ns.Dialect != namespace.DialectSupabase:
 		return fmt.Errorf("unmatched topic: no namespace for Supabase clients contains %q", m.topic())
 	case !m.binary && !phx.Valid(m.Payload):
-		return errors.New("the payload is not valid JSON; send bytes as application/octet-stream")
+		return payloadError(m.Payload)
 	case m.Persist && !ns.History.Enabled():
 		return errors.New("persist is not supported in a namespace without a history")
 	case m.binary:
 		return channel.ValidateEvent(m.Event)
 	}
 	return nil
+}
+
+// payloadError explains why a client must not send a payload.
+func payloadError(payload []byte) error {
+	if phx.WellFormed(payload) {
+		return fmt.Errorf("the payload has half a surrogate pair, a number beyond float64, or more than %d levels", phx.MaxDepth)
+	}
+	return errors.New("the payload is not valid JSON; send bytes as application/octet-stream")
 }
 
 // frame returns the push of a Supabase client: its kind, the lengths of join_ref, ref, topic,
