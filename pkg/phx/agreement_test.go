@@ -21,7 +21,7 @@ func disputed() (texts []string) {
 	for _, value := range []string{
 		`"Rocket team \ud83d"`, `"\ude00\ud83d"`, `"\ud83d\ud83d\ude00"`, `"\ud83d\u0041"`, `"\ud83d\u"`, `"\ufffd\u0000"`,
 		`"\x"`, `"\"`, `"a"b"`, `"a`, `"`, "\"\n\"", "\"\xff\xf0\x9f\x9a\"", "\"\xed\xa0\x80\"", `"é🚀"`, "\ufeff{}",
-		`1e999`, `-0`, `01`, `1.`, `nul`, ``, ` [ ] `, `[1,]`, `{"a":1,"\u0061":2}`, `{"a":1{"b":2}`, nested(phx.MaxDepth + 1),
+		`1e999`, `-0`, `01`, `1.`, `nul`, ``, ` [ ] `, `[1,]`, `{"a":1,"\u0061":2}`, `{"a":1{"b":2}`, `{"a":[],"b":[1],"c":[1,2]}`, nested(phx.MaxDepth + 1),
 		strings.Repeat(`[{"a":`, phx.MaxDepth) + `1` + strings.Repeat(`}]`, phx.MaxDepth),
 	} {
 		texts = append(texts, value, `[`+value+`, 2]`, `{"payload":`+value+`,"event":"e"}`, `{`+value+`:1,"event":`+value+`}`)
@@ -72,6 +72,16 @@ func compareMembers(t *testing.T, data []byte) {
 	if len(got)+len(want) > 0 && !reflect.DeepEqual(got, want) {
 		t.Errorf("%q has the members %q, want %q", data, got, want)
 	}
+	var long []byte
+	for name, value := range phx.Each(data) {
+		if phx.LongerThan(value, 1) {
+			long = append([]byte{}, name...)
+			break
+		}
+	}
+	if name, found := phx.LongList(data, 1); found != (long != nil) || !bytes.Equal(name, long) {
+		t.Errorf("%q has the long list %q, %v; want %q", data, name, found, long)
+	}
 	if values := phx.Members(data, "a", "event"); !bytes.Equal(values[0], want["a"]) || !bytes.Equal(values[1], want["event"]) {
 		t.Errorf("%q has the values %q, want those of %q", data, values, want)
 	}
@@ -87,6 +97,19 @@ func compareElements(t *testing.T, data []byte) {
 	_ = json.Unmarshal(data, &want) // other values have no elements
 	if json.Valid(data) && !slices.EqualFunc(got, want, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
 		t.Errorf("%q has the elements %q, want %q", data, got, want)
+	}
+}
+
+// The scanner reads strings eight bytes at a time.
+func TestEveryByteIsSeenAtEveryPlaceOfAString(t *testing.T) {
+	t.Parallel()
+	for at := 1; at <= 20; at++ {
+		for c := range 256 {
+			data := []byte(`"` + strings.Repeat("!", 20) + `"`)
+			if data[at] = byte(c); phx.Valid(data) != (json.Valid(data) && utf8.Valid(data)) {
+				t.Errorf("Valid(%q) is %v", data, phx.Valid(data))
+			}
+		}
 	}
 }
 
@@ -179,6 +202,7 @@ func readAll(data []byte) {
 	phx.Term(data).Text()
 	phx.Members(data, "a")
 	phx.LongerThan(data, len(data))
+	phx.LongList(data, len(data))
 	phx.WithMember(data, "a", []byte("1"))
 	phx.AppendText(nil, string(data))
 }

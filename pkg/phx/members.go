@@ -46,12 +46,41 @@ func Elements(data []byte) iter.Seq[[]byte] {
 // LongerThan reports whether data is a JSON array with more than limit elements. It does not
 // read the rest of such an array.
 func LongerThan(data []byte, limit int) bool {
-	for range Elements(data) {
-		if limit--; limit < 0 {
-			return true
+	s := scanner{data: data, tolerant: true}
+	return s.next() == '[' && s.count(limit) > limit
+}
+
+// LongList returns the name of the first member of a JSON object that is an array with more
+// than limit elements. It does not read the rest of the object.
+func LongList(object []byte, limit int) (name []byte, found bool) {
+	s := scanner{data: object, tolerant: true}
+	for more := s.next() == '{'; more; more = s.next() == ',' {
+		s.pos++
+		name, ok := s.name()
+		switch {
+		case ok && s.next() == '[':
+			if s.count(limit) > limit {
+				return name, true
+			}
+		case !ok || !s.value():
+			return nil, false
 		}
 	}
-	return false
+	return nil, false
+}
+
+// count consumes an array and returns its length. It stops above limit, and at an error.
+func (s *scanner) count(limit int) (n int) {
+	for more := true; more && n <= limit; more = s.next() == ',' {
+		if s.pos++; !s.value() {
+			break
+		}
+		n++
+	}
+	if s.next() == ']' {
+		s.pos++
+	}
+	return n
 }
 
 // Members returns the values of the named members of a JSON object, and nil for missing

@@ -2,6 +2,8 @@ package phx
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -125,7 +127,7 @@ func (s *scanner) literal(word string) bool {
 func (s *scanner) str() bool {
 	s.escapes = false
 	s.pos++
-	for s.pos < len(s.data) {
+	for s.pos += ordinary(s.data[s.pos:]); s.pos < len(s.data); {
 		n := 1
 		switch c := s.data[s.pos]; {
 		case c == '"':
@@ -146,10 +148,30 @@ func (s *scanner) str() bool {
 				}
 				s.escapes = true
 			}
+		default:
+			n = ordinary(s.data[s.pos:])
 		}
 		s.pos += n
 	}
 	return false
+}
+
+// ordinary returns how many bytes at the start of text are ASCII that needs no escape.
+func ordinary(text []byte) int {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	n := 0
+	for ; len(text)-n >= 8; n += 8 {
+		// Subtraction sets the high bit of each byte that is too small. A borrow only changes
+		// the bytes after such a byte.
+		w := binary.LittleEndian.Uint64(text[n:])
+		if special := (w | (w - ' '*ones) | ((w ^ '"'*ones) - ones) | ((w ^ '\\'*ones) - ones)) & highs; special != 0 {
+			return n + bits.TrailingZeros64(special)/8
+		}
+	}
+	for n < len(text) && text[n] >= ' ' && text[n] < utf8.RuneSelf && text[n] != '"' && text[n] != '\\' {
+		n++
+	}
+	return n
 }
 
 // nesting is a stack of open arrays and objects.
