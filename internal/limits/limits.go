@@ -12,4 +12,16 @@ const (
 	// LargeFrame is the size above which frames use a separate room of one Request in the queues
 	// of a client. Few such frames would fill a queue that is sized for usual ones.
 	LargeFrame = 64 << 10
+	// Text is the size above which a string in a request to the API is not decoded, unless it
+	// is a payload. Each field has its own, much lower limit.
+	Text = 64 << 10
+)
+
+// Numbers of elements.
+const (
+	// List is the maximum length of each list in a request to the API.
+	List = 1000
+	// Elements is the maximum number of list elements and nested messages in other requests, and
+	// in the response of a handler. Their receivers have lower limits for each list.
+	Elements = 16 << 10
 )

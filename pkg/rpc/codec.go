@@ -1,24 +1,21 @@
 package rpc
 
 import (
+	"context"
 	"errors"
-	"fmt"
+	"sync"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
-)
 
-// Bounds of the messages that a request may contain, at any depth: elements of lists
-// and maps, and values of an object. Above maxElements, they must have elementBytes
-// on average. The largest list of this project's requests has 4,096 elements.
-const (
-	maxElements  = 16 << 10
-	elementBytes = 8
-	maxDepth     = 1000
+	"github.com/skein-mesh/skein/internal/limits"
 )
 
 // gRPC clears a whole buffer before it uses it again, and has no size between 32 KiB and 1 MiB. A
@@ -29,61 +26,95 @@ func init() { //nolint:gochecknoinits // gRPC allows no later time
 	}
 }
 
-// codec rejects requests that would need far more memory than their size. gRPC
+// largeMessage is the size in bytes above which a codec decodes one message at a time,
+// because it makes two copies of each.
+const largeMessage = 1 << 20
+
+// codec rejects messages that would need far more memory than their size. gRPC
 // reads a request before it checks the caller, and an empty element of a list
 // takes two bytes on the wire and about a hundred in memory.
-type codec struct{ encoding.CodecV2 }
+type codec struct {
+	encoding.CodecV2
 
-func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name)} }
+	large *sync.Mutex
+}
+
+func newCodec() codec { return codec{encoding.GetCodecV2(proto.Name), new(sync.Mutex)} }
+
+// Name implements [encoding.CodecV2]. It is empty, so that calls keep the plain content type.
+func (codec) Name() string { return "" }
 
 // Unmarshal implements [encoding.CodecV2].
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(protoreflect.ProtoMessage)
-	if !ok || data.Len() <= 2*maxElements { // an element takes two bytes or more
+	if !ok || data.Len() <= 2*limits.Elements { // an element takes two bytes or more
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
-	defer whole.Free()
-	left := max(maxElements, whole.Len()/elementBytes)
-	if err := count(whole.ReadOnlyData(), m.ProtoReflect().Descriptor(), maxDepth, &left); err != nil {
+	message := m.ProtoReflect().Descriptor()
+	if err := checkBounds(data, message); err != nil {
 		return err
 	}
-	return c.CodecV2.Unmarshal(mem.BufferSlice{whole}, v)
+	if data.Len() > largeMessage && !isBatch(message) {
+		c.large.Lock()
+		defer c.large.Unlock()
+	}
+	return c.CodecV2.Unmarshal(data, v)
 }
 
-var errDepth = errors.New("the request is nested too deeply")
+// serverCodec lets a server respond to a rejected request with INVALID_ARGUMENT. gRPC reports
+// every error of a codec as INTERNAL. So the request stays empty, and an unknown field
+// carries the error to [rejectUnary] or [rejectStream].
+type serverCodec struct{ codec }
 
-// count subtracts the messages within a message from left. The codec reports what is
-// not protobuf.
-func count(text []byte, message protoreflect.MessageDescriptor, depth int, left *int) error {
-	if depth == 0 {
-		return errDepth
+const rejectionField = protowire.MaxValidNumber
+
+// Unmarshal implements [encoding.CodecV2].
+func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	err := c.codec.Unmarshal(data, v)
+	m, ok := v.(protoreflect.ProtoMessage)
+	if _, exceeded := errors.AsType[boundsError](err); !ok || !exceeded || isBatch(m.ProtoReflect().Descriptor()) {
+		return err
 	}
-	for len(text) > 0 {
-		number, kind, size := protowire.ConsumeTag(text)
-		if size < 0 {
-			return nil
-		}
-		text = text[size:]
-		if size = protowire.ConsumeFieldValue(number, kind, text); size < 0 {
-			return nil
-		}
-		value := text[:size]
-		text = text[size:]
-		if kind != protowire.BytesType {
-			continue
-		}
-		field := message.Fields().ByNumber(number)
-		if field == nil || field.Message() == nil {
-			continue
-		}
-		if *left--; *left < 0 {
-			return fmt.Errorf("more than %d elements of less than %d bytes; split the request", maxElements, elementBytes)
-		}
-		inner, _ := protowire.ConsumeBytes(value)
-		if err := count(inner, field.Message(), depth-1, left); err != nil {
-			return err
-		}
-	}
+	m.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, rejectionField, protowire.BytesType), err.Error()))
 	return nil
+}
+
+// rejection returns the error that [serverCodec] left in a request, or nil.
+func rejection(request any) error {
+	m, ok := request.(protoreflect.ProtoMessage)
+	if !ok {
+		return nil
+	}
+	unknown := m.ProtoReflect().GetUnknown()
+	number, _, size := protowire.ConsumeTag(unknown)
+	if number != rejectionField {
+		return nil
+	}
+	reason, _ := protowire.ConsumeString(unknown[size:])
+	return status.Errorf(codes.InvalidArgument, "%.200s", reason) // a caller can also set the field
+}
+
+func rejectUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if err := rejection(request); err != nil {
+		return nil, err
+	}
+	return handler(ctx, request)
+}
+
+func rejectStream(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if info.IsClientStream {
+		return handler(server, stream)
+	}
+	return handler(server, rejectingStream{stream})
+}
+
+// rejectingStream is a stream with one request.
+type rejectingStream struct{ grpc.ServerStream }
+
+// RecvMsg implements [grpc.ServerStream].
+func (s rejectingStream) RecvMsg(request any) error {
+	if err := s.ServerStream.RecvMsg(request); err != nil {
+		return err
+	}
+	return rejection(request)
 }

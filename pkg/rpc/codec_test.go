@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/cputime"
 )
 
@@ -41,11 +42,11 @@ func TestRequestsWithTooManyElementsAreRejected(t *testing.T) {
 		size    int
 		wrong   string
 	}{
-		"the maximum":       {emptyElement, 2 * maxElements, ""},
-		"one more":          {emptyElement, 2*maxElements + 2, "more than 16384"},
+		"the maximum":       {emptyElement, 2 * limits.Elements, ""},
+		"one more":          {emptyElement, 2*limits.Elements + 2, "more than 16384"},
 		"16 MiB":            {emptyElement, MaxMessageSize, "more than 16384"},
-		"few long elements": {sentence, 8 * maxElements, ""},
-		"not protobuf":      {"\xff", 4 * maxElements, "cannot parse"},
+		"few long elements": {sentence, 8 * limits.Elements, ""},
+		"not protobuf":      {"\xff", 4 * limits.Elements, "cannot parse"},
 	} {
 		err := read(t, c.element, c.size)()
 		if (err == nil) != (c.wrong == "") || err != nil && !strings.Contains(err.Error(), c.wrong) {
@@ -63,9 +64,9 @@ func TestNestedElementsAreCounted(t *testing.T) {
 		wrong string
 	}{
 		"many elements": {nested(bytes.Repeat([]byte(emptyElement), 1<<20), 3), "more than 16384"},
-		"long elements": {nested(bytes.Repeat([]byte(sentence), maxElements), 3), ""},
-		"too deep":      {nested(bytes.Repeat([]byte(sentence), maxElements), maxDepth), "too deeply"},
-		"not protobuf":  {nested(bytes.Repeat([]byte{0xff}, 4*maxElements), 3), "cannot parse"},
+		"long elements": {nested(bytes.Repeat([]byte(sentence), limits.Elements-6), 3), ""},
+		"too deep":      {nested(bytes.Repeat([]byte(sentence), limits.Elements), maxDepth), "too deeply"},
+		"not protobuf":  {nested(bytes.Repeat([]byte{0xff}, 4*limits.Elements), 3), "cannot parse"},
 	} {
 		err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.value)}, new(structpb.ListValue))
 		if (err == nil) != (c.wrong == "") || err != nil && !strings.Contains(err.Error(), c.wrong) {
@@ -77,7 +78,7 @@ func TestNestedElementsAreCounted(t *testing.T) {
 // No gRPC request costs many times the CPU time of a batch of chat messages of the same
 // size.
 func TestRequestCost(t *testing.T) {
-	const size = 2 * maxElements
+	const size = 2 * limits.Elements
 	hostile, normal := read(t, emptyElement, size), read(t, sentence, size)
 	cputime.AtMost(t, 25, func() { _ = hostile() }, func() { _ = normal() })
 }

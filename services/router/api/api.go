@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -16,7 +17,7 @@ import (
 )
 
 // MaxBatch is the maximum number of messages in one PublishBatch.
-const MaxBatch = 1000
+const MaxBatch = limits.List
 
 // DefaultQueueBytes is the default of [Config.QueueBytes].
 const DefaultQueueBytes = 8 << 20

@@ -1,12 +1,11 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -53,6 +53,10 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 	except, invalid := exclusion(m)
 	bad = append(bad, invalid...)
 	b := &meshv1.Broadcast{Topic: m.GetTopic(), Event: m.GetEvent(), Except: except, Encoding: meshv1.Encoding_ENCODING_JSON}
+	size := len(m.GetPayload().GetJson()) + len(m.GetPayload().GetBinary())
+	if size > limits.Payload {
+		return nil, append(bad, badField("payload", "must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size)...)
+	}
 	switch payload := m.GetPayload().GetKind().(type) {
 	case *payloadv1.Payload_Binary:
 		b.Payload, b.Encoding = payload.Binary, meshv1.Encoding_ENCODING_BINARY
@@ -66,9 +70,6 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 		}
 	default:
 		b.Payload = []byte(emptyObject)
-	}
-	if n := len(b.GetPayload()); n > limits.Payload {
-		bad = append(bad, badField("payload", "must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, n)...)
 	}
 	if len(bad) > 0 {
 		return nil, bad
@@ -89,19 +90,9 @@ func because(name string, err error) problems {
 	return badField(name, "%s", strings.TrimPrefix(strings.TrimPrefix(err.Error(), "topic: "), "event: "))
 }
 
-// isObject reports whether text is one JSON object in UTF-8. Clients receive these bytes
-// unchanged, and unlike encoding/json, their parsers reject invalid UTF-8.
+// isObject reports whether text is one JSON object that clients can receive unchanged.
 func isObject(text []byte) bool {
-	for _, c := range text {
-		switch c {
-		case ' ', '\t', '\n', '\r':
-			continue
-		case '{':
-			return utf8.Valid(text) && json.Valid(text)
-		}
-		return false
-	}
-	return false
+	return bytes.HasPrefix(bytes.TrimLeft(text, " \t\n\r"), []byte("{")) && phx.WellFormed(text)
 }
 
 // Reasons of google.rpc.ErrorInfo in the error of a publish.

@@ -1,0 +1,162 @@
+package rpc
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/skein-mesh/skein/internal/limits"
+)
+
+const (
+	// maxFields limits the time for a message that repeats a field or has unknown ones.
+	maxFields = 8 * limits.Elements
+	// elementBytes is the least average size of the nested messages in a large batch.
+	elementBytes = 8
+	maxDepth     = 1000
+)
+
+// boundsError describes a message that exceeds a limit.
+type boundsError string
+
+// Error implements error.
+func (e boundsError) Error() string { return string(e) }
+
+var errWire = errors.New("cannot parse the message as protobuf")
+
+// isBatch reports whether a service sends a message to another one in a stream. A server
+// checks the caller before it reads such messages, and their lists grow with the fleet.
+func isBatch(message protoreflect.MessageDescriptor) bool {
+	services := message.ParentFile().Services()
+	for i := range services.Len() {
+		methods := services.Get(i).Methods()
+		for j := range methods.Len() {
+			if m := methods.Get(j); m.IsStreamingClient() && m.Input() == message {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// bounds reads a message in the buffers in which it arrived, without a copy.
+type bounds struct {
+	wire  *mem.Reader
+	batch bool
+
+	elements, fields int // seen so far
+	maxElements      int
+
+	lists map[protoreflect.FieldDescriptor]int // lengths so far; nil unless the message belongs to the API
+}
+
+// checkBounds returns a [boundsError] at the first field that exceeds a limit.
+func checkBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
+	b := bounds{wire: data.Reader(), batch: isBatch(message), maxElements: limits.Elements}
+	defer b.wire.Close() //nolint:errcheck // it only releases the buffers
+	if b.batch {
+		b.maxElements = max(limits.Elements, data.Len()/elementBytes)
+	}
+	if name := message.ParentFile().Package(); name == "skein.router.v1" || name == "skein.presence.v1" {
+		b.lists = map[protoreflect.FieldDescriptor]int{}
+	}
+	return b.message(message, 0, maxDepth)
+}
+
+// message reads fields until only rest bytes remain.
+func (b *bounds) message(message protoreflect.MessageDescriptor, rest, depth int) error {
+	if depth == 0 {
+		return boundsError("the message is nested too deeply")
+	}
+	for b.wire.Remaining() > rest {
+		if b.fields++; b.fields > maxFields && !b.batch {
+			return boundsError(fmt.Sprintf("the message has more than %d fields", maxFields))
+		}
+		number, kind, size := b.header()
+		if size < 0 || size > b.wire.Remaining()-rest {
+			return errWire
+		}
+		var field protoreflect.FieldDescriptor
+		if kind == protowire.BytesType {
+			field = message.Fields().ByNumber(number)
+		}
+		err := b.count(field, size)
+		switch {
+		case err != nil:
+		case field != nil && field.Message() != nil:
+			err = b.message(field.Message(), b.wire.Remaining()-size, depth-1)
+		default:
+			_, err = b.wire.Discard(size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// header reads the start of a field. It returns how many bytes of its value follow, or -1
+// for an invalid field.
+func (b *bounds) header() (protowire.Number, protowire.Type, int) {
+	tag, err := binary.ReadUvarint(b.wire)
+	number, kind := protowire.DecodeTag(tag)
+	size := uint64(0)
+	switch {
+	case err != nil:
+	case kind == protowire.VarintType:
+		_, err = binary.ReadUvarint(b.wire)
+	case kind == protowire.Fixed32Type:
+		size = 4
+	case kind == protowire.Fixed64Type:
+		size = 8
+	case kind == protowire.BytesType:
+		size, err = binary.ReadUvarint(b.wire)
+	default: // proto3 has no groups
+		err = errWire
+	}
+	if err != nil || size > MaxMessageSize {
+		return 0, 0, -1
+	}
+	return number, kind, int(size)
+}
+
+// count checks a string or a nested message. field is nil for other values.
+func (b *bounds) count(field protoreflect.FieldDescriptor, size int) error {
+	if field == nil {
+		return nil
+	}
+	if b.lists != nil {
+		if err := b.countForAPI(field, size); err != nil {
+			return err
+		}
+	}
+	// The topics in a batch can be shorter than elementBytes.
+	if field.Message() != nil || field.IsList() && !b.batch {
+		b.elements++
+	}
+	if b.elements > b.maxElements {
+		return boundsError(fmt.Sprintf("%s: the message has more than %d elements; send several shorter lists", field.Name(), b.maxElements))
+	}
+	return nil
+}
+
+// countForAPI applies the limits of the requests of backends.
+func (b *bounds) countForAPI(field protoreflect.FieldDescriptor, size int) error {
+	switch {
+	case field.IsList() && b.lists[field] == limits.List:
+		return boundsError(fmt.Sprintf("%s: must be at most %d, got more", field.Name(), limits.List))
+	case field.IsList():
+		b.lists[field]++
+	}
+	switch payload := field.ParentFile().Package() == "skein.payload.v1"; {
+	case payload && size > limits.Payload:
+		return boundsError(fmt.Sprintf("payload: must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size))
+	case !payload && size > limits.Text && field.Kind() == protoreflect.StringKind:
+		return boundsError(fmt.Sprintf("%s: is far too long, with %d bytes", field.Name(), size))
+	}
+	return nil
+}
