@@ -2,14 +2,11 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
@@ -115,7 +112,7 @@ func (c *codec) NewEncoder(w io.Writer) runtime.Encoder {
 // NewDecoder implements [runtime.Marshaler]. It reads r to its end as one value.
 func (c *codec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
-		text, err := io.ReadAll(r)
+		text, err := readAll(r)
 		if err != nil {
 			return err
 		}
@@ -128,36 +125,22 @@ func (c *codec) NewDecoder(r io.Reader) runtime.Decoder {
 
 // Unmarshal implements [runtime.Marshaler].
 func (*codec) Unmarshal(text []byte, v any) error {
-	if !utf8.Valid(text) {
-		return errors.New("body: must be UTF-8")
-	}
 	request, ok := v.(proto.Message)
 	if !ok {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
-	body := text
-	var err error
-	switch v.(type) {
-	case *routerv1.PublishRequest:
-		text, err = wrapPayload(text)
-	case *routerv1.PublishBatchRequest:
-		text, err = wrapPayloads(text)
-	}
-	if err == nil && protojson.Unmarshal(text, request) != nil {
-		err = protojson.Unmarshal(quoteIDs(text), request) // most requests do not need this pass
-	}
-	if err != nil {
-		return fmt.Errorf("body: %s", plain(cmp.Or(checkSyntax(body), err)))
+	if err := decode(text, request); err != nil {
+		return fmt.Errorf("body: %s", plain(err))
 	}
 	return nil
 }
 
-// protoPrefix has a position in the text with wrapped payloads, which the caller never saw.
+// protoPrefix has a position in the text without payloads, which the caller never saw.
 var protoPrefix = regexp.MustCompile(`^proto: ((syntax error )?\(line \d+:\d+\): )?`)
 
 // plain returns the text of an error without the prefix of protojson.
 func plain(err error) string {
-	text := strings.ReplaceAll(err.Error(), "\u00a0", " ") // protojson inserts these at random
-	return protoPrefix.ReplaceAllString(text, "")
+	text := strings.ReplaceAll(err.Error(), "\u00a0", " ")               // protojson inserts these at random
+	return fmt.Sprintf("%.300s", protoPrefix.ReplaceAllString(text, "")) // protojson quotes whole values
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"strconv"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/genproto/googleapis/rpc/code"
@@ -57,8 +58,10 @@ func fail(w http.ResponseWriter, err error) {
 	if status.Code(err) == codes.Unauthenticated {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 	}
+	text := append(marshal(response), '\n')
+	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // so that a flush completes the response
 	w.WriteHeader(response.Error.Code)
-	_, _ = w.Write(append(marshal(response), '\n')) // the write fails if the client has disconnected
+	_, _ = w.Write(text) // the write fails if the client has disconnected
 }
 
 // misrouted returns the error of a request that matches no method of the API.

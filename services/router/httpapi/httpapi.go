@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -105,7 +106,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 		return nil, err
 	}
 	s.http = &http.Server{
-		Handler:           &screen{next: traced(handler, tel), access: access, hosts: tel.Hosts},
+		Handler:           &screen{next: traced(handler, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)},
 		ReadHeaderTimeout: headerTime,
 		IdleTimeout:       idleTime,
 		MaxHeaderBytes:    maxHeader,

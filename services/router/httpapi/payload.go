@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"encoding/json"
-	"errors"
 	"time"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
@@ -12,84 +11,6 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
-
-// Names of fields in JSON. Over HTTP, the field payload contains the JSON object itself,
-// and binary payloads have their own field.
-const (
-	payloadField  = "payload"
-	binaryField   = "binary"
-	messagesField = "messages"
-)
-
-// wrapPayload converts the payload of a message to the JSON form of its proto, in which
-// the object is a string. Otherwise protojson would change the order of keys and large
-// integers. Text that is not a message is returned unchanged, and protojson rejects it.
-func wrapPayload(text []byte) ([]byte, error) {
-	message, ok := parse[map[string]json.RawMessage](text)
-	if !ok || message[payloadField] == nil && message[binaryField] == nil {
-		return text, nil
-	}
-	if err := wrap(message); err != nil {
-		return nil, err
-	}
-	return json.Marshal(message)
-}
-
-// wrapPayloads does the same as [wrapPayload] for all messages of a batch.
-func wrapPayloads(text []byte) ([]byte, error) {
-	batch, ok := parse[map[string]json.RawMessage](text)
-	if !ok || batch[messagesField] == nil {
-		return text, nil
-	}
-	messages, ok := parse[[]map[string]json.RawMessage](batch[messagesField])
-	if !ok {
-		return nil, errors.New("messages: must be a list of JSON objects")
-	}
-	for _, m := range messages {
-		if err := wrap(m); err != nil {
-			return nil, err
-		}
-	}
-	wrapped, err := json.Marshal(messages)
-	if err != nil {
-		return nil, err
-	}
-	batch[messagesField] = wrapped
-	return json.Marshal(batch)
-}
-
-// parse parses text as a T; ok is false if it is not valid.
-func parse[T any](text []byte) (parsed T, ok bool) {
-	ok = json.Unmarshal(text, &parsed) == nil
-	return parsed, ok
-}
-
-func wrap(message map[string]json.RawMessage) error {
-	payload, binary := take(message, payloadField), take(message, binaryField)
-	var err error
-	switch {
-	case payload == nil && binary == nil:
-	case payload != nil && binary != nil:
-		err = errors.New("set either payload or binary, not both")
-	case binary != nil:
-		message[payloadField], err = json.Marshal(map[string]json.RawMessage{"binary": binary})
-	case payload[0] != '{':
-		err = errors.New("payload: must be a JSON object")
-	default:
-		message[payloadField], err = json.Marshal(map[string]string{"json": string(payload)})
-	}
-	return err
-}
-
-// take removes a field and returns its value, or nil if it is missing or null.
-func take(message map[string]json.RawMessage, field string) json.RawMessage {
-	value := message[field]
-	delete(message, field)
-	if string(value) == "null" {
-		return nil
-	}
-	return value
-}
 
 // message is the JSON form of a message that a subscriber receives.
 type message struct {

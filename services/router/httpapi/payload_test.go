@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/skein-mesh/skein/pkg/phx"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -50,6 +51,7 @@ func FuzzUnmarshal(f *testing.F) {
 	for _, seed := range []string{
 		`{"topic":"a","event":"e","payload":{"x":[1,{"payload":2}]}}`, `{"messages":[{"payload":{}},{"binary":"AA=="}]}`,
 		`{"payload":null}`, `[]`, `{`, `null`, `{"messages":null}`, "{\"topic\":\"\xff\"}", `{"user":"u","connection_id":"7"}`,
+		`{"user":7}`, "\ufeff{}", `{"payload":{"a":1e999}}`, `{"messages":[{"payload":{}}],"messages":null}`,
 	} {
 		f.Add([]byte(seed))
 	}
@@ -57,7 +59,7 @@ func FuzzUnmarshal(f *testing.F) {
 		c := newCodec(lines())
 		isObject := func(m *routerv1.PublishRequest) bool {
 			payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Json)
-			return !ok || json.Unmarshal([]byte(payload.Json), &map[string]any{}) == nil
+			return !ok || json.Unmarshal([]byte(payload.Json), &map[string]json.RawMessage{}) == nil
 		}
 		var m routerv1.PublishRequest
 		if c.Unmarshal(text, &m) == nil && !isObject(&m) {
@@ -73,6 +75,13 @@ func FuzzUnmarshal(f *testing.F) {
 		}
 		var d, direct routerv1.DisconnectRequest
 		ours, theirs := c.Unmarshal(text, &d), protojson.Unmarshal(text, &direct)
+		if ours == nil && theirs != nil { // only we accept a byte order mark, and a number as the user
+			text = bytes.TrimPrefix(text, []byte("\ufeff"))
+			if user := phx.Members(text, "user")[0]; len(user) > 0 && string(user) == d.GetUser() {
+				text = phx.WithMember(text, "user", []byte(phx.Text(d.GetUser())))
+			}
+			theirs = protojson.Unmarshal(text, &direct)
+		}
 		if (ours == nil) != (theirs == nil) || ours == nil && !proto.Equal(&d, &direct) {
 			t.Errorf("%q: %v and %v", text, ours, theirs)
 		}

@@ -2,11 +2,10 @@ package httpapi
 
 import (
 	"bytes"
-	"errors"
-	"io"
 	"net/http"
-	"time"
+	"sync"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -19,8 +18,16 @@ import (
 type screen struct {
 	next   http.Handler
 	access Access
-	hosts  hostcheck.Names // allowed Host headers if no API keys are configured
+	hosts  hostcheck.Names     // allowed Host headers if no API keys are configured
+	large  *semaphore.Weighted // bytes of the large requests that are being handled
 }
+
+// A call copies its request several times. So requests above largeBody bytes wait until
+// those in progress have at most largeBodies bytes.
+const (
+	largeBody   = 256 << 10
+	largeBodies = 2 * MaxBody
+)
 
 // ServeHTTP implements [http.Handler].
 func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -41,25 +48,40 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := readBody(w, r, limit, within)
 	if err != nil && known {
-		fail(w, err)
+		rejectBody(w, r, err)
 		return
 	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	s.next.ServeHTTP(ignoreErrors{w}, r)
+	release := func() {}
+	if size := int64(len(body)); size > largeBody {
+		if err := s.large.Acquire(r.Context(), size); err != nil {
+			fail(w, status.FromContextError(err).Err())
+			return
+		}
+		release = sync.OnceFunc(func() { s.large.Release(size) })
+		defer release()
+	}
+	r.Body = wholeBody{bytes.NewBuffer(body)}
+	s.next.ServeHTTP(ignoreErrors{w, release}, r)
 }
 
 // ignoreErrors ignores write errors, because the gateway would log each client that
 // disconnects. The call ends anyway, because net/http cancels its context.
-type ignoreErrors struct{ http.ResponseWriter }
+type ignoreErrors struct {
+	http.ResponseWriter
+
+	responding func() // called before each write, which can wait for the client
+}
 
 // Write implements [http.ResponseWriter].
 func (w ignoreErrors) Write(text []byte) (int, error) {
+	w.responding()
 	_, _ = w.ResponseWriter.Write(text)
 	return len(text), nil
 }
 
 // FlushError is called by [http.ResponseController].
 func (w ignoreErrors) FlushError() error {
+	w.responding()
 	_ = http.NewResponseController(w.ResponseWriter).Flush()
 	return nil
 }
@@ -70,26 +92,4 @@ func (w ignoreErrors) FlushError() error {
 func fromPage(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return r.Header.Get("Origin") != "" || site != "" && site != "none"
-}
-
-// readBody reads the request body. After an error it keeps the read deadline, so that
-// the server does not wait for the rest of the body.
-func readBody(w http.ResponseWriter, r *http.Request, limit int64, within time.Duration) ([]byte, error) {
-	if r.ContentLength == 0 {
-		return nil, nil
-	}
-	control := http.NewResponseController(w)
-	// The writers of tests do not support deadlines.
-	_ = control.SetReadDeadline(time.Now().Add(within))
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	var large *http.MaxBytesError
-	switch {
-	case err == nil:
-		_ = control.SetReadDeadline(time.Time{})
-	case errors.As(err, &large):
-		return nil, httpError{http.StatusRequestEntityTooLarge, status.Errorf(codes.ResourceExhausted, "the request body is larger than %d bytes", limit)}
-	default:
-		return nil, status.Errorf(codes.InvalidArgument, "cannot read the request body: %v", err)
-	}
-	return body, nil
 }

@@ -7,12 +7,17 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/skein-mesh/skein/pkg/phx"
 )
 
 // checkSyntax returns an error with the position if a body is not JSON.
 func checkSyntax(text []byte) error {
-	if json.Valid(text) {
+	if phx.WellFormed(text) {
 		return nil
+	}
+	if !utf8.Valid(text) {
+		return errors.New("must be UTF-8")
 	}
 	err := json.Unmarshal(text, new(json.RawMessage))
 	syntax, ok := errors.AsType[*json.SyntaxError](err)

@@ -19,6 +19,12 @@ func TestMistakesInABodyAreNamed(t *testing.T) {
 		`{"payload": ` + strings.Repeat(`{"a":`, 100_000): "more than 10000 levels",
 		"{\"payload\": {},\n\"topik\": 1}":                `body: unknown field "topik"`,
 		`{"messages": [{"payload": {"a": 1}}, 3]}`:        "messages: must be a list of JSON objects",
+		`{"topic": "a", "topic": "b", "payload": {}}`:     `duplicate field "topic"`,
+		`{"payload": {}, "p\u0061yload": null}`:           `duplicate field "payload"`,
+		`{"topic": "\ud83d"}`:                             "topic: has half a surrogate pair",
+		"{\"payload\": {\"a\": \"\xff\"}}":                "must be UTF-8",
+		`{"payload": {"a": "\ud83d", "b": 1e999}}`:        "<nil>",
+		`{"payload": {}} {}`:                              "line 1, column 17",
 		"\ufeff" + `{"payload": {"a": 1}}`:                "<nil>",
 	} {
 		var request any = &routerv1.PublishRequest{}
