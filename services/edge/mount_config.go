@@ -21,6 +21,7 @@ type MountOptions struct {
 
 	WebSocketOnly   bool          `conf:"websocket-only" usage:"turn long-poll off"`
 	LongPollWindow  time.Duration `conf:"longpoll-window" usage:"maximum time until the response to a long-poll request without messages"`
+	LongPollBinary  bool          `conf:"longpoll-binary" usage:"send binary messages over long-poll in the format of Phoenix, so that pages receive an ArrayBuffer; turn it on if all clients use phoenix.js 1.8.17 or later"`
 	MaxJoins        int           `conf:"max-joins" usage:"maximum number of joined channels for each connection"`
 	PushesPerSecond int           `conf:"pushes-per-second" usage:"maximum number of messages per second from one connection, and twice that in a burst; the edge reads messages above the limit later"`
 

@@ -93,6 +93,8 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Slow:   e.slow.add,
 		Log:    tel.Log,
 		Meter:  tel.Meter,
+
+		BinaryFrames: m.LongPollBinary,
 	})
 	return p, nil
 }

@@ -42,6 +42,7 @@ func (c Config) unusedOptions() []conf.Warning {
 		{"supabase-keys", len(c.SupabaseKeys) > 0, some(Mount.forSupabase), "supabase", true},
 		{"proxy-protocol-from", !slices.Equal(c.From, d.From), c.Proxied, "proxy-protocol", true},
 		{"longpoll-window", c.LongPollWindow != d.LongPollWindow, some(func(m Mount) bool { return !m.WebSocketOnly }), "websocket-only to false", false},
+		{"longpoll-binary", c.LongPollBinary, some(func(m Mount) bool { return !m.WebSocketOnly }), "websocket-only to false", false},
 		{"writer", c.Writer != d.Writer, epoll, needsEpoll, false},
 		{"loops", c.Loops != d.Loops, epoll, needsEpoll, false},
 	} {
@@ -56,7 +57,10 @@ func (c Config) unusedOptions() []conf.Warning {
 func (c Config) mountWarnings() []conf.Warning {
 	var all []conf.Warning
 	mounts := c.mounts()
-	openTopics := slices.ContainsFunc(c.Effective(), func(n namespace.Namespace) bool { return n.Join == namespace.JoinOpen && !n.Bound() })
+	isOpen := func(n namespace.Namespace) bool { return n.Join == namespace.JoinOpen && !n.Bound() }
+	openTopics := slices.ContainsFunc(c.Effective(), isOpen)
+	keyedTopics := len(c.SupabaseKeys) > 0 && slices.ContainsFunc(mounts, Mount.forSupabase) &&
+		slices.ContainsFunc(c.Effective(), func(n namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase && isOpen(n) })
 	for i, m := range mounts {
 		warn := func(applies, minor bool, text, fix string) {
 			if applies {
@@ -69,6 +73,8 @@ func (c Config) mountWarnings() []conf.Warning {
 			"clients can join the same topics through /socket, which accepts all clients", "Set connect for all mounts, or join for the namespaces.")
 		warn(m.Connect == admit.ConnectToken && m.forSupabase() && len(c.SupabaseKeys) > 0 && openTopics, false,
 			"clients with one of supabase-keys need no token, and can join all namespaces whose join is open", "Set join to token or handler.")
+		warn(m.Connect == admit.ConnectOpen && !m.forSupabase() && keyedTopics, false,
+			"clients need none of supabase-keys here, and can join and broadcast to public Supabase channels", "Set connect to token or handler for this mount.")
 		warn(m.MaxFrameSize > max(m.MaxMessageSize, socket.DefaultMount().MaxFrameSize), true,
 			"max-fragmented-message-size also limits single frames, and is below max-frame-size", "Raise both.")
 	}

@@ -25,6 +25,19 @@ func newBytesInText(payload []byte) bytesInText {
 	return bytesInText{"_skein_b64": base64.StdEncoding.EncodeToString(payload)}
 }
 
+// binaryFrame is a whole binary frame in a response, as phoenix.js reads it since 1.8.17.
+type binaryFrame struct {
+	Binary []byte `json:"binary"`
+}
+
+// element returns a message as an element of the list in a response.
+func (s *Server) element(m *meshv1.PollMessage) (any, error) {
+	if m.GetBinary() && s.opts.BinaryFrames {
+		return binaryFrame{m.GetData()}, nil
+	}
+	return text(m)
+}
+
 // text returns a message as a string for the response.
 func text(m *meshv1.PollMessage) (string, error) {
 	if !m.GetBinary() {

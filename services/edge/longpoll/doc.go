@@ -4,8 +4,9 @@
 // # Wire format
 //
 // As in Phoenix, most responses have HTTP status 200 and the real status in the JSON body.
-// There are two exceptions: 400 for other HTTP methods, and 503 without a body from an edge
-// that drains, is full or cannot serve the client. Load balancers understand 503, and
+// The exceptions are 400 for other HTTP methods and incomplete bodies, 415 for compressed
+// bodies, and 503 from an edge that drains, is full or cannot serve the client.
+// Load balancers understand 503, and
 // phoenix.js tries again after it. A GET without a valid session token opens a session and
 // returns 410 with the new token. Any other GET waits for messages, for at most the window.
 //
@@ -20,12 +21,13 @@
 //
 // [phx.Endings] defines whether a session ends with 410 or 500. It is 410 in the same cases
 // as in Phoenix, although phoenix.js before 1.8.2 then continues without its channels.
-// After 500, phoenix.js 1.5 to 1.8.16 connects and joins again.
+// After 500, phoenix.js 1.5 to 1.8.17 connects and joins again.
 //
 // # Binary messages
 //
-// Clients send binary frames as lines in base64. In the other direction, every message is a
-// string of JSON text, and phoenix.js cannot decode binary data in it. Clients therefore
+// Clients send binary frames as lines in base64. With [Options.BinaryFrames], they receive
+// {"binary": "..."} with the whole frame in base64. phoenix.js before 1.8.17 can only read
+// strings of JSON text, and no version announces itself. By default, clients therefore
 // receive a text message with {"_skein_b64": "..."} in place of the binary payload.
 //
 // # Sessions

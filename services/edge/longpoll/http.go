@@ -89,9 +89,9 @@ func (q request) get() {
 	if next, err := parseSecret(response.GetSession()); err == nil {
 		t.secret = next
 	}
-	body := pollBody{Messages: []string{}, Status: response.GetStatus(), Token: t.String()}
+	body := pollBody{Messages: []any{}, Status: response.GetStatus(), Token: t.String()}
 	for _, m := range response.GetMessages() {
-		encoded, err := text(m)
+		encoded, err := q.server.element(m)
 		if err != nil {
 			q.server.count.dropped[dropBinary].Add(1)
 			continue
@@ -176,9 +176,9 @@ func (s *Server) call(ctx context.Context, t token, req *meshv1.PollRequest) *me
 
 // pollBody is the response to a GET. Phoenix sorts the keys.
 type pollBody struct {
-	Messages []string `json:"messages"`
-	Status   uint32   `json:"status"`
-	Token    string   `json:"token"`
+	Messages []any  `json:"messages"`
+	Status   uint32 `json:"status"`
+	Token    string `json:"token"`
 }
 
 func (q request) writePoll(body pollBody) {

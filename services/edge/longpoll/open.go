@@ -46,7 +46,7 @@ func (q request) open() {
 		return
 	}
 	q.count(outcomeOpened)
-	q.writePoll(pollBody{Messages: []string{}, Status: http.StatusGone, Token: token{s.opts.Edge, c.secret}.String()})
+	q.writePoll(pollBody{Messages: []any{}, Status: http.StatusGone, Token: token{s.opts.Edge, c.secret}.String()})
 }
 
 // begin registers the session and creates its handler. It returns false if the server

@@ -31,7 +31,7 @@ func Defaults() Limits {
 	return Limits{Window: 10 * time.Second, OutboxBytes: 256 << 10, BodyBytes: 1 << 20}
 }
 
-// Options of a [Server]. All fields are required, except Scarce.
+// Options of a [Server]. All fields are required, except Scarce and BinaryFrames.
 type Options struct {
 	Edge      string // id of this edge, of at most 255 bytes
 	Admit     transport.Admit
@@ -44,4 +44,6 @@ type Options struct {
 	Slow      func(transport.Conn) // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block
 	Log       *slog.Logger
 	Meter     metric.Meter
+
+	BinaryFrames bool // clients can read a binary frame in a response
 }
