@@ -11,7 +11,8 @@ globalThis.self ??= globalThis;
 export const versions = {
   "1.7.14": await import("phoenix-1.7.14"),
   "1.8.12": await import("phoenix-1.8.12"),
-  "1.8.16": await import("phoenix"),
+  "1.8.16": await import("phoenix-1.8.16"),
+  "1.8.17": await import("phoenix"),
 };
 
 /** Client is one socket. */

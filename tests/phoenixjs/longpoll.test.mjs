@@ -9,7 +9,7 @@ import { Fleet } from "./fleet.mjs";
 import { Proxy } from "./proxy.mjs";
 import { eventually } from "./wait.mjs";
 
-const fleet = new Fleet();
+const fleet = new Fleet({ config: "mounts: [{path: /binary, longpoll_binary: true}]" });
 const balancer = new Proxy(() => fleet.edges.map(({ host }) => host));
 before(async () => {
   await fleet.start();
@@ -92,3 +92,18 @@ for (const [version, phoenix] of Object.entries(versions)) {
     });
   });
 }
+
+test("with longpoll_binary, the newest phoenix.js receives binary messages as over a WebSocket", async (t) => {
+  const phoenix = versions["1.8.17"];
+  const bytes = Uint8Array.of(0, 1, 254, 255);
+  const received = async (url) => {
+    const client = new Client(phoenix, url, { transport: phoenix.LongPoll });
+    t.after(() => client.close());
+    const member = await client.join(`room:${url}`, ["blob", "text"]);
+    await member.push("blob", bytes.buffer);
+    await member.push("text", { binary: "AA==" });
+    return (await member.sees(2)).map(([, payload]) => payload);
+  };
+  assert.deepEqual(await received(balancer.socket.replace("/socket", "/binary")), [bytes.buffer, { binary: "AA==" }]);
+  assert.deepEqual(await received(balancer.socket), [{ _skein_b64: "AAH+/w==" }, { binary: "AA==" }]);
+});

@@ -168,6 +168,10 @@ test("an invalid batch publishes nothing, and a denied message ends its batch", 
   assert.match(await post([{ ...message("no"), private: "true" }]), /^422/);
   assert.match(await post(Array(101).fill(message("no"))), /^422.*1 to 100/);
   assert.match(await post("{}", {}, "/batch/events/no?private=yes"), /^422.*private/);
+  assert.match(await post(Array(300_000).fill({})), /^422.*1 to 100/);
+  assert.match(await post("{}"), /^422.*1 to 100/);
+  assert.match(await post([{ ...message("no"), payload: { text: "🚀".slice(0, 1) } }]), /^422.*half a surrogate pair/);
+  assert.match(await post("bytes", { "content-type": "application/octet-stream", "content-encoding": "gzip" }, "/batch/events/no"), /^415.*compressed/);
   assert.match(await post("NaN", {}, "/batch/events/no"), /^422.*not valid JSON/);
   assert.match(await post("1".repeat(2 ** 20 + 1), {}, "/batch/events/no"), /^413.*1048576/);
   assert.match(await post([message("first"), message("no", "news"), message("no")]), /^403.*push not allowed","published":1/);
