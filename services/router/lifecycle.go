@@ -10,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
 // Timeouts for joining and leaving.
@@ -20,26 +21,57 @@ const (
 	gossip    = 2 * time.Second // leaving: until the fleet has received the change
 	step      = 20 * time.Millisecond
 
-	idInterval = time.Second // between two checks for another process with the same id
+	idInterval       = time.Second // between two checks for another process with the same id
+	strandedInterval = time.Minute // between two warnings of a router that finds no fleet
 )
 
 // runLifecycle changes the state from joining to ready, and to leaving when ctx ends.
 func (r *Router) runLifecycle(ctx context.Context) error {
-	log := r.deps.Telemetry.Log
 	began := time.Now()
-	if !r.await(ctx, JoinTime, func() bool { return r.deps.Joined() && r.mesh.Prepared() && r.sites.ready() }) && ctx.Err() == nil {
-		log.WarnContext(ctx, "join timeout reached, serving without some edges or routers", "waited", time.Since(began), "unreachable", r.exchange.Suspects())
-	}
+	r.join(ctx)
 	if ctx.Err() == nil {
 		if err := r.become(cluster.StateReady); err != nil {
 			return err
 		}
 		r.setReady(true)
-		log.InfoContext(ctx, "ready", "after", time.Since(began))
+		r.deps.Telemetry.Log.InfoContext(ctx, "ready", "after", time.Since(began))
 		r.watchID(ctx)
 	}
 	r.setReady(false)
 	return r.leave(context.WithoutCancel(ctx))
+}
+
+// seeker is a membership that has to find the other members in a network.
+type seeker interface {
+	// Stranded reports whether it knows none, although some may be running.
+	Stranded() bool
+}
+
+// join returns when this router can deliver to all edges, as far as it can know.
+//
+// A router that finds no ready router cannot tell a first start from a restart. So it gives running
+// routers and edges the time to find it. If it is stranded, it also needs one of them to do so.
+func (r *Router) join(ctx context.Context) {
+	log, began := r.deps.Telemetry.Log, time.Now()
+	s, seeks := r.deps.Membership.(seeker)
+	stranded := func() bool { return seeks && s.Stranded() && len(r.exchange.Edges()) == 0 }
+	prepared := func() bool {
+		found := !seeks || r.exchange.View().GetHash() != 0 || time.Since(began) >= exchange.GatherTime && !s.Stranded()
+		return found && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
+	}
+	joined := r.await(ctx, JoinTime, prepared)
+	for !joined && ctx.Err() == nil && stranded() {
+		log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
+		r.setReady(true) // the other processes may start only after this one, or find only ready routers
+		r.await(ctx, strandedInterval, func() bool { return !stranded() })
+		if !stranded() {
+			began = time.Now()
+			joined = r.await(ctx, JoinTime, prepared)
+		}
+	}
+	if !joined && ctx.Err() == nil {
+		log.WarnContext(ctx, "join timeout reached, serving without some edges or routers", "waited", time.Since(began), "unreachable", r.exchange.Suspects())
+	}
 }
 
 // watchID returns when ctx ends. While this router has a [cluster.Successor], it is not

@@ -3,6 +3,7 @@ package serf
 import (
 	"bytes"
 	"context"
+	"io"
 	"log"
 	"log/slog"
 	"strings"
@@ -78,4 +79,23 @@ func splitLevel(line []byte) (level, text string) {
 		}
 	}
 	return "", string(line)
+}
+
+// probeLogger returns a logger that calls probed when a member probes another process than this one
+// at its address. memberlist reports this only in its log.
+func probeLogger(next *log.Logger, probed func()) *log.Logger {
+	return log.New(probes{next.Writer(), probed}, "", 0)
+}
+
+type probes struct {
+	next   io.Writer
+	probed func()
+}
+
+// Write implements io.Writer.
+func (p probes) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("Got ping for unexpected node")) {
+		p.probed()
+	}
+	return p.next.Write(line)
 }

@@ -3,9 +3,11 @@ package serf
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	gossip "github.com/hashicorp/serf/serf"
@@ -14,14 +16,12 @@ import (
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
-// Seeds are joined every second while one of them is not a member, and immediately when
-// their addresses change. They are also joined from time to time while all are members.
-// This reconnects two halves of a fleet that have forgotten each other, and seeds that
-// restarted without seeds of their own.
 const (
-	joinMissing    = time.Second
-	joinComplete   = 10 * time.Second
-	resolveTimeout = 2 * time.Second
+	// warnInterval is the time between two warnings that no seed can be reached.
+	warnInterval = 10 * time.Second
+	// probeTime is the time for which a probe of an earlier process at this address shows that
+	// other members will look for this one.
+	probeTime = 3 * time.Second
 )
 
 // watchSeeds returns the watcher that finds the seeds, or nil if none are configured.
@@ -54,57 +54,83 @@ func (s *Serf) findSeeds(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// joinSeeds joins seeds that are not members yet, until ctx ends.
+// joinSeeds joins the seeds until ctx ends. Each has its own goroutine, so that one that does not
+// respond delays no other.
 func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
 	if s.seeds == nil {
 		return
 	}
-	for attempt := 0; ; attempt++ {
+	var running sync.WaitGroup
+	defer running.Wait()
+	all := map[string]*seed{}
+	for {
 		found := s.seeds.Addresses()
-		reached, missing := s.joinOnce(ctx, agent, found)
-		if !reached && attempt%10 == 0 && len(found) > 0 && ctx.Err() == nil { // the watcher logs that there are no addresses
-			s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", found)
+		for address, d := range all {
+			if !slices.Contains(found, address) {
+				d.stop()
+				delete(all, address)
+			}
 		}
-		if !reached {
-			s.seeds.Refresh()
+		for _, address := range found {
+			if all[address] == nil {
+				ctx, stop := context.WithCancel(ctx)
+				d := &seed{serf: s, agent: agent, address: address, stop: stop}
+				all[address] = d
+				running.Go(func() { d.run(ctx) })
+			}
 		}
-		wait := joinComplete
-		if missing {
-			wait = joinMissing
-		}
+		s.mu.Lock()
+		s.joining = slices.Collect(maps.Values(all))
+		s.mu.Unlock()
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.seeds.Changed():
-			attempt = -1
-		case <-time.After(seeds.Jitter(wait)):
 		}
 	}
 }
 
-// joinOnce joins every seed that is not a member yet. reached reports whether at least
-// one seed is a member now, and missing whether at least one is not.
-func (s *Serf) joinOnce(ctx context.Context, agent *gossip.Serf, found []string) (reached, missing bool) {
-	known := aliveAddresses(agent)
-	addresses := s.resolve(ctx, found)
-	missing = len(addresses) == 0
-	for _, address := range addresses {
-		if ctx.Err() != nil {
-			return reached, true
-		}
-		if !slices.Contains(known, address) {
-			// memberlist logs the cause. Other seeds may be reachable.
-			if n, err := agent.Join([]string{address}, true); err != nil || n == 0 {
-				missing = true
-				continue
-			}
-		}
-		reached = true
+// anySeed reports whether the latest contact with a seed matches.
+func (s *Serf) anySeed(matches func(contact) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.joining, func(d *seed) bool { return matches(d.latest) })
+}
+
+// missSeeds requests new addresses if no seed leads to a member.
+func (s *Serf) missSeeds() {
+	if s.anySeed(func(c contact) bool { return c.reached || !c.complete }) {
+		return
 	}
-	if reached && !s.joined.Load() {
-		s.firstJoin()
+	s.seeds.Refresh()
+	s.mu.Lock()
+	warn := time.Since(s.warned) >= warnInterval
+	if warn {
+		s.warned = time.Now()
 	}
-	return reached, missing
+	s.mu.Unlock()
+	if warn {
+		s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", s.seeds.Addresses())
+	}
+}
+
+// Stranded reports whether this member knows no other one, although a fleet may be running: it is
+// not a seed itself, a seed neither responds nor refuses the connection, or members still probe an
+// earlier process at its address.
+func (s *Serf) Stranded() bool {
+	if len(s.Members()) > 1 {
+		return false
+	}
+	s.mu.Lock()
+	probed := time.Since(s.probed) < probeTime
+	s.mu.Unlock()
+	return probed || s.seeds != nil && (!s.anySeed(func(c contact) bool { return c.reached }) || s.anySeed(contact.doubtful))
+}
+
+func (s *Serf) noteProbe() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.probed = time.Now()
 }
 
 // firstJoin reports that this member has joined, or ends Run if a member has an incompatible
@@ -120,41 +146,18 @@ func (s *Serf) firstJoin() {
 			return
 		}
 	}
-	s.joined.Store(true)
-	s.config.Log.Info("gossip: joined", "members", len(members))
-	s.signal()
-}
-
-// resolve resolves the host names, and returns "ip:port" for each address.
-func (s *Serf) resolve(ctx context.Context, found []string) []string {
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
-	defer cancel()
-	var addresses []string
-	for _, seed := range found {
-		host, port, err := net.SplitHostPort(seed)
-		if err != nil {
-			continue // strategies return only valid addresses
-		}
-		ips := []string{host}
-		if net.ParseIP(host) == nil {
-			if ips, err = s.config.Resolve(ctx, host); err != nil {
-				s.config.Log.Debug("gossip: resolve seed", "seed", seed, "error", err)
-			}
-		}
-		for _, ip := range ips {
-			addresses = append(addresses, net.JoinHostPort(ip, port))
-		}
+	if !s.joined.Swap(true) {
+		s.config.Log.Info("gossip: joined", "members", len(members))
+		s.signal()
 	}
-	slices.Sort(addresses)
-	return slices.Compact(addresses)
 }
 
-// aliveAddresses returns the gossip addresses of the living members, including this one.
-func aliveAddresses(agent *gossip.Serf) []string {
-	var addresses []string
+// alive returns the gossip addresses of the living members by their names, including this one.
+func alive(agent *gossip.Serf) map[string]string {
+	addresses := map[string]string{}
 	for _, node := range agent.Members() {
 		if node.Status == gossip.StatusAlive {
-			addresses = append(addresses, address(node))
+			addresses[node.Name] = address(node)
 		}
 	}
 	return addresses

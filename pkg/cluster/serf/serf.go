@@ -6,8 +6,8 @@
 // # Goroutines
 //
 // Run starts one goroutine that processes the events of serf, one that joins the seeds,
-// and one that finds their addresses, with those of package seeds. A leave has a
-// goroutine, too. Run waits for all of them. Serf starts about seventeen goroutines and
+// and one that finds their addresses, with those of package seeds. Each seed, each join and a
+// leave have a goroutine, too. Run waits for all of them. Serf starts about seventeen goroutines and
 // does not wait for them: some end a few seconds after Run has returned, and one never
 // ends if Run failed because it could not listen.
 package serf
@@ -20,6 +20,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 	gossip "github.com/hashicorp/serf/serf"
@@ -72,6 +73,9 @@ type Serf struct {
 	leaving  chan struct{}  // closed when the leave is complete; nil until it begins
 	imposter cluster.Member // the latest process that uses the id of this member
 	vanished []cluster.Vanished
+	joining  []*seed
+	warned   time.Time // of seeds that cannot be reached
+	probed   time.Time // when a member last probed an earlier process at this address
 }
 
 var (
@@ -250,6 +254,7 @@ func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error)
 	if err != nil {
 		return nil, keyring{}, err
 	}
+	config.MemberlistConfig.Logger = probeLogger(config.Logger, s.noteProbe)
 	agent, err := gossip.Create(config)
 	if err != nil {
 		return nil, keyring{}, err

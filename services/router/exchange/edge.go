@@ -49,8 +49,8 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 // StreamLost reports that the stream of e broke. The edge still counts as attached for
 // [KeepTime]. Its deliveries are buffered for [AwayTime], and its next stream sends them.
 func (x *Exchange) StreamLost(e *Edge) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	x.begin()
+	defer x.commit()
 	e.edge.StreamLost(x.opts.Now())
 	x.wake()
 }

@@ -30,6 +30,7 @@ type Exchange struct {
 	peers     peers.Set
 	inbound   map[string]*Inbound
 	members   *ownership.Members
+	isolation *ownership.Isolation
 	owners    *ownership.Owners
 	fences    *ownership.Fences
 	watchdog  ownership.Watchdog
@@ -65,6 +66,7 @@ func New(opts Options) *Exchange {
 	x.watchdog.Suspended = opts.Suspended
 	x.watchdog.Check(opts.Now())
 	x.members, x.owners = ownership.NewMembers(opts.ID, x.peers), ownership.NewOwners(opts.ID, x.peers)
+	x.members.Now, x.isolation = opts.Now, ownership.NewIsolation(x.members)
 	x.audience = fanout.NewAudience(x.members, x.owners, x.peers)
 	x.fences = ownership.NewFences(x.audience.Edges, x.audience.Routers)
 	logs := topiclog.Config{
@@ -117,15 +119,18 @@ func (x *Exchange) commit() (waits bool) {
 	defer x.mu.Unlock()
 	now := x.opts.Now()
 	rejoining := x.members.Rejoin(x.audience.Edges.Attached(), now)
+	x.owners.Isolated = x.isolation.Update(x.audience.Edges.Connected(), x.owners.Isolated && x.members.Prepared(x.audience.Edges.Attached()), now)
 	x.updateView(now)
 	x.release(now)
 	x.owners.Converge(now)
 	x.fences.Complete(now)
 	x.audience.Edges.Sync()
-	x.audience.Backends.Establish()
+	if x.members.Yielded(now) && !x.owners.Isolated {
+		x.audience.Backends.Establish()
+	}
 	x.logs.Transfer.Converge(now)
 	x.routes.Drain()
-	if waits = rejoining || x.releasing || !x.owners.Converged() || x.fences.Open() || x.routes.Waits(); waits {
+	if waits = rejoining || !x.members.Yielded(now) || x.releasing || !x.owners.Converged() || x.fences.Open() || x.routes.Waits(); waits {
 		x.wake()
 	}
 	return waits

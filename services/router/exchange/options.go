@@ -20,6 +20,7 @@ const (
 	ReleaseTimeout     = ownership.ReleaseTimeout // maximum time for which a new owner waits for previous owners
 	FenceTime          = ownership.FenceTime      // maximum time for which a fence waits
 	RejoinTime         = ownership.RejoinTime     // maximum time for which a disconnected router waits for missing edges before it owns topics again
+	GatherTime         = ownership.GatherTime     // time in which running edges and routers connect to a router that has become reachable
 	HangTime           = ownership.HangTime       // maximum time for which this process may be stopped and keep its topics
 	ParkTime           = route.ParkTime           // time for which a forwarded publish waits until this router owns its topic
 	RouteTime          = route.RouteTime          // a publish without a reachable owner is rejected after this time

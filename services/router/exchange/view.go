@@ -17,6 +17,21 @@ func (x *Exchange) SetMembers(members []*meshv1.Member) {
 		}
 		x.rejoin()
 	}
+	if x.members.Stranger() && x.isolation.WasCut() { // no router may be left that can report what this one has missed
+		x.endLogs()
+	}
+}
+
+// Heard reports that a message of an edge or a router has arrived. A router that hears nothing
+// stops ordering messages before its streams time out.
+func (x *Exchange) Heard() { x.isolation.Heard(x.opts.Now()) }
+
+// Isolated reports whether this router refuses publishes, because it has lost all edges and at least
+// half of the routers.
+func (x *Exchange) Isolated() bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.owners.Isolated
 }
 
 // View returns the current view. It must not be changed.
@@ -81,15 +96,19 @@ func (x *Exchange) rejoin() {
 		x.linkDown(id)
 		x.inboundDown(id)
 	}
-	for group := range ring.Groups {
-		x.logs.Interrupt(group)
-	}
+	x.endLogs()
 	now := x.opts.Now()
 	x.members.SuspectAll(now)
 	x.updateView(now)
 	select {
 	case x.hung <- struct{}{}:
 	default:
+	}
+}
+
+func (x *Exchange) endLogs() {
+	for group := range ring.Groups {
+		x.logs.Interrupt(group)
 	}
 }
 
@@ -109,11 +128,15 @@ func (x *Exchange) HandOver() {
 
 // CanLeave reports whether a leaving router can stop. All edges and routers must have
 // adopted a view without it, nothing may be buffered, and no publish of an edge or a router
-// may have arrived for [LeaveDelay]. A router without a successor can stop immediately.
+// may have arrived for [LeaveDelay]. A router without a successor waits only until the receivers
+// have its messages.
 func (x *Exchange) CanLeave() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := x.opts.Now()
+	if x.owners.Ring.Hash() == 0 {
+		return x.left && !x.releasing && (!x.fences.Open() || !x.audience.Edges.Connected())
+	}
 	idle := x.routes.Idle() && x.logs.Idle() && !x.releasing && !x.fences.Open() && now.Sub(time.Unix(0, x.busy.Load())) >= LeaveDelay
-	return x.owners.Ring.Hash() == 0 || x.left && idle && x.owners.Agreed() && x.audience.Edges.Moved(now)
+	return x.left && idle && x.owners.Agreed() && x.audience.Edges.Moved(now)
 }

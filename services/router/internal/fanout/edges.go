@@ -133,6 +133,16 @@ func (es *Edges) All() []*Edge {
 // Attached returns the edges that are not away.
 func (es *Edges) Attached() peers.Edges { return es.attached }
 
+// Connected reports whether the stream of any edge is open.
+func (es *Edges) Connected() bool {
+	for _, e := range es.byID {
+		if e.Lost.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
 // Attach adds a stream, which replaces an earlier one of the edge. The stream of the same
 // process owes the fences of the earlier one.
 func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {

@@ -29,6 +29,8 @@ const RejoinTime = 3 * time.Second
 // that it orders. It is therefore a suspect: all routers, including itself, exclude it from
 // their views until it has all connections that a joining router needs.
 type Members struct {
+	Now func() time.Time // replaces the clock of the system
+
 	id    string
 	peers peers.Set
 
@@ -36,6 +38,11 @@ type Members struct {
 	routers  map[string]*meshv1.Member // those of all that are routers
 	self     meshv1.State
 	replaced bool // gossip listed another process with the id of this router last
+
+	lost     map[string]uint64 // incarnations of the ready routers that gossip has dropped and no other has replaced
+	lostAt   time.Time         // when it last dropped one
+	yielded  time.Time         // from when no such router orders messages
+	stranger bool              // see Stranger
 
 	suspects map[string]bool // may include this router
 	rejoins  time.Time       // when this router became one
@@ -46,19 +53,21 @@ type Members struct {
 
 // NewMembers returns an empty list for the router id.
 func NewMembers(id string, p peers.Set) *Members {
-	return &Members{id: id, peers: p, suspects: map[string]bool{}, view: &meshv1.View{}}
+	return &Members{Now: time.Now, id: id, peers: p, lost: map[string]uint64{}, suspects: map[string]bool{}, view: &meshv1.View{}}
 }
 
 // Set replaces the members that gossip lists. It reports whether gossip lists this router
 // again after another process had its id.
 func (m *Members) Set(all []*meshv1.Member) (returned bool) {
-	listed := m.routers[m.id] != nil
+	before, listed := m.routers, m.routers[m.id] != nil
 	m.all, m.routers, m.outdated = all, map[string]*meshv1.Member{}, true
 	for _, member := range all {
 		if member.GetRole() == meshv1.Role_ROLE_ROUTER {
 			m.routers[member.GetId()] = member
 		}
 	}
+	m.noteReturns(before)
+	m.noteLosses(before, m.Now())
 	maps.DeleteFunc(m.suspects, func(id string, _ bool) bool { return m.routers[id] == nil })
 	m.self = m.routers[m.id].GetState()
 	if m.routers[m.id] == nil {
@@ -68,6 +77,52 @@ func (m *Members) Set(all []*meshv1.Member) (returned bool) {
 	returned, m.replaced = m.replaced, false
 	return returned
 }
+
+// noteReturns forgets a lost router for each one that has become ready.
+func (m *Members) noteReturns(before map[string]*meshv1.Member) {
+	m.stranger = false
+	replacements := 0
+	for id, state := range m.Others() {
+		incarnation := m.routers[id].GetIncarnation()
+		known := before[id].GetIncarnation() == incarnation
+		if state != meshv1.State_STATE_READY || known && before[id].GetState() == state {
+			continue
+		}
+		lost, returns := m.lost[id]
+		m.stranger = m.stranger || !known && lost != incarnation
+		if delete(m.lost, id); !returns && before[id].GetState() != state {
+			replacements++
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.lost))[:min(replacements, len(m.lost))] {
+		delete(m.lost, id)
+	}
+}
+
+func (m *Members) noteLosses(before map[string]*meshv1.Member, now time.Time) {
+	for id, r := range before {
+		if id == m.id || m.routers[id].GetIncarnation() == r.GetIncarnation() && m.routers[id] != nil || r.GetState() != meshv1.State_STATE_READY {
+			continue
+		}
+		if m.lostAt = now; m.routers[id] != nil { // it has restarted
+			continue
+		}
+		m.lost[id] = r.GetIncarnation()
+		if m.peers[id].Link != nil { // a crash would have broken it, and a timeout takes longer than YieldTime
+			m.yielded = now.Add(YieldTime)
+		}
+	}
+}
+
+// Stranger reports whether the last call of Set added a ready router that this one has not seen joining.
+func (m *Members) Stranger() bool { return m.stranger }
+
+// LostAt returns when gossip last dropped a router that had not left, or the zero time.
+func (m *Members) LostAt() time.Time { return m.lostAt }
+
+// Yielded reports whether the routers that are cut off have stopped ordering messages. Subscribers that
+// load their state earlier could miss such a message.
+func (m *Members) Yielded(now time.Time) bool { return !now.Before(m.yielded) }
 
 // Self returns the state of this router in gossip.
 func (m *Members) Self() meshv1.State { return m.self }

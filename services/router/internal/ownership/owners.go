@@ -22,12 +22,16 @@ const (
 // previous owner has released the topic or is disconnected.
 type Owners struct {
 	// Other packages only read these fields.
-	Self    string    // id of this router
-	Ring    ring.Ring // of the current view
-	Before  ring.Ring // of the previous view
-	Gone    string    // the router that was removed, if there is no other difference between the two
-	Adopted time.Time // when Ring became current
-	Views   uint64    // number of adopted views
+	Self       string    // id of this router
+	Ring       ring.Ring // of the current view
+	Before     ring.Ring // of the previous view
+	Gone       string    // the router that was removed, if there is no other difference between the two
+	Adopted    time.Time // when Ring became current
+	Views      uint64    // number of adopted views
+	Unreleased time.Time // when the wait for a previous owner last timed out
+
+	// Isolated is set while this router is cut off. It keeps its topics, but orders nothing.
+	Isolated bool
 
 	peers    peers.Set
 	earlier  []ring.Ring        // views whose owners may not have released their topics
@@ -86,7 +90,7 @@ func (o *Owners) MayOrder(topic string) bool {
 			return false
 		}
 	}
-	return o.Owns(topic)
+	return !o.Isolated && o.Owns(topic)
 }
 
 // blocks reports whether a router may still order messages under an earlier view.
@@ -102,9 +106,13 @@ func (o *Owners) ownedEarlier(id string) bool {
 // after [ReleaseTimeout].
 func (o *Owners) Converge(now time.Time) {
 	for id := range o.peers {
-		if o.ownedEarlier(id) && o.blocks(id) && now.Sub(o.Adopted) < ReleaseTimeout {
+		if !o.ownedEarlier(id) || !o.blocks(id) {
+			continue
+		}
+		if now.Sub(o.Adopted) < ReleaseTimeout {
 			return
 		}
+		o.Unreleased = now
 	}
 	o.earlier = nil
 }

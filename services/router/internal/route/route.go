@@ -7,6 +7,7 @@
 package route
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -192,14 +193,16 @@ func (t *Table) drain(q *queue) {
 func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 	t.eachWaiting(func(q *queue) {
 		owner := t.c.Owners.Ring.Owner(q.topic)
-		parkTime, bufferTime := RouteTime, RouteTime
+		parkTime, bufferTime, reason := RouteTime, RouteTime, ""
 		switch {
+		case t.c.Owners.Isolated && q.outstanding == 0:
+			reason = "this router is cut off from the other routers and all edges; publish through another router"
 		case owner == t.c.Owners.Self:
 			parkTime, bufferTime = BufferTimeout, BufferTimeout
 		case q.outstanding > 0 || t.links[owner] != nil:
 			bufferTime = BufferTimeout
 		}
-		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) {
+		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated {
 			flood = append(flood, t.pop(&q.parked).Request)
 		}
 		for older(q.parked, now, parkTime) {
@@ -208,7 +211,7 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 		for older(q.buffered, now, bufferTime) {
 			t.Counts.NoOwner.Add(1)
 			w := t.pop(&q.buffered)
-			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable, Reason: w.reason})
+			t.c.Done(w.Request, publish.Outcome{Error: publish.Unavailable, Reason: cmp.Or(w.reason, reason)})
 		}
 		t.store(q)
 	})

@@ -76,7 +76,7 @@ func (in *incoming) unresponsive() (ids []string) {
 }
 
 func (in *incoming) collect(now time.Time) {
-	if !in.converged && (len(in.unresponsive()) == 0 || now.Sub(in.progress) >= WaitTime) {
+	if !in.converged && in.c.Members.Yielded(now) && (len(in.unresponsive()) == 0 || now.Sub(in.progress) >= WaitTime) {
 		in.converged = true
 		clear(in.wanted[:])
 	}
@@ -100,7 +100,7 @@ func (in *incoming) absent(topic string) bool {
 			in.c.note(id, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Wanted{Wanted: in.current()}})
 		}
 	}
-	return len(unresponsive) == 0
+	return len(unresponsive) == 0 && in.c.Members.Yielded(in.c.Now())
 }
 
 func (in *incoming) handle(from string, m *meshv1.PeerRequest) {

@@ -12,13 +12,18 @@ import (
 // split protects the logs of routers that left the view without notice. Such a router may only be
 // cut off, and have logs of the same topics in its memory. They end when two logs meet, but the log
 // here can end earlier. So the router receives the topics that it has missed when it returns.
+//
+// The lists of topics are limited in size and time. Beyond that, the router receives their groups.
 type split struct {
-	c      *Config
-	absent map[ring.Member]*absence
+	c       *Config
+	absent  map[ring.Member]*absence
+	expired map[ring.Member]uint64 // absences without their topics, by the number of their first view
+	written [ring.Groups]uint64    // number of the view of the last message in each group
 }
 
 type absence struct {
 	since  time.Time
+	view   uint64 // number of the first one without the router
 	topics [ring.Groups]map[string]struct{}
 }
 
@@ -31,7 +36,7 @@ func (s *split) reassign() {
 	s.report(func(m ring.Member) bool { return slices.Contains(o.Ring.Members(), m) })
 	for _, m := range o.Before.Members() {
 		if m.ID != o.Self && !o.Ring.Has(m.ID) && s.c.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING && s.absent[m] == nil {
-			s.absent[m] = &absence{since: s.c.Now()}
+			s.absent[m] = &absence{since: s.c.Now(), view: o.Views}
 		}
 	}
 }
@@ -44,6 +49,7 @@ func (s *split) connected(id string) {
 
 // appended records a message of a log.
 func (s *split) appended(group int, topic string) {
+	s.written[group] = s.c.Owners.Views
 	for _, a := range s.absent {
 		if len(a.topics[group]) < maxBypassed {
 			set(&a.topics[group], topic, struct{}{})
@@ -52,26 +58,47 @@ func (s *split) appended(group int, topic string) {
 }
 
 func (s *split) report(returned func(ring.Member) bool) {
+	due := func(m ring.Member) bool { return returned(m) && s.c.Peers[m.ID].Link != nil }
 	for m, a := range s.absent {
-		if !returned(m) || s.c.Peers[m.ID].Link == nil {
-			continue
-		}
-		delete(s.absent, m)
-		for _, topics := range &a.topics {
-			var notes []*meshv1.HistoryNote
-			for topic := range topics {
-				notes = append(notes, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}})
+		if due(m) {
+			delete(s.absent, m)
+			for group, topics := range &a.topics {
+				s.send(m.ID, group, topics, len(topics) >= maxBypassed)
 			}
-			if notes != nil {
-				s.c.Peers.Send(m.ID, &meshv1.PeerRequest{HistoryNotes: notes})
+		}
+	}
+	for m, view := range s.expired {
+		if due(m) {
+			delete(s.expired, m)
+			for group, written := range &s.written {
+				s.send(m.ID, group, nil, written >= view)
 			}
 		}
 	}
 }
 
-// tick forgets the routers that will not return.
+// send reports the topics of a group, or the whole group. Earlier releases understand only topics.
+func (s *split) send(id string, group int, topics map[string]struct{}, whole bool) {
+	var notes []*meshv1.HistoryNote
+	if whole {
+		notes = append(notes, &meshv1.HistoryNote{Note: &meshv1.HistoryNote_BypassedGroup{BypassedGroup: uint32(group)}}) //nolint:gosec // below 256
+	}
+	for topic := range topics {
+		notes = append(notes, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}})
+	}
+	if notes != nil {
+		s.c.Peers.Send(id, &meshv1.PeerRequest{HistoryNotes: notes})
+	}
+}
+
+// tick forgets the routers that have restarted, and the topics of those that will hardly return.
 func (s *split) tick(now time.Time) {
-	maps.DeleteFunc(s.absent, func(m ring.Member, a *absence) bool {
-		return now.Sub(a.since) > bypassTime || s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation
-	})
+	restarted := func(m ring.Member) bool { return s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
+	for m, a := range s.absent {
+		if now.Sub(a.since) > bypassTime || restarted(m) {
+			s.expired[m] = a.view
+			delete(s.absent, m)
+		}
+	}
+	maps.DeleteFunc(s.expired, func(m ring.Member, _ uint64) bool { return restarted(m) })
 }

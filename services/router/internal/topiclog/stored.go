@@ -24,6 +24,13 @@ const (
 	// checkInterval is the time between two rounds of such reads after a failure, and while
 	// other routers may append.
 	checkInterval = time.Second
+	// lateTime is the time after which the store no longer executes an append whose outcome is unknown.
+	lateTime = 1500 * time.Millisecond
+	// unreleasedTime is the time in which the calls of a previous owner end, if it has not released its topics.
+	unreleasedTime = 6 * time.Second
+	// A router that gossip has dropped may be cut off with some edges, and append for any time. The
+	// pause between two rounds is this fraction of the time since then.
+	lostFraction = 4
 )
 
 // failover is implemented by stores that can lose their latest messages.
@@ -45,6 +52,7 @@ type stored struct {
 	checks     atomic.Int64 // in progress
 	failed     atomic.Bool  // a check has failed in this round
 	round      time.Time    // when it began
+	reread     time.Time    // when all heads were last outdated because other routers may append
 	generation uint64
 }
 
@@ -56,9 +64,10 @@ type calls struct {
 
 	waiting   []publish.Request
 	appending bool
-	checks    int  // requests for the head since the current read of it began, including that one
-	doubt     bool // a failed append may have added messages
-	gaps      int  // calls of Break that the store has not confirmed
+	checks    int       // requests for the head since the current read of it began, including that one
+	doubt     bool      // a failed append may have added messages
+	late      time.Time // until when it may still add them; zero if the head was read after that time
+	gaps      int       // calls of Break that the store has not confirmed
 }
 
 func (s *stored) open(topic string, limits namespace.History) *calls {
@@ -72,7 +81,7 @@ func (s *stored) open(topic string, limits namespace.History) *calls {
 }
 
 func (s *stored) tidy(t *calls) {
-	if !t.appending && t.checks == 0 && !t.doubt && t.gaps == 0 {
+	if !t.appending && t.checks == 0 && !t.doubt && t.late.IsZero() && t.gaps == 0 {
 		delete(s.groups[t.group], t.topic)
 	}
 }
@@ -155,7 +164,7 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 		}
 	}
 	if uncertain {
-		t.doubt = true
+		t.doubt, t.late = true, s.c.Now().Add(lateTime)
 		s.check(t)
 		if s.c.Sites != nil && !s.c.Owners.Owns(t.topic) { // this router may stop before the store works again
 			s.c.Sites.Missed(t.topic)
@@ -276,14 +285,24 @@ func (s *stored) Tick(now time.Time) {
 	s.round = now
 	s.failed.Store(false)
 	s.each(func(t *calls) {
+		if !t.late.IsZero() && now.After(t.late) {
+			t.doubt, t.late = true, time.Time{}
+		}
 		if s.appendGap(t); t.doubt && t.checks == 0 && !s.Saturated() {
 			s.check(t)
 		}
 	})
-	unproven := s.c.Receives != nil && s.c.Sites == nil
-	if (unproven || len(s.c.Members.Suspects()) > 0) && !s.heads.pending() { // other routers may append unnoticed
+	if s.othersAppend(now) && !s.heads.pending() {
+		s.reread = now
 		s.heads.outdateAll()
 	}
+}
+
+// othersAppend reports whether other routers may have appended unnoticed, so that the heads must be read again.
+func (s *stored) othersAppend(now time.Time) bool {
+	lost := s.c.Members.LostAt()
+	return s.c.Receives != nil && s.c.Sites == nil || len(s.c.Members.Suspects()) > 0 ||
+		!lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction || now.Sub(s.c.Owners.Unreleased) < unreleasedTime
 }
 
 // Saturated implements [Log].
@@ -297,6 +316,6 @@ func (s *stored) Appends(topic string) bool {
 
 // AppendsForOthers implements [Log].
 func (s *stored) AppendsForOthers() (found bool) {
-	s.each(func(t *calls) { found = found || t.appending && !s.c.Owners.Owns(t.topic) })
+	s.each(func(t *calls) { found = found || (t.appending || !t.late.IsZero()) && !s.c.Owners.Owns(t.topic) })
 	return found
 }

@@ -44,7 +44,7 @@ type Log interface {
 	Saturated() bool
 	// Appends reports whether an append to a topic is in progress.
 	Appends(topic string) bool
-	// AppendsForOthers reports whether one is in progress for a topic of another router.
+	// AppendsForOthers reports whether one can still take effect for a topic of another router.
 	AppendsForOthers() bool
 }
 
@@ -117,7 +117,7 @@ type Logs struct {
 // New returns logs without topics.
 func New(c Config) *Logs {
 	l := &Logs{c: &c, heads: &heads{c: &c, renewed: c.Now()}, memory: &memory{c: &c}, bypass: bypass{c: &c}}
-	l.split = split{c: &c, absent: map[ring.Member]*absence{}}
+	l.split = split{c: &c, absent: map[ring.Member]*absence{}, expired: map[ring.Member]uint64{}}
 	l.Transfer = newTransfer(&c, l.memory, l.heads, &l.bypass)
 	l.memory.mayBegin = l.Transfer.absent
 	if l.log = l.memory; c.Store != nil {
@@ -203,6 +203,9 @@ func (l *Logs) Connected(id string) {
 func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
 	l.Transfer.handle(from, m)
 	for _, note := range m.GetHistoryNotes() {
+		if whole, ok := note.GetNote().(*meshv1.HistoryNote_BypassedGroup); ok && whole.BypassedGroup < ring.Groups {
+			l.Interrupt(int(whole.BypassedGroup))
+		}
 		if limits := l.c.limits(note.GetTopic()); limits != nil && l.bypass.breaks(note) {
 			l.Transfer.out.drop(note.GetTopic())
 			l.log.Break(note.GetTopic(), *limits)

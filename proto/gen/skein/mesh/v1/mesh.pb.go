@@ -1014,6 +1014,7 @@ type HistoryNote struct {
 	//	*HistoryNote_Absent
 	//	*HistoryNote_Receiving
 	//	*HistoryNote_Bypassed
+	//	*HistoryNote_BypassedGroup
 	Note isHistoryNote_Note `protobuf_oneof:"note"`
 	// Store is the identity of the store that has such a message; empty for none. Two addresses
 	// can lead to the same store.
@@ -1102,6 +1103,15 @@ func (x *HistoryNote) GetBypassed() bool {
 	return false
 }
 
+func (x *HistoryNote) GetBypassedGroup() uint32 {
+	if x != nil {
+		if x, ok := x.Note.(*HistoryNote_BypassedGroup); ok {
+			return x.BypassedGroup
+		}
+	}
+	return 0
+}
+
 func (x *HistoryNote) GetStore() string {
 	if x != nil {
 		return x.Store
@@ -1134,6 +1144,12 @@ type HistoryNote_Bypassed struct {
 	Bypassed bool `protobuf:"varint,5,opt,name=bypassed,proto3,oneof"`
 }
 
+type HistoryNote_BypassedGroup struct {
+	// BypassedGroup reports the same for any topic of this group, while the receiver was cut off.
+	// The note has no topic.
+	BypassedGroup uint32 `protobuf:"varint,7,opt,name=bypassed_group,json=bypassedGroup,proto3,oneof"`
+}
+
 func (*HistoryNote_Wanted) isHistoryNote_Note() {}
 
 func (*HistoryNote_Absent) isHistoryNote_Note() {}
@@ -1141,6 +1157,8 @@ func (*HistoryNote_Absent) isHistoryNote_Note() {}
 func (*HistoryNote_Receiving) isHistoryNote_Note() {}
 
 func (*HistoryNote_Bypassed) isHistoryNote_Note() {}
+
+func (*HistoryNote_BypassedGroup) isHistoryNote_Note() {}
 
 // HistoryPart transfers a part of the history of one topic. The receiver has the history
 // after the last part.
@@ -2643,13 +2661,14 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x11history_responses\x18\v \x03(\v2\x1e.skein.mesh.v1.HistoryResponseR\x10historyResponses\x12@\n" +
 	"\rhistory_query\x18\f \x01(\v2\x1b.skein.mesh.v1.HistoryQueryR\fhistoryQuery\x12!\n" +
 	"\fno_histories\x18\r \x01(\x04R\vnoHistories\x12?\n" +
-	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xd0\x01\n" +
+	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xf9\x01\n" +
 	"\vHistoryNote\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x125\n" +
 	"\x06wanted\x18\x02 \x01(\v2\x1b.skein.mesh.v1.HistoryQueryH\x00R\x06wanted\x12\x18\n" +
 	"\x06absent\x18\x03 \x01(\x04H\x00R\x06absent\x12\x1e\n" +
 	"\treceiving\x18\x04 \x01(\bH\x00R\treceiving\x12\x1c\n" +
-	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassed\x12\x14\n" +
+	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassed\x12'\n" +
+	"\x0ebypassed_group\x18\a \x01(\rH\x00R\rbypassedGroup\x12\x14\n" +
 	"\x05store\x18\x06 \x01(\tR\x05storeB\x06\n" +
 	"\x04note\"\x9c\x01\n" +
 	"\vHistoryPart\x12\x14\n" +
@@ -2889,6 +2908,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*HistoryNote_Absent)(nil),
 		(*HistoryNote_Receiving)(nil),
 		(*HistoryNote_Bypassed)(nil),
+		(*HistoryNote_BypassedGroup)(nil),
 	}
 	file_skein_mesh_v1_mesh_proto_msgTypes[21].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),

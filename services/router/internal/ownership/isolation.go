@@ -1,0 +1,71 @@
+package ownership
+
+import (
+	"sync/atomic"
+	"time"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+const (
+	// GatherTime is the time in which all running edges and routers connect to a router that has
+	// become reachable. They try at least every 750 ms.
+	GatherTime = 1500 * time.Millisecond
+	// silenceTime is the time without a message after which a router doubts all its streams. Each
+	// carries a heartbeat every second.
+	silenceTime = 1500 * time.Millisecond
+	// YieldTime is the time after which a router that was cut off has stopped ordering messages. It
+	// notices the silence with its next tick.
+	YieldTime = 2 * time.Second
+)
+
+// Isolation decides whether this router is cut off from a fleet that continues without it. It cannot
+// tell a crash of other routers from a broken network, but the edges can: they stay with a survivor.
+//
+// A router is cut off if all of this is true:
+//   - The fleet had edges, and now neither this router nor one of its peers has any.
+//   - At least half of the routers are out of reach, and have not left as planned.
+type Isolation struct {
+	members *Members
+	heard   atomic.Int64 // when the last message arrived, in nanoseconds since 1970; 0 before the first
+
+	hadEdges bool      // when this router last reached all other routers, or since then
+	cut      time.Time // when it was last without edges in this isolation; zero if there is none
+	wasCut   bool      // since it last reached all other routers
+}
+
+// NewIsolation returns the state of a router that is not cut off.
+func NewIsolation(m *Members) *Isolation { return &Isolation{members: m} }
+
+// Heard records a message of an edge or a router. It needs no lock.
+func (i *Isolation) Heard(now time.Time) { i.heard.Store(now.UnixNano()) }
+
+// Update reports whether this router must order nothing. connected reports whether it has the stream
+// of an edge, and prepared whether it has all edges of its peers.
+func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bool) {
+	m := i.members
+	reached, missing, edges := 1, len(m.lost), connected
+	silent := i.heard.Load() != 0 && now.Sub(time.Unix(0, i.heard.Load())) >= silenceTime
+	for id, state := range m.Others() {
+		switch p := m.peers[id]; {
+		case p.Link != nil && p.Edges != nil && !silent:
+			reached, edges = reached+1, edges || len(p.Edges) > 0
+		case state == meshv1.State_STATE_READY:
+			missing++
+		}
+	}
+	i.hadEdges = edges || i.hadEdges && missing > 0
+	i.wasCut = i.wasCut && missing > 0
+	switch minority := i.hadEdges && missing >= reached; {
+	case minority && !edges:
+		i.cut, i.wasCut = now, true
+	case minority && silent: // the streams may still continue
+		return true
+	case reached > 1 && missing == 0 && prepared, now.Sub(i.cut) >= GatherTime:
+		i.cut = time.Time{}
+	}
+	return !i.cut.IsZero()
+}
+
+// WasCut reports whether this router was cut off, and has not reached all other routers since.
+func (i *Isolation) WasCut() bool { return i.wasCut }
