@@ -154,15 +154,12 @@ func (e *episode) outage(meanwhile func()) {
 		"no packets between an edge and a router": during(func(yes bool) { e.network.cut(edge.host, r.host, yes) }),
 	}
 	if len(s.routers) > 1 {
-		// Separated routers meet first. If one stops before that, no other process knows of its
-		// messages, which is a limit of histories in memory (docs/never-miss-a-message.md).
-		restore := func() { s.converged(len(s.routers)); s.roll() }
-		c["a router has no history"] = func() { s.reconfigure(func(s *size) { s.history = 0 }); meanwhile(); restore() }
+		c["a router has no history"] = func() { s.reconfigure(func(s *size) { s.history = 0 }); meanwhile(); s.roll() }
 		c["a router has another store"] = func() {
 			other := map[string]string{inMemory: secondRedis, firstRedis: secondRedis, secondRedis: inMemory}
 			s.reconfigure(func(s *size) { s.redis = other[s.redis] })
 			meanwhile()
-			restore()
+			s.roll()
 		}
 	}
 	if host := e.drawRedis(); host != inMemory {
@@ -201,14 +198,20 @@ func (e *episode) change() {
 			r.end(e.t)
 			s.forget(r)
 		},
-		"isolation of " + r.id: func() {
-			s.isolate(r, true)
-			e.traffic()
-			time.Sleep(s.between(0, 10*time.Second)) // virtual time
-			e.traffic()
-			s.isolate(r, false)
-		},
-		"reset connections of " + r.id: func() { e.network.reset(r.host, everyHost) },
-		"crash of " + edge.id:          func() { s.killEdge(edge); s.addEdge(edge.id) },
+		"isolation of " + r.id:             func() { e.isolation(r); s.isolate(r, false) },
+		"isolation and restart of " + r.id: func() { e.isolation(r); s.restart(r) },
+		"isolation and crash of " + r.id:   func() { e.isolation(r); s.crash(r) },
+		"reset connections of " + r.id:     func() { e.network.reset(r.host, everyHost) },
+		"crash of " + edge.id:              func() { s.killEdge(edge); s.addEdge(edge.id) },
 	})
+}
+
+// isolation cuts a router off from all routers and edges. Backends and Redis still reach it.
+func (e *episode) isolation(r *routerNode) {
+	e.site.isolate(r, true)
+	for range 2 {
+		e.traffic()
+		time.Sleep(e.site.between(0, pick(e.random, 2*time.Second, 5*time.Second))) // virtual time
+	}
+	e.traffic()
 }

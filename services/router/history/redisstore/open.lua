@@ -3,12 +3,21 @@
 -- KEYS: 1 meta; 2 head; 3 messages
 -- ARGV: 1 the head that the caller received last, or ""; 2 epoch for a new history; 3 time in us;
 --       4 ttl of messages and 5 of the head, in ms; 6 cluster; 7 "INFO", or "" if it is forbidden;
---       8 "true" if others may have appended after the head of the caller
+--       8 "true" if others may have appended after the head of the caller;
+--       last: the time of this server in ms at which the caller gives up, or "" if TIME is forbidden
 --
 -- Redis checks maxmemory only until the first write of a script. So commands that need memory
 -- come before DEL, XTRIM and PEXPIRE.
 local FORMAT, HEAD, NO_INFO, OVERHEAD = '2', '^(%d+) (%d+) (%d+) (%w+) (%d+)$', '0', 256
 local now, ttl, head_ttl, cluster = tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[5]), ARGV[6]
+
+-- A proxy or a paused server can keep a call until no router expects its effect any more.
+local deadline, clock = tonumber(table.remove(ARGV)), ''
+local reading = deadline and redis.pcall('TIME')
+if reading and not reading.err then
+  clock = ('%.0f'):format(reading[1] * 1000 + math.floor(reading[2] / 1000))
+  if tonumber(clock) > deadline then return redis.error_reply('EXPIRED ' .. clock .. ' the call arrived after its deadline') end
+end
 
 local format, first_cluster, seen_run, seen_lua =
   unpack(redis.call('HMGET', KEYS[1], 'format', 'cluster', 'run:' .. cluster, 'lua:' .. cluster))
@@ -75,7 +84,7 @@ local function save() redis.call('SET', KEYS[2], head(), 'PX', head_ttl) end
 local function respond(first, second)
   redis.call('PEXPIRE', KEYS[2], head_ttl)
   if redis.call('PTTL', KEYS[1]) < head_ttl then redis.call('PEXPIRE', KEYS[1], head_ttl + 60000) end
-  return {head(), replid .. ' ' .. lua, first, second}
+  return {head(), replid .. ' ' .. lua, first, second, clock}
 end
 
 -- Another server may have had more messages. Then only a caller that knows the latest ones

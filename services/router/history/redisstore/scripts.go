@@ -51,6 +51,7 @@ type scriptCall struct {
 	err     error
 	code    string // of an error reply
 	server  string // changes with each restart and failover
+	clock   string // of the server, in ms; "" if it is unknown
 	offsets []int64
 	texts   []string
 }
@@ -73,7 +74,7 @@ func (s *Store) headKey(c *scriptCall) string {
 	return c.root
 }
 
-func (s *Store) command(client rueidis.CommandClient, c *scriptCall) rueidis.Completed {
+func (s *Store) command(client rueidis.CommandClient, c *scriptCall, deadline string) rueidis.Completed {
 	head := s.headKey(c)
 	keys := append(make([]string, 0, 3+len(c.keys)), c.root+":meta", head, head+":log")
 	for _, key := range c.keys {
@@ -90,9 +91,9 @@ func (s *Store) command(client rueidis.CommandClient, c *scriptCall) rueidis.Com
 	}
 	var command rueidis.Completed
 	if n := int64(len(keys)); c.whole {
-		command = client.B().Eval().Script(c.script.text).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Build()
+		command = client.B().Eval().Script(c.script.text).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Arg(deadline).Build()
 	} else {
-		command = client.B().Evalsha().Sha1(c.script.sha1).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Build()
+		command = client.B().Evalsha().Sha1(c.script.sha1).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Arg(deadline).Build()
 	}
 	if c.script.retry {
 		return command.ToRetryable()
@@ -108,14 +109,15 @@ func (c *scriptCall) parse(r rueidis.RedisResult) error {
 	if err != nil {
 		return err
 	}
-	if len(values) != 4 {
+	if len(values) != 5 {
 		return fmt.Errorf("invalid response with %d values", len(values))
 	}
-	var errs [6]error
+	var errs [7]error
 	c.head, errs[0] = values[0].ToString()
 	c.server, errs[1] = values[1].ToString()
 	c.offsets, errs[2] = values[2].AsIntSlice()
 	c.texts, errs[3] = values[3].AsStrSlice()
+	c.clock, errs[6] = values[4].ToString()
 	epoch, rest, _ := strings.Cut(c.head, " ")
 	offset, _, _ := strings.Cut(rest, " ")
 	c.at.Epoch, errs[4] = strconv.ParseUint(epoch, 10, 64)

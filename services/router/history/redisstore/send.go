@@ -46,6 +46,7 @@ func (s *Store) send(ctx context.Context, replicas int, calls ...*scriptCall) {
 			switch code := c.code; {
 			case code == "NOSCRIPT":
 				c.whole = true
+			case code == "EXPIRED" && ctx.Err() == nil: // the clock of the server has jumped, or it is another server
 			case code == "ELSEWHERE":
 				c.known = known{named: !c.named}
 			case cluster && (code == "TRYAGAIN" || code == "ASK" || code == "MOVED"):
@@ -84,12 +85,17 @@ func (s *Store) attempt(ctx context.Context, client rueidis.Client, replicas int
 
 func (s *Store) pipeline(ctx context.Context, client rueidis.CommandClient, calls []*scriptCall) {
 	commands := make(rueidis.Commands, len(calls))
+	deadline := s.clock.deadline(ctx)
 	for i, c := range calls {
-		commands[i] = s.command(client, c)
+		commands[i] = s.command(client, c, deadline)
 	}
 	results := client.DoMulti(ctx, commands...)
 	for i, c := range calls {
-		c.err = c.parse(results[i])
+		if c.err = c.parse(results[i]); c.err == nil {
+			s.clock.read(c.clock)
+		} else if errorCode(c.err) == "EXPIRED" {
+			s.clock.read(strings.Fields(c.err.Error())[1])
+		}
 	}
 }
 

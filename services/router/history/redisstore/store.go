@@ -60,6 +60,7 @@ type Store struct {
 
 	queues   [8]appendQueue
 	expiring expiring
+	clock    clock
 	failure  atomic.Pointer[error] // of a call since the last check
 
 	// Only Run changes these.
@@ -171,5 +172,6 @@ func (s *Store) connect(ctx context.Context) error {
 		previous.client.Close()
 	}
 	s.noInfo.Store(false)
+	s.clock.reset()
 	return nil
 }

@@ -2,7 +2,7 @@
 //
 // Virtual time stands still while a goroutine reads from a real socket. So this proxy reads
 // only while Redis owes a reply, and each command takes no time. Keys expire in virtual time,
-// but the command TIME returns the real time. Clients must use RESP3, database 0, and no
+// and redis.pcall('TIME') in a script returns it. Clients must use RESP3, database 0, and no
 // command that blocks.
 package virtualredis
 
@@ -28,12 +28,13 @@ type Server struct {
 	changed     chan struct{} // closed and replaced when waiting connections may have data
 	aged        time.Time
 	incarnation int
+	scripts     scripts
 }
 
 // New empties the server at an address. Call it in the bubble.
 func New(tb testing.TB, address string) *Server {
 	tb.Helper()
-	s := &Server{tb: tb, address: address, changed: make(chan struct{}), aged: time.Now()}
+	s := &Server{tb: tb, address: address, changed: make(chan struct{}), aged: time.Now(), scripts: scripts{}}
 	var err error
 	if s.control, err = s.dial(); err != nil {
 		tb.Fatal(err)
@@ -182,6 +183,9 @@ func (c *session) execute(batch []command) ([]byte, bool) {
 		return nil, false
 	}
 	s.age()
+	for i := range batch {
+		batch[i] = s.scripts.withTime(batch[i])
+	}
 	replies, err := call(c.redis, batch...)
 	if err != nil {
 		s.tb.Errorf("redis %q: %v", batch, err)

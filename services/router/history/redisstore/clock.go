@@ -1,0 +1,73 @@
+package redisstore
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// clock converts the deadline of a call to the time of Redis, so that the clocks of routers and
+// servers need not agree. A reading is already old when it arrives, so Redis gives up a little
+// earlier than the caller.
+type clock struct {
+	mu        sync.Mutex // guards the fields below
+	recent    reading    // the one that is most ahead, of all servers, since began
+	older     reading    // the same in the period before
+	began     time.Time
+	forbidden bool
+}
+
+// clockPeriod has a check of each server. A clock that was set back counts after two periods.
+const clockPeriod = 2 * checkInterval
+
+type reading struct {
+	server int64 // in ms since 1970
+	local  time.Time
+}
+
+func (r reading) at(t time.Time) int64 {
+	if r.local.IsZero() {
+		return 0
+	}
+	return r.server + t.Sub(r.local).Milliseconds()
+}
+
+// read records the time in a response, which is "" if the server forbids TIME.
+func (c *clock) read(text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ms, err := strconv.ParseInt(text, 10, 64)
+	if c.forbidden = err != nil; c.forbidden {
+		return
+	}
+	now := time.Now()
+	if now.Sub(c.began) >= clockPeriod {
+		c.older, c.recent, c.began = c.recent, reading{}, now
+	}
+	if ms > c.recent.at(now) {
+		c.recent = reading{ms, now}
+	}
+}
+
+// reset tries TIME again.
+func (c *clock) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.forbidden = false
+}
+
+// deadline returns the last argument of a script. Before the first reading, there is no limit.
+func (c *clock) deadline(ctx context.Context) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	end, limited := ctx.Deadline()
+	switch {
+	case c.forbidden:
+		return ""
+	case !limited || c.began.IsZero():
+		return strconv.FormatInt(math.MaxInt64, 10)
+	}
+	return strconv.FormatInt(max(c.recent.at(end), c.older.at(end)), 10)
+}
