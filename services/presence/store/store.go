@@ -99,7 +99,7 @@ func New(limits Limits, now time.Time) *Store {
 func (e *Edge) ID() string { return e.id }
 
 // Attach starts a stream of an edge. It returns the port of the previous stream, or nil.
-// It ends an earlier incarnation of the edge.
+// It ends an earlier incarnation of the edge, and a later one that has no stream.
 func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *Edge, replaced Port, _ error) {
 	id, incarnation := hello.GetEdge(), hello.GetIncarnation()
 	if cluster.CheckID(id) != nil || incarnation == 0 {
@@ -109,9 +109,9 @@ func (l *Store) Attach(hello *meshv1.TrackHello, port Port, now time.Time) (e *E
 	switch {
 	case e == nil && len(l.edges) >= MaxEdges:
 		return nil, nil, ErrFull
-	case e != nil && e.incarnation > incarnation:
+	case e != nil && e.incarnation > incarnation && e.port != nil:
 		return nil, nil, ErrEarlierIncarnation
-	case e != nil && e.incarnation < incarnation:
+	case e != nil && e.incarnation != incarnation: // it is smaller if the clock was set back
 		replaced = e.port
 		l.remove(e, now)
 		e = nil

@@ -26,3 +26,23 @@ func TestBootstrapStreamReplacesOnlyAnAbandonedStream(t *testing.T) {
 		}
 	}
 }
+
+func TestEdgeAttachesAfterItsClockWasSetBack(t *testing.T) {
+	b := newBench(t)
+	ahead, _, err := b.Attach(&meshv1.Hello{Id: "a", Incarnation: 9}, &tap{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.announce(ahead, "room:1")
+	restarted := &meshv1.Hello{Id: "a", Incarnation: 5, Bootstrap: true}
+	if _, _, err := b.Attach(restarted, &tap{}); !errors.Is(err, exchange.ErrEarlierIncarnation) {
+		t.Errorf("while the other process is connected: %v", err)
+	}
+	b.StreamLost(ahead)
+	if _, _, err := b.Attach(restarted, &tap{}); err != nil {
+		t.Errorf("after the other process has stopped: %v", err)
+	}
+	if _, replaced, err := b.Attach(&meshv1.Hello{Id: "a", Incarnation: 9}, &tap{}); err != nil || replaced == nil {
+		t.Errorf("the other process was only disconnected, and returns: replaced %v, %v", replaced, err)
+	}
+}

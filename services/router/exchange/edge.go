@@ -11,6 +11,7 @@ import (
 // Errors of [Exchange.Attach].
 var (
 	// ErrEarlierIncarnation rejects a process if a later process with the same id is known.
+	// For an edge, that process must be connected.
 	ErrEarlierIncarnation = errors.New("another process has the same id and started later; give each process its own id")
 	// ErrAttached rejects a bootstrap stream of an edge that has a regular stream. The
 	// edge would close the newer stream and miss messages until the older one is
@@ -33,7 +34,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 	if old := x.audience.Edges.Get(hello.GetId()); old != nil {
 		replaced, _ = old.Stream.(EdgeStream)
 		switch has, is := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
-		case has > is:
+		case has > is && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
 			return nil, nil, ErrEarlierIncarnation
 		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.Abandoned():
 			return nil, nil, ErrAttached
