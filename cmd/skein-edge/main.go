@@ -81,7 +81,7 @@ func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edg
 	if err != nil {
 		return edge.Deps{}, err
 	}
-	security, err := rpc.Secure(rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure}, tel)
+	security, err := rpc.Secure(rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster}, tel)
 	if err != nil {
 		return edge.Deps{}, err
 	}
@@ -94,6 +94,7 @@ func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edg
 		Telemetry: tel,
 
 		Certificates: security.Certificates,
+		Refusals:     security.Refusals(),
 	}
 	resources.LimitHeap(deps.Memory)
 	if cfg.Demo {

@@ -46,6 +46,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"events-delayed":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},
 	"log-incomplete":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+	"other-cluster":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"configuration":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PausedRebalancing:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PlannerWarning:        {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},

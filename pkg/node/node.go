@@ -73,6 +73,9 @@ func New(o Options) *Node {
 	if w, ok := o.Membership.(cluster.Watcher); ok {
 		n.AddFindings(func() []*adminv1.Finding { return vanished(w.Vanished()) })
 	}
+	if o.Refusals != nil {
+		n.AddFindings(func() []*adminv1.Finding { return strangers(o.ID, o.Refusals(), time.Now()) })
+	}
 	if o.Certificates != nil {
 		n.AddFindings(func() []*adminv1.Finding { return expiring(o.Certificates(), time.Now()) })
 	}

@@ -38,6 +38,8 @@ const (
 	Scope      Reason = "scope"       // an API key that may not make this call
 	Topic      Reason = "topic"       // an API key that is for other topics
 	OIDC       Reason = "oidc"        // a login with OpenID Connect that failed
+
+	OtherCluster Reason = "other_cluster" // the caller and the server belong to clusters with different names
 )
 
 // Reasons for rejecting gossip.

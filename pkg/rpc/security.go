@@ -19,6 +19,7 @@ type Security struct {
 	ownKey   string          // see [SecuritySettings]
 	insecure bool            // plaintext connections to other machines are allowed
 	refusals *refusal.Log    // nil in the zero value
+	cluster  clusterCheck
 }
 
 // SecuritySettings contains the options of [Secure]. They must be valid.
@@ -27,6 +28,7 @@ type SecuritySettings struct {
 	Keys     apikey.List
 	Insecure bool   // plaintext connections to other machines are allowed
 	OwnKey   string // API key for the calls of this process without TLS; empty forwards the keys of callers
+	Cluster  string // name of the cluster; processes with other names are rejected. Empty calls and accepts all
 }
 
 // Secure reads the files in the settings.
@@ -35,7 +37,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 	if err != nil {
 		return Security{}, err
 	}
-	security := Security{ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals}
+	security := Security{ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
 	if s.TLS.Enabled() {
 		if security.tls, err = tlsfiles.Load(s.TLS, tel.Log); err != nil {
 			return Security{}, err
@@ -53,7 +55,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 // Server returns the options of a server whose calls have rules. With TLS and without API
 // keys, a client needs a certificate to connect.
 func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
-	options := s.Gate(rules)
+	options := append(s.Gate(rules), s.cluster.server()...)
 	if s.tls != nil {
 		options = append(options, grpc.Creds(s.tls.ServerCredentials(s.keys.Len() == 0, s.refusals)))
 	}
@@ -100,9 +102,9 @@ func (s Security) Client() []grpc.DialOption {
 	case s.refusals == nil:
 		return nil
 	case s.tls != nil:
-		return []grpc.DialOption{grpc.WithTransportCredentials(s.tls.ClientCredentials(s.refusals))}
+		return append(s.cluster.client(), grpc.WithTransportCredentials(s.tls.ClientCredentials(s.refusals)))
 	}
-	options := []grpc.DialOption{grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, s.refusals))}
+	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, s.refusals)))
 	if s.ownKey != "" {
 		options = append(options, apikey.Send(s.ownKey))
 	} else if s.keys.Len() > 0 {

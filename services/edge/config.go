@@ -29,6 +29,7 @@ type Config struct {
 	Admin             string        `conf:"admin" usage:"host:port of /healthz, /readyz, /metrics and /debug/pprof; empty turns it off"`
 	Agent             string        `conf:"agent" usage:"host:port for HAProxy's agent-check; empty turns it off"`
 	Routers           seeds.List    `conf:"routers" usage:"addresses of some routers; the edge learns the remaining ones from them: host:port,... or file:PATH, dns:NAME[:PORT], dns:_SERVICE._tcp.NAME, kubernetes:[NAMESPACE/]SELECTOR[:PORT] or exec:COMMAND ARGS"`
+	Cluster           string        `conf:"cluster" usage:"name of the cluster, as on its routers; routers and presence instances of other clusters reject this edge. Empty joins any cluster at the addresses in routers"`
 	DiscoveryInterval time.Duration `conf:"discovery-interval" usage:"time between two searches for routers with files, DNS, Kubernetes or commands"`
 	UplinkBytes       conf.Size     `conf:"uplink-bytes" usage:"maximum size of the queue of published messages for each router; further pushes fail as overloaded"`
 	Demo              bool          `conf:"demo" usage:"serve the demo page at /"`
@@ -90,6 +91,9 @@ type Draining struct {
 	Spread time.Duration `conf:"drain-spread" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s if requests are pending"`
 	Wait   time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
 }
+
+// maxCluster is the maximum size of the name of a cluster in bytes, which gossip sets.
+const maxCluster = 255
 
 // routersPort is the default gRPC port of routers.
 const routersPort = 5000
@@ -161,6 +165,7 @@ func (c Config) Validate() error {
 		check(err == nil, "advertise: %w", err)
 	}
 	check(c.Capacity >= 1 && c.Capacity <= maxCapacity, "capacity: must be 1 to %d, got %d", maxCapacity, c.Capacity)
+	check(len(c.Cluster) <= maxCluster, "cluster: the name must have at most %d bytes", maxCluster)
 	check(len(c.Routers) > 0, "routers: at least one address is required")
 	errs = append(errs, c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext())
 	check(c.UplinkBytes >= 1<<20, "uplink-bytes: must be at least 1MiB, got %s", c.UplinkBytes)

@@ -18,6 +18,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/node"
+	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -54,6 +55,9 @@ type Deps struct {
 
 	// Certificates lists when the certificates of the process expire; nil for none.
 	Certificates func() []tlsfiles.Expiry
+
+	// Refusals are those of the connections of Dial; nil for none.
+	Refusals *refusal.Log
 
 	// Seeds replaces Config.Routers in tests without a network.
 	Seeds seeds.Strategy
@@ -103,7 +107,8 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,
-		Refusals: e.rejected.List, Certificates: deps.Certificates,
+		Refusals:     func() []refusal.Count { return append(e.rejected.List(), deps.Refusals.List()...) },
+		Certificates: deps.Certificates,
 	})
 	e.node.Warn(conf.Warnings(&cfg))
 	e.address = cfg.address(deps.Clients.Addr())
@@ -233,10 +238,21 @@ func (e *Edge) Ready() error {
 	case draining:
 		return errDraining
 	case !e.uplink.Ready():
-		return errNoOwners
+		return e.noOwners()
 	}
 	_, full := e.overload.status()
 	return full
+}
+
+// noOwners returns errNoOwners, with its cause if another cluster has just rejected this edge.
+// Doctor cannot reach such an edge.
+func (e *Edge) noOwners() error {
+	for _, r := range e.deps.Refusals.List() {
+		if r.Reason == string(refusal.OtherCluster) && time.Since(r.Latest) < pump.IdleTimeout {
+			return fmt.Errorf("%w: a router rejects this edge, because it does not belong to cluster %q", errNoOwners, e.cfg.Cluster)
+		}
+	}
+	return errNoOwners
 }
 
 // Run serves clients until ctx ends. Then it drains the edge, and returns when everything

@@ -32,7 +32,7 @@ type Config struct {
 	conf.Loaded
 
 	// The remaining options of the services, except those that need separate processes.
-	Edge     edge.Config     `except:"id agent routers discovery-interval advertise insecure tls-* public-tls-* drain-*"`
+	Edge     edge.Config     `except:"id agent routers cluster discovery-interval advertise insecure tls-* public-tls-* drain-*"`
 	Router   router.Config   `except:"id grpc grpc-advertise http admin gossip* join discovery-interval insecure tls-*"`
 	Presence presence.Config `except:"id grpc grpc-advertise admin gossip* join discovery-interval insecure tls-* kubernetes-* dashboard*"`
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -70,7 +71,11 @@ func TestRetryAtAnotherRouter(t *testing.T) {
 	for name, serve := range map[string]func(*world){
 		"refused":      func(w *world) { w.know("a") },
 		"unconfigured": func(w *world) { w.serve("a", &router{before: fails(codes.FailedPrecondition)}) },
-		"too old":      func(w *world) { w.serve("a", nil) },
+		"of another cluster": func(w *world) {
+			rejection, _ := status.New(codes.Unavailable, "no").WithDetails(&errdetails.ErrorInfo{Reason: "OTHER_CLUSTER"})
+			w.serve("a", &router{before: func(context.Context, string) error { return rejection.Err() }})
+		},
+		"too old": func(w *world) { w.serve("a", nil) },
 	} {
 		inWorld(t, defaults(), func(t *testing.T, w *world) {
 			serve(w)

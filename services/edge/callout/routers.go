@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/rpc"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -56,7 +57,7 @@ func callOne[Req, Resp any](ctx context.Context, r *routers, address string, req
 	resp, err = call(client{handlerv1.NewChannelHandlerClient(w.conn), meshv1.NewMeshServiceClient(w.conn)}, ctx, req, grpc.Peer(&p))
 	switch status.Code(err) { //nolint:exhaustive // with all other codes, the backend may have received the call
 	case codes.Unavailable:
-		return resp, p.Addr != nil, err // without a peer, the call was not sent
+		return resp, p.Addr != nil && !rpc.OtherCluster(err), err // without a peer, the call was not sent
 	case codes.FailedPrecondition, codes.Unimplemented:
 		return resp, false, err // the router has other namespaces, or an older version without handlers
 	}

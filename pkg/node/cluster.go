@@ -1,0 +1,28 @@
+package node
+
+import (
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/refusal"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// strangerTime is how long a meeting with a process of another cluster remains a finding.
+const strangerTime = 5 * time.Minute
+
+// strangers describes recent calls from or to a process of another cluster.
+func strangers(id string, refusals []refusal.Count, now time.Time) []*adminv1.Finding {
+	for _, r := range refusals {
+		if r.Reason == string(refusal.OtherCluster) && now.Sub(r.Latest) < strangerTime {
+			return []*adminv1.Finding{{
+				Check: "other-cluster", Subject: id,
+				Text:    id + " has met a process of another cluster: " + strings.ToValidUTF8(r.Example, "?"),
+				Meaning: "They reject each other, and exchange no messages. An edge that finds no router of its own cluster is not ready.",
+				Advice: "Give all processes of a fleet the same cluster, and check routers of the edges. If an address was only reused, " +
+					"this finding disappears after 5 minutes.",
+			}}
+		}
+	}
+	return nil
+}
