@@ -41,6 +41,7 @@ x-tls: &tls
 # SKEIN_HANDLER_TLS_CA.
 x-fleet: &fleet
   <<: *tls
+  SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
   SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
   SKEIN_OTLP_ENDPOINT: ${SKEIN_OTLP_ENDPOINT:-}
   SKEIN_NAMESPACES: |

@@ -17,6 +17,7 @@ x-program: &program
 # deploy/compose/compose.yaml shows how to use TLS.
 x-site: &site
   SKEIN_INSECURE: "true"
+  SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
   SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
   SKEIN_NAMESPACES: |
     - {topics: "room:*", history: {size: 1000}}

@@ -110,6 +110,8 @@ spec:
           lifecycle:
             preStop:
               httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
+          envFrom:
+            - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
             - name: SKEIN_REVISION
               valueFrom:

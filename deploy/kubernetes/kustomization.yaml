@@ -3,6 +3,10 @@
 # It needs the Secret skein-gossip, and a Secret with a certificate for each service. See
 # docs/kubernetes.md. The component cert-manager creates and renews the certificates.
 #
+# To name the fleet, so that processes of other fleets are rejected, add this to your overlay:
+#
+#   configMapGenerator: [{name: skein-cluster, literals: [SKEIN_CLUSTER=production]}]
+#
 # Your overlay sets images, replicas, resources and settings, and selects components:
 #
 #   application      an example to copy: tokens, handlers, events, an API key and Redis

@@ -143,6 +143,8 @@ spec:
             - {name: dashboard, containerPort: 6002}
             - {name: gossip-tcp, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          envFrom:
+            - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
             - name: SKEIN_GOSSIP_KEYS
               valueFrom:

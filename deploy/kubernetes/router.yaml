@@ -109,6 +109,8 @@ spec:
             - {name: api, containerPort: 5002}
             - {name: gossip-tcp, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          envFrom:
+            - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
             - name: SKEIN_GOSSIP_KEYS
               valueFrom:

@@ -155,6 +155,29 @@ haproxy: {enabled: true, trustedProxies: [10.0.0.0/8, "::1"], pod: {securityCont
 	}
 }
 
+func TestEdgesReceiveTheNameOfTheCluster(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		`{}`:                                  "", // routers may read a name from a file
+		`settings: {cluster: blue}`:           "blue",
+		`router: {settings: {cluster: blue}}`: "blue",
+		`router: {env: [{name: SKEIN_CLUSTER, value: blue}]}`:                    "blue",
+		`router: {env: [{name: SKEIN_CLUSTER, value: "$(ONLY_OF_ROUTERS)"}]}`:    "",
+		`{router: {settings: {cluster: blue}}, edge: {settings: {cluster: ""}}}`: "",
+	} {
+		f := render(t, values)
+		if got := f.environment("skein-edge")["SKEIN_CLUSTER"]; got != want {
+			t.Errorf("%s: edges have the cluster %q, want %q", values, got, want)
+		}
+		for name := range programs() {
+			from := f.deployments[name].Spec.Template.Spec.Containers[0].EnvFrom
+			if len(from) != 1 || from[0].ConfigMapRef.Name != "skein-cluster" || !*from[0].ConfigMapRef.Optional {
+				t.Errorf("%s does not read the optional ConfigMap with the name: %v", name, from)
+			}
+		}
+	}
+}
+
 func TestHAProxySendsThePROXYProtocolIfEdgesExpectIt(t *testing.T) {
 	t.Parallel()
 	for _, on := range []bool{false, true} {

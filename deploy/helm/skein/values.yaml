@@ -16,7 +16,8 @@ discovery: dns
 # Options of all services, with the names of docs/configuration.md. Options of one service
 # have precedence. {secretKeyRef: {name: NAME, key: KEY}} reads a value from a Secret, and ""
 # selects the default of the program. Kubernetes replaces $(VARIABLE), and $$ with $.
-# ../application.yaml is an example.
+# ../application.yaml is an example. Give each fleet its own name, such as {cluster: production};
+# edges also receive a name that only the routers have.
 settings:
   log-level: info
 

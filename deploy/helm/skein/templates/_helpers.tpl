@@ -84,6 +84,8 @@ topologySpreadConstraints:
 {{/* Environment, probes, resources and rights of a container. */}}
 {{- define "skein.container" -}}
 {{- $values := index (first .).Values (last .) -}}
+envFrom:
+  - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
 env:
   {{- include "skein.env" . | nindent 2 }}
 # A busy process needs time to respond. A failed probe would move its load to other processes.

@@ -15,6 +15,11 @@
 {{- define "skein.env" -}}
 {{- $root := first . }}{{ $name := last . }}
 {{- $all := concat (include (printf "skein.%s.env" $name) $root | fromYamlArray) (include "skein.identity" $root | fromYamlArray) }}
+{{- if eq $name "edge" }}{{/* Edges belong to the cluster of the routers. They lack the variables in $(NAME). */}}
+  {{- range include "skein.env" (list $root "router") | fromYamlArray }}
+    {{- if and (eq .name "SKEIN_CLUSTER") (not (contains "$(" (get . "value" | toString))) }}{{ $all = append $all . }}{{ end }}
+  {{- end }}
+{{- end }}
 {{- range $option, $value := include "skein.settings" . | fromJson }}
   {{- $variable := dict "name" (print "SKEIN_" $option | replace "-" "_" | upper) }}
   {{- if kindIs "map" $value }}
