@@ -8,13 +8,13 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// strangerTime is how long a meeting with a process of another cluster remains a finding.
-const strangerTime = 5 * time.Minute
+// otherClusterTime is how long a meeting with a process of another cluster remains a finding.
+const otherClusterTime = 5 * time.Minute
 
-// strangers describes recent calls from or to a process of another cluster.
-func strangers(id string, refusals []refusal.Count, now time.Time) []*adminv1.Finding {
+// otherCluster describes recent calls from or to a process of another cluster.
+func otherCluster(id string, refusals []refusal.Count, now time.Time) []*adminv1.Finding {
 	for _, r := range refusals {
-		if r.Reason == string(refusal.OtherCluster) && now.Sub(r.Latest) < strangerTime {
+		if r.Reason == string(refusal.OtherCluster) && now.Sub(r.Latest) < otherClusterTime {
 			return []*adminv1.Finding{{
 				Check: "other-cluster", Subject: id,
 				Text:    id + " has met a process of another cluster: " + strings.ToValidUTF8(r.Example, "?"),

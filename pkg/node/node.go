@@ -74,7 +74,7 @@ func New(o Options) *Node {
 		n.AddFindings(func() []*adminv1.Finding { return vanished(w.Vanished()) })
 	}
 	if o.Refusals != nil {
-		n.AddFindings(func() []*adminv1.Finding { return strangers(o.ID, o.Refusals(), time.Now()) })
+		n.AddFindings(func() []*adminv1.Finding { return otherCluster(o.ID, o.Refusals(), time.Now()) })
 	}
 	if o.Certificates != nil {
 		n.AddFindings(func() []*adminv1.Finding { return expiring(o.Certificates(), time.Now()) })
