@@ -35,10 +35,10 @@ func MemoryLimit() uint64 {
 }
 
 // LimitHeap makes the garbage collector keep the Go runtime below 80 % of limit, unless
-// GOMEMLIMIT is set. Otherwise the heap may grow to twice what is in use before the
+// GOMEMLIMIT is set, also to "off". Otherwise the heap may grow to twice what is in use before the
 // collector runs, and the kernel kills the process although memory could be freed.
 func LimitHeap(limit uint64) {
-	if limit > 0 && debug.SetMemoryLimit(-1) == math.MaxInt64 { // -1 only reads
+	if limit > 0 && os.Getenv("GOMEMLIMIT") == "" && debug.SetMemoryLimit(-1) == math.MaxInt64 { // -1 only reads
 		debug.SetMemoryLimit(int64(min(limit, math.MaxInt64) / 100 * heapPercent))
 	}
 }

@@ -87,7 +87,31 @@ func TestCgroupCPUs(t *testing.T) {
 	}
 }
 
+func TestCPUsOfVersion1(t *testing.T) {
+	for quota, want := range map[string]float64{"50000\n": 0.5, "-1\n": 4} {
+		root := fstest.MapFS{
+			"proc/self/cgroup":                      file("6:cpuset:/b\n5:cpu,cpuacct:/a\n0::/\n"),
+			"sys/fs/cgroup/cpu/a/cpu.cfs_quota_us":  file(quota),
+			"sys/fs/cgroup/cpu/a/cpu.cfs_period_us": file("100000\n"),
+			"sys/fs/cgroup/cpu/cpu.cfs_quota_us":    file("200000\n"),
+			"sys/fs/cgroup/cpu/cpu.cfs_period_us":   file("50000\n"),
+		}
+		if got := cgroupCPUs(root); got != want {
+			t.Errorf("%q: %v, want %v", quota, got, want)
+		}
+	}
+}
+
+func TestMemoryLimitCanBeTurnedOff(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "off")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	if LimitHeap(1000 << 20); debug.SetMemoryLimit(-1) != math.MaxInt64 {
+		t.Error("the collector has a limit")
+	}
+}
+
 func TestLimitHeap(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
 	before := debug.SetMemoryLimit(math.MaxInt64)
 	defer debug.SetMemoryLimit(before)
 	for _, c := range []struct {
