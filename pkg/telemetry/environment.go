@@ -25,6 +25,10 @@ type target struct {
 	http bool // otherwise gRPC
 }
 
+func (t target) plaintext() bool { return !strings.HasPrefix(t.url, "https:") }
+
+func (t target) unix() bool { return strings.HasPrefix(t.url, "unix:") }
+
 // environment combines the options with those variables of OpenTelemetry that its SDK leaves
 // to the program. As the specification requires, an invalid variable only causes a warning.
 type environment struct {
@@ -94,23 +98,51 @@ func otlpVariable(signal, setting string) (name string, specific bool) {
 	return "OTEL_EXPORTER_OTLP_" + setting, false
 }
 
+// otlpChoice is [environment.choice] for the variable of one signal, or else for the general one.
+func (e *environment) otlpChoice(signal, setting string, supported ...string) string {
+	if value := e.choice("OTEL_EXPORTER_OTLP_"+signal+"_"+setting, supported...); value != "" {
+		return value
+	}
+	return e.choice("OTEL_EXPORTER_OTLP_"+setting, supported...)
+}
+
+// protocol returns "grpc", "http/protobuf" or "".
+func (e *environment) protocol(signal string) string {
+	protocol := e.otlpChoice(signal, "PROTOCOL", "grpc", "http/protobuf", "http/json")
+	if protocol != "http/json" {
+		return protocol
+	}
+	name, _ := otlpVariable(signal, "PROTOCOL")
+	e.warnings = append(e.warnings, conf.Warning{
+		Option: name, Text: `"http/json" is not supported, so http/protobuf is used`, Fix: "Use grpc or http/protobuf.", Minor: true,
+	})
+	return "http/protobuf"
+}
+
+// checkPlaintext reports certificates for an HTTP target without TLS.
+func (e *environment) checkPlaintext(signal string, to target) {
+	for _, setting := range []string{"CERTIFICATE", "CLIENT_CERTIFICATE"} {
+		if name, _ := otlpVariable(signal, setting); to.http && to.plaintext() && os.Getenv(name) != "" {
+			e.warn(name, "has no effect, because the endpoint does not use TLS", "Use an https:// endpoint, or remove the variable.")
+		}
+	}
+}
+
 // target returns the target of a signal. option takes precedence over the variables.
 func (e *environment) target(signal, option string) target {
 	exporters, supported := "OTEL_"+signal+"_EXPORTER", []string{"otlp", "none"}
 	if signal == metrics {
 		supported = append(supported, "prometheus")
 	}
-	requested := slices.Contains(e.list(exporters, supported...), "otlp")
-	name, _ := otlpVariable(signal, "PROTOCOL")
-	protocol := e.choice(name, "grpc", "http/protobuf")
-	name, _ = otlpVariable(signal, "INSECURE")
-	insecure := e.choice(name, "true", "false") == "true"
+	selected := e.list(exporters, supported...)
+	requested := slices.Contains(selected, "otlp")
+	protocol, insecure := e.protocol(signal), e.otlpChoice(signal, "INSECURE", "true", "false") == "true"
 	name, complete := otlpVariable(signal, "ENDPOINT")
 	endpoint := strings.TrimSpace(os.Getenv(name))
 	switch {
 	case option != "":
 		endpoint, complete = option, strings.HasSuffix(option, "/v1/traces")
-	case !requested && (endpoint == "" || os.Getenv(exporters) != ""):
+	case !requested && (endpoint == "" || len(selected) > 0):
 		return target{}
 	case endpoint == "" && protocol == "grpc":
 		endpoint = "http://localhost:4317"
@@ -122,17 +154,23 @@ func (e *environment) target(signal, option string) target {
 		e.warn(name, err.Error()+", so nothing is exported to it", "Correct the address.")
 		return target{}
 	}
+	if u.Scheme == "unix" {
+		return target{url: endpoint}
+	}
 	// gRPC is the default of released versions, so only an address that is clearly for HTTP selects that.
 	http := protocol == "http/protobuf" || protocol == "" && (u.Port() == "4318" || u.Port() != "4317" && len(u.Path) > 1)
 	if http && !complete {
 		u = u.JoinPath("v1", strings.ToLower(signal))
 	}
-	return target{url: u.String(), http: http}
+	to := target{url: u.String(), http: http}
+	e.checkPlaintext(signal, to)
+	return to
 }
 
-// parseEndpoint accepts a URL, or host:port, which uses TLS unless insecure is set.
+// parseEndpoint accepts a URL, or host:port, which uses TLS unless insecure is set. Of the targets
+// of gRPC, it accepts dns:///host:port, which means the same, and unix:///path.
 func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
-	switch {
+	switch endpoint = strings.TrimPrefix(endpoint, "dns:///"); {
 	case strings.Contains(endpoint, "://"):
 	case insecure:
 		endpoint = "http://" + endpoint
@@ -140,7 +178,7 @@ func parseEndpoint(endpoint string, insecure bool) (*url.URL, error) {
 		endpoint = "https://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Hostname() == "" {
+	if err != nil || u.Scheme == "dns" || u.Hostname() == "" && (u.Scheme != "unix" || u.Path == "") {
 		return nil, errors.New("is neither a URL, such as http://collector:4317, nor host:port")
 	}
 	return u, nil

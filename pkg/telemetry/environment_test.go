@@ -46,6 +46,16 @@ func TestVariablesSelectTheTargets(t *testing.T) {
 		{option: "http://own:4317", variables: "_ENDPOINT=http://c SDK_DISABLED=true", traces: target{"http://own:4317", false}, warning: "otlp-endpoint is set"},
 		{variables: "_ENDPOINT=http://", warning: "OTEL_EXPORTER_OTLP_ENDPOINT: is neither"},
 		{variables: "TRACES_EXPORTER=zipkin", warning: `"zipkin" is not supported`},
+		{variables: "_TRACES_ENDPOINT=http://c:9 TRACES_EXPORTER=console", traces: target{"http://c:9", false}, warning: `"console" is not supported`},
+		{variables: "_TRACES_ENDPOINT=http://c:9 TRACES_EXPORTER=console,none", warning: `"console" is not supported`},
+		{variables: "_ENDPOINT=http://c:9 _PROTOCOL=http/json", traces: target{"http://c:9/v1/traces", true}, metrics: target{"http://c:9/v1/metrics", true}, warning: "http/protobuf is used"},
+		{variables: "_TRACES_ENDPOINT=http://c:9 _PROTOCOL=http/protobuf _TRACES_PROTOCOL=thrift", traces: target{"http://c:9", true}, warning: `"thrift" is not supported`},
+		{variables: "_TRACES_ENDPOINT=dns:///c:4317", traces: target{"https://c:4317", false}},
+		{variables: "_TRACES_ENDPOINT=dns:///c:4317 _INSECURE=true", traces: target{"http://c:4317", false}},
+		{variables: "_TRACES_ENDPOINT=dns://resolver/c:4317", warning: "is neither"},
+		{variables: "_TRACES_ENDPOINT=unix:///run/c.sock", traces: target{"unix:///run/c.sock", false}},
+		{variables: "_TRACES_ENDPOINT=http://c:4318/in _CERTIFICATE=ca.crt", traces: target{"http://c:4318/in", true}, warning: "does not use TLS"},
+		{variables: "_TRACES_ENDPOINT=https://c:4318/in _CERTIFICATE=ca.crt", traces: target{"https://c:4318/in", true}},
 		{variables: "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=5%", warning: `"5%" is not a number`},
 	} {
 		t.Run(c.variables, func(t *testing.T) {

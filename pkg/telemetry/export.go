@@ -17,8 +17,8 @@ import (
 )
 
 // The exporters of the SDK read the variables for headers, certificates, compression and
-// timeouts. The types below log their errors, which the SDK's global handler would print in
-// another format.
+// timeouts. The types below log their errors with the signal and a remedy, which the SDK's global
+// handler does not know.
 
 type spanExporter struct {
 	sdktrace.SpanExporter
@@ -26,9 +26,16 @@ type spanExporter struct {
 }
 
 func newSpanExporter(ctx context.Context, to target, log *slog.Logger) (e spanExporter, err error) {
-	if e.log = log; to.http {
-		e.SpanExporter, err = otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(to.url))
-	} else {
+	switch e.log = log; {
+	case to.http:
+		options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(to.url), otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf)}
+		if to.plaintext() {
+			options = append(options, otlptracehttp.WithTLSClientConfig(nil)) // the SDK rejects certificates here
+		}
+		e.SpanExporter, err = otlptracehttp.New(ctx, options...)
+	case to.unix():
+		e.SpanExporter, err = otlptracegrpc.New(ctx, otlptracegrpc.WithEndpoint(to.url), otlptracegrpc.WithInsecure())
+	default:
 		e.SpanExporter, err = otlptracegrpc.New(ctx, otlptracegrpc.WithEndpointURL(to.url))
 	}
 	if err != nil {
@@ -51,9 +58,16 @@ type metricExporter struct {
 }
 
 func newMetricExporter(ctx context.Context, to target, log *slog.Logger) (e metricExporter, err error) {
-	if e.log = log; to.http {
-		e.Exporter, err = otlpmetrichttp.New(ctx, otlpmetrichttp.WithEndpointURL(to.url))
-	} else {
+	switch e.log = log; {
+	case to.http:
+		options := []otlpmetrichttp.Option{otlpmetrichttp.WithEndpointURL(to.url)}
+		if to.plaintext() {
+			options = append(options, otlpmetrichttp.WithTLSClientConfig(nil)) // the SDK rejects certificates here
+		}
+		e.Exporter, err = otlpmetrichttp.New(ctx, options...)
+	case to.unix():
+		e.Exporter, err = otlpmetricgrpc.New(ctx, otlpmetricgrpc.WithEndpoint(to.url), otlpmetricgrpc.WithInsecure())
+	default:
 		e.Exporter, err = otlpmetricgrpc.New(ctx, otlpmetricgrpc.WithEndpointURL(to.url))
 	}
 	if err != nil {
