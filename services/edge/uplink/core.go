@@ -1,7 +1,6 @@
 package uplink
 
 import (
-	"maps"
 	"sync"
 	"time"
 
@@ -188,7 +187,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 			fx.confirm(topic, channel.ErrUnavailable)
 		}
 	}
-	maps.DeleteFunc(c.inboxes, func(id string, b *inbox) bool { return c.streams[id] == nil && c.now.Sub(b.used) >= keepInbox })
+	c.watchTenures(fx)
 	c.watchOwners(fx)
 	c.watchReady()
 }

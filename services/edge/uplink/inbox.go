@@ -12,7 +12,9 @@ import (
 type inbox struct {
 	incarnation uint64 // of the router
 
-	used time.Time // time when a stream to the router last began or ended;
+	// Guarded by the core's mu.
+	used time.Time // time when a stream to the router last began or ended
+	tenure
 
 	// mu guards the fields below. It is held while deliveries are handled, to keep
 	// their order. Do not lock it while another lock is held.

@@ -23,12 +23,14 @@ type routerStream struct {
 	received atomic.Uint64      // number of the last delivery
 
 	// Owned by the stream's sender until the stream ended, then by the core.
-	sent atomic.Uint64 // seq of the last publish that was passed to gRPC
+	sent   atomic.Uint64 // seq of the last publish that was passed to gRPC
+	silent bool          // the stream has timed out
 
 	// Guarded by the core's mu.
 	id          string // of the router, "" before its hello
 	incarnation uint64
 	inbox       *inbox    // of the router, set by its hello
+	replaced    *inbox    // of an earlier process with that id; nil for none
 	view        *view     // last view that the router reported; nil before the first
 	steps       uint64    // seq of the last interest step
 	bucket      int       // index of the next bucket of topics to announce

@@ -41,7 +41,7 @@ func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
 	p.id, p.incarnation = hello.GetId(), hello.GetIncarnation()
 	known := c.inboxes[p.id]
 	if p.inbox = known; known == nil || known.incarnation != p.incarnation {
-		p.inbox = &inbox{incarnation: p.incarnation}
+		p.inbox, p.replaced = &inbox{incarnation: p.incarnation}, known
 	}
 	p.inbox.used = c.now
 	if other := c.streams[p.id]; other != nil && (p.seed || other.incarnation > p.incarnation) {
@@ -63,6 +63,7 @@ func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) {
 	p.view = next
 	if first {
 		c.attached[p] = struct{}{}
+		c.beginTenure(p, fx)
 		if !p.seed {
 			if old := c.streams[p.id]; old != nil {
 				old.waiting = nil // p repeats the announcement
@@ -102,6 +103,7 @@ func (c *core) detached(p *routerStream, fx *effects) {
 	p.waiting = nil
 	c.updateMembers()
 	c.elect(fx)
+	c.interruptTenure(p, fx)
 	c.abandon(p, fx)
 }
 
@@ -177,6 +179,7 @@ func (c *core) missed(p *routerStream, fx *effects) {
 	others := slices.DeleteFunc(slices.Clone(c.adopted.ring.Members()), func(m ring.Member) bool { return m.ID == id })
 	owner := ring.New(append(others, ring.Member{ID: id, Incarnation: p.incarnation})...).Owner
 	fx.fail(func(topic string) bool { return owner(topic) == id })
+	c.failOwned(id, p.inbox.ring, fx)
 }
 
 // members returns the known members of a role. The slice belongs to the caller.

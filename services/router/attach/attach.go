@@ -164,6 +164,9 @@ func (p *edgeStream) close(ctx context.Context) {
 // Continue implements [exchange.EdgeStream].
 func (p *edgeStream) Continue(earlier exchange.EdgeStream) {
 	if old, ok := earlier.(*edgeStream); ok {
+		if p.last.GetSession() != old.kept.session { // the edge sent its hello before this session began
+			p.last = nil
+		}
 		if rest, complete := old.kept.after(p.last); complete {
 			p.kept = old.kept
 			p.push(item{next: &meshv1.Position{Session: p.kept.session, Number: p.last.GetNumber() + 1}})
