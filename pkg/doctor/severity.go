@@ -24,6 +24,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"handler-down":       {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinhandlerfails"},
 	"history-store-down": {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinhistorystoredown"},
 	"loop-stuck":         {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
+	"router-cut-off":     {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"site-cut-off":       {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinsitecutoff"},
 	NoEdge:               {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeintoofewprocesses"},
 	EdgeSlow:             {fleetv1.Level_LEVEL_TROUBLE, 2 * time.Second, "skeindeliveryslow"},

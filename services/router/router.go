@@ -138,6 +138,7 @@ func (r *Router) newNode(cfg Config, topics *namespace.Set) *node.Node {
 	process.Share("history-store", cfg.storeName())
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(r.handlers.Findings)
+	process.AddFindings(r.isolationFindings)
 	if r.sites != nil {
 		process.AddFindings(r.sites.bridge.Findings)
 	}
@@ -210,7 +211,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error { return 
 // returns.
 func (r *Router) Run(ctx context.Context) error {
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
-	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), r.handlers, lifecycle.Func(r.serve)}
+	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
 	}

@@ -50,7 +50,8 @@ type fleet struct {
 	planning balance.Settings // of presence instances
 	routers  []*routerNode
 	clients  []*client
-	store    *store // of the histories; nil if the routers keep them
+	placed   func(id string) (*clustertest.Transport, []string) // returns the host and the seeds of a new member; may be nil
+	store    *store                                             // of the histories; nil if the routers keep them
 
 	mu       sync.Mutex // guards the fields below, which other goroutines than the test use
 	edges    []*edgeNode
@@ -210,20 +211,13 @@ func (c *fleet) incarnation() uint64 {
 	return uint64(c.started) + c.ahead
 }
 
-func (c *fleet) join() (seeds []string) {
-	for _, r := range c.routers {
-		seeds = append(seeds, r.gossip.Address())
-	}
-	return seeds
-}
-
 // membership connects a new host to the gossip network.
 func (c *fleet) membership(id string, role cluster.Role, port int) (*serf.Serf, *clustertest.Transport, string) {
 	c.t.Helper()
-	host := c.gossip.Listen()
+	host, seeds := c.place(id)
 	address := net.JoinHostPort(host.Host(), fmt.Sprint(port))
 	settings := serf.DefaultSettings(7946)
-	settings.Join = c.join()
+	settings.Join = seeds
 	m, err := serf.New(serf.Config{
 		Settings: settings, Log: telemetry.Nop().Log, Meter: telemetry.Nop().Meter, Transport: host, Seeds: c.directory("7946"),
 		Self: cluster.Member{

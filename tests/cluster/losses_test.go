@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -117,6 +118,51 @@ var losses = []struct {
 		here.cutRedis(firstRedis, false)
 		time.Sleep(5 * time.Second) // virtual time
 	}},
+	{"a router stops while it is cut off", oneSite, stopCutOff},
+	{"all routers restart while one is cut off", oneSite, func(w *world, here, _ *site) {
+		p := here.openPage("websocket", rooms...)
+		w.verify()
+		p.disconnect()
+		cutOff := here.owner(rooms[0])
+		other := here.routers[1-slices.Index(here.routers, cutOff)]
+		here.isolate(cutOff, true)
+		time.Sleep(10 * time.Second) // virtual time
+		here.through(other, func() { here.send(1) })
+		here.kill(other)
+		time.Sleep(10 * time.Second) // virtual time
+		next := here.addRouter(other.id)
+		here.isolate(cutOff, true)
+		here.network.name(here.seedName(), []string{next.grpc})
+		time.Sleep(10 * time.Second) // virtual time
+		here.isolate(cutOff, false)
+		here.converged(2)
+	}},
+	{"a router with Redis stops while it is cut off", withRedis, stopCutOff},
+	{"a router with Redis keeps one edge while it is cut off", withRedis, func(w *world, here, _ *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		r := here.owner(rooms[0])
+		near := here.addEdge("near")
+		near.awaitReady(w.t)
+		here.isolate(r, true)
+		w.network.cut(near.host, r.host, false)
+		time.Sleep(20 * time.Second) // virtual time
+		here.through(r, func() { here.send(1) })
+		here.kill(r)
+	}},
+	{"an append reaches Redis after its router has stopped", withRedis, func(w *world, here, _ *site) {
+		here.openPage("websocket", rooms...)
+		reader := here.openReader(rooms...)
+		w.verify()
+		r := here.owner(rooms[0])
+		release := w.redis[firstRedis].Hold(r.host)
+		here.through(r, func() { here.publish(rooms[0], "", false) })
+		here.restart(r)
+		time.Sleep(20 * time.Second) // virtual time
+		release()
+		time.Sleep(time.Second) // virtual time
+		reader.connect()
+	}},
 	{"routers change from memory to Redis", oneSite, func(w *world, here, _ *site) {
 		here.openPage("websocket", rooms...)
 		w.verify()
@@ -133,6 +179,28 @@ var losses = []struct {
 		time.Sleep(time.Second) // virtual time
 		p.disconnect()
 	}},
+}
+
+// through lets the backend of the site use only one router while it calls f.
+func (s *site) through(r *routerNode, f func()) {
+	usual := s.backend
+	defer func() { s.backend = usual }()
+	s.backend = s.dialRouters("10.8.0.2", r.grpc)
+	f()
+}
+
+// stopCutOff publishes through a router from the moment at which it is cut off.
+func stopCutOff(w *world, here, _ *site) {
+	here.openPage("websocket", rooms...)
+	w.verify()
+	r := here.owner(rooms[0])
+	here.isolate(r, true)
+	here.through(r, func() {
+		for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // virtual time
+			here.publish(rooms[0], "", false)
+		}
+	})
+	here.kill(r)
 }
 
 func onlyFollow(w *world, _, _ *site) {

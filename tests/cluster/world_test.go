@@ -121,8 +121,10 @@ func (w *world) stop(applications context.CancelFunc) {
 	time.Sleep(time.Minute) // virtual time: serf does not wait for its goroutines
 }
 
-func (s *site) dialBackend(host string) *backend.Client {
-	address := "passthrough:///" + s.seedName()
+func (s *site) dialBackend(host string) *backend.Client { return s.dialRouters(host, s.seedName()) }
+
+func (s *site) dialRouters(host, routers string) *backend.Client {
+	address := "passthrough:///" + routers
 	b, err := backend.New([]string{address, address}, backend.Options{Dial: []grpc.DialOption{grpc.WithContextDialer(s.network.from(host))}})
 	if err != nil {
 		s.t.Fatal(err)

@@ -35,6 +35,8 @@ type Network struct {
 	cut     map[pair]bool
 	streams map[*stream]struct{}
 	hosts   int
+
+	balancers map[string]func() string
 }
 
 // pair is an ordered pair of hosts: from, to.
@@ -49,6 +51,8 @@ func NewNetwork(o Options) *Network {
 		peers:   map[string]*Transport{},
 		cut:     map[pair]bool{},
 		streams: map[*stream]struct{}{},
+
+		balancers: map[string]func() string{},
 	}
 }
 
@@ -60,6 +64,32 @@ func (n *Network) Listen() *Transport {
 	t := newTransport(n, net.IPv4(10, 0, byte(n.hosts>>8), byte(n.hosts))) //nolint:gosec // the last two bytes of an address
 	n.peers[t.Address()] = t
 	return t
+}
+
+// Reopen attaches a new host with the address of one that was shut down.
+func (n *Network) Reopen(earlier *Transport) *Transport {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t := newTransport(n, earlier.ip)
+	n.peers[t.Address()] = t
+	return t
+}
+
+// Balance makes address that of a load balancer. pick returns the target of each new stream.
+func (n *Network) Balance(address string, pick func() string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.balancers[address] = pick
+}
+
+// target returns the address at which a new stream ends.
+func (n *Network) target(address string) string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if pick := n.balancers[address]; pick != nil {
+		return pick()
+	}
+	return address
 }
 
 // SetLoss changes the share of packets that are lost.

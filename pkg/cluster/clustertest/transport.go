@@ -91,6 +91,7 @@ func (t *Transport) DialAddressTimeout(addr memberlist.Address, timeout time.Dur
 // DialTimeout implements [memberlist.Transport]. It fails immediately if there is no
 // listener, and after timeout if the hosts are separated.
 func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	addr = t.network.target(addr)
 	refused := fmt.Errorf("clustertest: dial %s: connection refused", addr)
 	deadline := time.After(timeout)
 	time.Sleep(min(t.network.delay, timeout)) //nolint:forbidigo // virtual time

@@ -22,8 +22,9 @@ const (
 	// may be that of a load balancer, which has selected this member or another new one.
 	joinBalanced     = 40 * time.Millisecond
 	balancedAttempts = 25
-	// joinMissing applies while a seed is not a member, and after the members have changed. A seed
-	// that restarts has no other way to find the fleet, and waits only a little longer.
+	// joinMissing applies while a seed is not a member, and for some time after the members have
+	// changed, because a seed still responds after it has left. A seed that restarts has no other way to
+	// find the fleet, and waits only a little longer.
 	joinMissing = 400 * time.Millisecond
 	// joinComplete applies otherwise. It reconnects two halves of a fleet that have forgotten each other.
 	joinComplete = 10 * time.Second
@@ -58,6 +59,7 @@ func (c contact) doubtful() bool {
 }
 
 func (d *seed) run(ctx context.Context) {
+	var changed time.Time // the members
 	for attempt := 1; ; attempt++ {
 		members := alive(d.agent)
 		c := d.attempt(ctx, slices.Collect(maps.Values(members)))
@@ -81,7 +83,10 @@ func (d *seed) run(ctx context.Context) {
 				return
 			case <-time.After(seeds.Jitter(pause)):
 			}
-			due = c.missing || searching || time.Since(began) >= joinComplete || !maps.Equal(members, alive(d.agent))
+			if !maps.Equal(members, alive(d.agent)) {
+				changed = time.Now()
+			}
+			due = c.missing || searching || time.Since(changed) < joinComplete || time.Since(began) >= joinComplete
 		}
 	}
 }

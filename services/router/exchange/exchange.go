@@ -83,7 +83,7 @@ func New(opts Options) *Exchange {
 	x.logs = topiclog.New(logs)
 	x.routes = route.New(route.Config{
 		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Now: opts.Now, Wake: x.wake,
-		HasHistory: x.logs.Has, LogReady: x.logs.Ready, LogAppends: x.logs.Appends,
+		Hopeless: x.isolation.Hopeless, HasHistory: x.logs.Has, LogReady: x.logs.Ready, LogAppends: x.logs.Appends,
 		Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
 	})
 	return x

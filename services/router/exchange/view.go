@@ -135,7 +135,7 @@ func (x *Exchange) CanLeave() bool {
 	defer x.mu.Unlock()
 	now := x.opts.Now()
 	if x.owners.Ring.Hash() == 0 {
-		return x.left && !x.releasing && (!x.fences.Open() || !x.audience.Edges.Connected())
+		return x.left && !x.releasing && (!x.fences.Open() || !x.audience.Edges.Interested())
 	}
 	idle := x.routes.Idle() && x.logs.Idle() && !x.releasing && !x.fences.Open() && now.Sub(time.Unix(0, x.busy.Load())) >= LeaveDelay
 	return x.left && idle && x.owners.Agreed() && x.audience.Edges.Moved(now)

@@ -143,6 +143,11 @@ func (es *Edges) Connected() bool {
 	return false
 }
 
+// Interested reports whether any edge is connected, or had topics when its stream broke.
+func (es *Edges) Interested() bool {
+	return es.Connected() || slices.ContainsFunc(es.All(), func(e *Edge) bool { return e.Topics() > 0 })
+}
+
 // Attach adds a stream, which replaces an earlier one of the edge. The stream of the same
 // process owes the fences of the earlier one.
 func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {

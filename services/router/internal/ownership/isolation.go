@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,7 @@ type Isolation struct {
 
 	hadEdges bool      // when this router last reached all other routers, or since then
 	cut      time.Time // when it was last without edges in this isolation; zero if there is none
+	began    time.Time // since when it is without edges in this isolation; zero if it has one
 	wasCut   bool      // since it last reached all other routers
 }
 
@@ -56,15 +58,21 @@ func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bo
 	}
 	i.hadEdges = edges || i.hadEdges && missing > 0
 	i.wasCut = i.wasCut && missing > 0
-	switch minority := i.hadEdges && missing >= reached; {
+	minority, began := i.hadEdges && missing >= reached, cmp.Or(i.began, now)
+	switch i.began = (time.Time{}); {
 	case minority && !edges:
-		i.cut, i.wasCut = now, true
+		i.began, i.cut, i.wasCut = began, now, true
 	case minority && silent: // the streams may still continue
 		return true
 	case reached > 1 && missing == 0 && prepared, now.Sub(i.cut) >= GatherTime:
 		i.cut = time.Time{}
 	}
 	return !i.cut.IsZero()
+}
+
+// Hopeless reports whether publishes should fail without a wait, because no edge has connected for a while.
+func (i *Isolation) Hopeless(now time.Time) bool {
+	return !i.began.IsZero() && now.Sub(i.began) >= YieldTime
 }
 
 // WasCut reports whether this router was cut off, and has not reached all other routers since.

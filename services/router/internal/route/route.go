@@ -33,6 +33,8 @@ type Config struct {
 	Now    func() time.Time
 	Wake   func() // requests calls of Drain and Expire
 
+	// Hopeless reports whether an isolation of this router has lasted so long that publishes should not wait.
+	Hopeless   func(now time.Time) bool
 	HasHistory func(topic string) bool
 	// LogReady reports whether the log of a topic with a history takes messages.
 	LogReady func(topic string) bool
@@ -197,6 +199,9 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 		switch {
 		case t.c.Owners.Isolated && q.outstanding == 0:
 			reason = "this router is cut off from the other routers and all edges; publish through another router"
+			if t.c.Hopeless(now) {
+				parkTime, bufferTime = 0, 0
+			}
 		case owner == t.c.Owners.Self:
 			parkTime, bufferTime = BufferTimeout, BufferTimeout
 		case q.outstanding > 0 || t.links[owner] != nil:

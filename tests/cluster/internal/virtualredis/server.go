@@ -29,12 +29,13 @@ type Server struct {
 	aged        time.Time
 	incarnation int
 	scripts     scripts
+	held        map[string]chan struct{} // by host of the client
 }
 
 // New empties the server at an address. Call it in the bubble.
 func New(tb testing.TB, address string) *Server {
 	tb.Helper()
-	s := &Server{tb: tb, address: address, changed: make(chan struct{}), aged: time.Now(), scripts: scripts{}}
+	s := &Server{tb: tb, address: address, changed: make(chan struct{}), aged: time.Now(), scripts: scripts{}, held: map[string]chan struct{}{}}
 	var err error
 	if s.control, err = s.dial(); err != nil {
 		tb.Fatal(err)
@@ -76,6 +77,26 @@ func (s *Server) Restart() {
 	s.do("SCRIPT", "FLUSH")
 	s.incarnation++
 	s.notify()
+}
+
+// Hold keeps the commands of a host until release is called, like a proxy that stalls. They are
+// executed even if their client has disconnected.
+func (s *Server) Hold(host string) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	released := make(chan struct{})
+	s.held[host] = released
+	return func() { close(released) }
+}
+
+func (s *Server) awaitRelease(client net.Addr) {
+	host, _, _ := strings.Cut(client.String(), ":")
+	s.mu.Lock()
+	released := s.held[host]
+	s.mu.Unlock()
+	if released != nil {
+		<-released
+	}
 }
 
 func (s *Server) copy(from, to string) {
@@ -164,6 +185,7 @@ func (c *session) run() {
 		case batch, open = <-c.batches:
 		case <-c.changed:
 		}
+		c.server.awaitRelease(c.client.RemoteAddr())
 		replies, ok := c.execute(batch)
 		if open = open && ok; len(replies) > 0 {
 			_, _ = c.client.Write(replies) // read notices a broken connection

@@ -1,0 +1,42 @@
+package redisstore
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/tests/redistest"
+)
+
+func TestCallAfterItsDeadlineAddsNothing(t *testing.T) {
+	t.Parallel()
+	s, err := Open(Options{Address: redistest.Start(t).Address(), Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.connect(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	client := s.conn.Load().client
+	defer client.Close()
+	publish := func() *scriptCall {
+		c := appendCall(s.root("t"), known{}, namespace.History{Size: 9, TTL: time.Hour, Bytes: 1 << 20}, []*meshv1.Publish{{Broadcast: &meshv1.Broadcast{}}})
+		c.whole = true
+		return c
+	}
+	late := publish()
+	if err := late.parse(client.Do(t.Context(), s.command(client, late, "1000"))); errorCode(err) != "EXPIRED" {
+		t.Errorf("a call that was due in 1970: %v", err)
+	}
+
+	s.clock.read("1000") // as if the clock of the server had jumped since this reading
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := publish()
+	if s.send(ctx, 0, c); c.err != nil || c.at.Offset != 1 {
+		t.Errorf("the next call has the position %v: %v", c.at, c.err)
+	}
+}
