@@ -1,7 +1,7 @@
 // Package descriptors divides the file descriptors of a process. Connections from
-// outside get most of them. The rest stays free for the health endpoints, for
-// connections to other members of the fleet, and for files, so that a process with
-// too many clients still works and can report its state.
+// outside and to HTTP handlers get most of them. The rest stays free for the health
+// endpoints, for connections to other members of the fleet, and for files, so that a
+// process with too many clients still works and can report its state.
 //
 // Without this reserve, a process that has used all descriptors could neither reject
 // further clients nor respond to health checks.

@@ -10,13 +10,15 @@ import (
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
-// Limiter bounds the connections that the listeners of a process accept together.
+// Limiter bounds the connections that a process accepts, together with those that it opens for
+// single calls.
 type Limiter struct {
 	// Static after construction.
 	budget   func() Budget
 	refusals *refusal.Log
 
-	open atomic.Int64
+	open   atomic.Int64
+	dialed atomic.Int64 // part of open
 }
 
 // NewLimiter returns a limiter with the given budget, usually [Available].
