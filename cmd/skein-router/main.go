@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	s, err := router.New(cfg, router.Deps{
 		Listener: d.Services, HTTP: http, Membership: d.Members, Joined: d.Members.Joined, Security: d.Security,
-		Register: d.Register, Telemetry: d.Telemetry,
+		Register: d.Register, Limiter: d.Limiter, Telemetry: d.Telemetry,
 	})
 	if err != nil {
 		return err

@@ -44,6 +44,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	NoPlanner:             {fleetv1.Level_LEVEL_NOTICE, 2 * usualDelay, "skeinnobodyplans"},
 	SingleRouter:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	SingleEdge:            {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
+	"handler-rejects-all": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"events-delayed":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},
 	"log-incomplete":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},

@@ -32,8 +32,10 @@ type Config struct {
 
 	bridge.Options
 
-	HandlerCA     string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
-	HandlerSecret []string `conf:"handler-secret" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
+	HandlerCA         string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
+	HandlerSecret     []string `conf:"handler-secret" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
+	HandlerHeaders    []string `conf:"handler-headers" secret:"true" usage:"headers for every call of every handler, each as Name: value, such as the API key of a gateway; gRPC handlers receive them as metadata"`
+	HandlerFinalSlash bool     `conf:"handler-final-slash" usage:"end the paths of HTTP handlers with a slash, such as /join/; set it if your framework redirects to these paths"`
 }
 
 // Limits has the maximum sizes of queues and the maximum number of concurrent calls.

@@ -13,7 +13,9 @@ import (
 
 // proxy returns the configuration of the calls to backends.
 func (c Config) proxy() handlers.Config {
-	return handlers.Config{Settings: c.Settings, Calls: c.HandlerCalls, Secrets: c.HandlerSecret}
+	return handlers.Config{
+		Settings: c.Settings, Calls: c.HandlerCalls, Secrets: c.HandlerSecret, Headers: c.HandlerHeaders, FinalSlash: c.HandlerFinalSlash,
+	}
 }
 
 // newProxy returns the component that calls backends.
@@ -31,7 +33,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 // toHandlers returns how to connect to backends. With handler-tls-ca, gRPC uses TLS, and
 // backends of both transports can request the certificate of this router.
 func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, error) {
-	deps := handlers.Deps{Meter: d.Telemetry.Meter, Log: d.Telemetry.Log}
+	deps := handlers.Deps{Limiter: d.Limiter, Meter: d.Telemetry.Meter, Log: d.Telemetry.Log}
 	if cfg.HandlerCA != "" {
 		files, err := tlsfiles.Load(tlsfiles.TLS{Cert: cfg.Cert, Key: cfg.Key, CA: cfg.HandlerCA}, d.Telemetry.Log)
 		if err != nil {
@@ -43,8 +45,9 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 		deps.TLS = files.BackendConfig
 		extra = append(extra, grpc.WithTransportCredentials(files.BackendCredentials(d.Security.Refusals())))
 	}
-	deps.Dial = handlers.Dial(d.Telemetry, extra...)
-	return deps, nil
+	headers, err := cfg.proxy().DialOptions()
+	deps.Dial = handlers.Dial(d.Telemetry, append(extra, headers...)...)
+	return deps, err
 }
 
 // registerProxy adds the services with which edges and presence instances reach backends.

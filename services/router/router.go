@@ -17,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/internal/addressee"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
@@ -51,6 +52,7 @@ type Deps struct {
 	Security   rpc.Security                                   // for the gRPC services and the default of Dial
 	Register   func(grpc.ServiceRegistrar)                    // registers additional services; may be nil
 	Histories  history.Store                                  // keeps the histories; nil keeps them in memory
+	Limiter    *descriptors.Limiter                           // counts the connections to HTTP handlers; nil for no limit
 	Telemetry  *telemetry.Telemetry
 	// DialRedis connects to the history store and the bridge; nil for TCP.
 	DialRedis func(ctx context.Context, address string) (net.Conn, error)

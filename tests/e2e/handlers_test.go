@@ -18,6 +18,7 @@ import (
 
 const (
 	handlerTimeout = time.Second     // for handlers that never respond
+	downTimeout    = 5 * time.Second // for handlers that are down, for which pushes wait
 	noTimeout      = time.Minute     // for all other handlers; only a busy machine needs it
 	moment         = 9 * time.Second // maximum delay of a reply on a busy machine
 )
@@ -32,8 +33,11 @@ func startHandled(t *testing.T, handlers map[string]string, edgeFlags ...string)
 	text.WriteString("namespaces:\n  - topics: plain:*\n")
 	for kind, address := range handlers {
 		timeout := noTimeout
-		if kind == "slow" {
+		switch kind {
+		case "slow":
 			timeout = handlerTimeout
+		case "down":
+			timeout = downTimeout
 		}
 		for topics, join := range map[string]string{kind + ":*": "handler", kind + ":in:*": "open"} {
 			fmt.Fprintf(&text, "  - {topics: %q, join: %s, push: handler, handler: %q, timeout: %s}\n", topics, join, address, timeout)

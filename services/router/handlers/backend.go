@@ -9,12 +9,14 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // serviceConfig configures the gRPC client of a backend. The control plane of an
@@ -27,7 +29,7 @@ import (
 // grpc.health.v1 gets no calls while it reports NOT_SERVING.
 //
 // All methods except Push are retried after UNAVAILABLE, but not while many calls
-// fail. gRPC retries a push only if no instance has received it.
+// fail. [resending] repeats a push that no instance has received.
 //
 // A program that does not import google.golang.org/grpc/xds, such as skein dev, has no
 // outlier detection and uses the second policy.
@@ -77,7 +79,26 @@ type transport interface {
 }
 
 // grpcTransport is the connection to a gRPC backend.
-type grpcTransport struct{ *grpc.ClientConn }
+type grpcTransport struct {
+	*grpc.ClientConn
+
+	headers webhook.Headers // that the connection sends
+}
+
+// Invoke implements transport. Like an HTTP connection, it marks the calls that were not sent.
+func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	var p peer.Peer
+	err := t.ClientConn.Invoke(ctx, method, args, reply, append(opts, grpc.Peer(&p))...)
+	if err == nil {
+		return nil
+	}
+	s := status.Convert(err).Proto()
+	if status.Code(err) == codes.Unavailable && p.Addr == nil {
+		return webhook.UnsentError{Message: s.GetMessage()}
+	}
+	s.Message = t.headers.Hide(s.GetMessage())
+	return status.ErrorProto(s)
+}
 
 // Check implements transport. Any response proves that the backend is alive, even
 // UNIMPLEMENTED.

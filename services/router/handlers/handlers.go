@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -39,16 +40,19 @@ const DefaultCalls = 1024
 type Config struct {
 	namespace.Settings
 
-	Calls   int      // maximum number of concurrent calls to one target; further calls are rejected
-	Secrets []string // sign the requests to HTTP handlers
+	Calls      int      // maximum number of concurrent calls to one target; further calls are rejected
+	Secrets    []string // sign the requests to HTTP handlers
+	Headers    []string // "Name: value" for all requests; gRPC connections need [Config.DialOptions]
+	FinalSlash bool     // the paths of HTTP handlers end with a slash
 }
 
 // Deps are the dependencies of a proxy.
 type Deps struct {
-	Dial  func(target string) (*grpc.ClientConn, error) // see [Dial]
-	TLS   func() *tls.Config                            // for https:// handlers; nil trusts the authorities of the system
-	Meter metric.Meter
-	Log   *slog.Logger
+	Dial    func(target string) (*grpc.ClientConn, error) // see [Dial]
+	TLS     func() *tls.Config                            // for https:// handlers; nil trusts the authorities of the system
+	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
+	Meter   metric.Meter
+	Log     *slog.Logger
 }
 
 // Proxy implements skein.handler.v1 by calling backends. All methods may be called
@@ -90,16 +94,21 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
+	headers, err := cfg.headers()
+	if err != nil {
+		return nil, err
+	}
 	for target, uses := range cfg.uses() {
 		shown := conf.Redact(target)
 		dial := func() (transport, error) {
 			if base, ok := httpURL(target); ok {
 				return webhook.New(base, webhook.Config{
-					Secrets: secrets, TLS: deps.TLS, Calls: cfg.Calls, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
+					Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, TLS: deps.TLS, Dial: deps.Limiter.Dial,
+					Calls: cfg.Calls, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
 				}), nil
 			}
 			conn, err := deps.Dial(target)
-			return grpcTransport{conn}, err
+			return grpcTransport{conn, headers}, err
 		}
 		p.backends[target] = &backend{target: shown, dial: dial, limit: cfg.Calls, health: &backendHealth{target: shown, topics: uses, log: deps.Log}}
 	}
@@ -126,6 +135,9 @@ func (p *Proxy) Findings() []*adminv1.Finding {
 	var all []*adminv1.Finding
 	for _, target := range slices.Sorted(maps.Keys(p.backends)) {
 		if f := p.backends[target].health.finding(); f != nil {
+			all = append(all, f)
+		}
+		if f := p.backends[target].blocked(); f != nil {
 			all = append(all, f)
 		}
 	}
@@ -245,7 +257,7 @@ func forward[Req, Resp any](
 	done := r.metrics.begin(ctx, r.method, r.backend.target)
 	within, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	resp, err := call(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, within, req)
+	resp, err := call(client{handlerv1.NewChannelHandlerClient(resending{conn, r.timeout}), handlerv1.NewEventServiceClient(conn)}, within, req)
 	if r := rejectionOf(err); r != nil && handle.reject != nil {
 		resp, err = handle.reject(r), nil
 	}

@@ -141,6 +141,7 @@ func TestResponsesOfWebFrameworks(t *testing.T) {
 		"Laravel empty rejection": {200, `{"rejection":[]}`, rejected(0, "")},
 		"Laravel abort":           {403, `{"message":"no","trace":[{"file":"a.php"}]}`, rejected(403, "no")},
 		"PHP byte order mark":     {200, "\ufeff\n{}", ``},
+		"FastAPI None":            {200, `null`, ``},
 		"Express sendStatus":      {200, `OK`, ``},
 		"Express send":            {403, `staff only`, rejected(403, "staff only")},
 		"Express camel case":      {201, `{"expiresAt":"1970-01-01T00:00:09.000Z"}`, `expires_at{seconds:9}`},

@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -77,7 +78,15 @@ func (o outcome) explain(target string, err error) error {
 		return status.Errorf(code, "handler %s: invalid response: %v", target, bad)
 	}
 	s := status.Convert(err)
-	return status.Errorf(code, "handler %s: %s: %s", target, s.Code(), quoted(s.Message()))
+	explained := status.Newf(code, "handler %s: %s: %s", target, s.Code(), quoted(s.Message()))
+	for _, detail := range s.Details() {
+		if pause, ok := detail.(*errdetails.RetryInfo); ok { // the sender of events waits for it
+			if detailed, err := explained.WithDetails(pause); err == nil {
+				return detailed.Err()
+			}
+		}
+	}
+	return explained.Err()
 }
 
 // maxQuote is the maximum length of a backend's message in errors and logs, in bytes.

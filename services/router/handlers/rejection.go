@@ -3,13 +3,16 @@ package handlers
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/http"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // rejectionOf returns the rejection that an error of a backend means, or nil. gRPC
@@ -30,4 +33,24 @@ func rejectionOf(err error) *handlerv1.Rejection {
 func reasonPayload(r *handlerv1.Rejection) *payloadv1.Payload {
 	text, _ := json.Marshal(map[string]string{"reason": r.GetReason()}) //nolint:errchkjson // strings always have a JSON form
 	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(text)}}
+}
+
+// blocked describes an HTTP backend that rejects every call without a reason; otherwise nil.
+func (b *backend) blocked() *adminv1.Finding {
+	b.mu.Lock()
+	web, ok := b.conn.(*webhook.Conn)
+	b.mu.Unlock()
+	if !ok {
+		return nil
+	}
+	response := web.Blocked()
+	if response == "" {
+		return nil
+	}
+	return &adminv1.Finding{
+		Check: "handler-rejects-all", Subject: b.target,
+		Text:    fmt.Sprintf("handler %s has rejected all recent calls without a reason: %s", b.target, response),
+		Meaning: "Clients are rejected. Probably the calls end at a host check, a CSRF check, a login or a gateway, and do not reach the handler.",
+		Advice:  "Exempt the routes of the handler from these checks, or send a key or a Host with handler-headers. If the handler itself rejects the calls, let it return a reason.",
+	}
 }

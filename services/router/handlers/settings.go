@@ -10,9 +10,12 @@ import (
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
-// Validate reports an invalid secret, or else all errors in the settings.
+// Validate reports an invalid secret or header, or else all errors in the settings.
 func (c Config) Validate() error {
 	if _, err := c.secrets(); err != nil {
+		return err
+	}
+	if _, err := c.headers(); err != nil {
 		return err
 	}
 	return c.Settings.Validate()

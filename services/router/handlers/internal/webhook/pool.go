@@ -4,11 +4,18 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/net/idna"
 )
 
 const (
@@ -22,11 +29,17 @@ const (
 	connectTime = 5 * time.Second
 )
 
+// DialFunc opens a connection.
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
 // pool has the connections to one backend.
 type pool struct {
 	// Static after construction.
 	tls  func() *tls.Config // may be nil
+	dial DialFunc           // nil for TCP
 	size int
+
+	reuse reuse
 
 	mu        sync.Mutex // guards the fields below
 	transport *http.Transport
@@ -38,14 +51,28 @@ func (p *pool) current() *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := time.Now(); now.After(p.expires) {
-		p.expires = now.Add(renewTime)
-		p.transport = &http.Transport{
-			DialContext: (&net.Dialer{Timeout: connectTime}).DialContext, TLSHandshakeTimeout: connectTime,
-			TLSClientConfig: p.tlsConfig(), ForceAttemptHTTP2: true, MaxResponseHeaderBytes: smallResponse,
-			MaxConnsPerHost: p.size, MaxIdleConnsPerHost: p.size, IdleConnTimeout: idleTime,
-		}
+		p.expires, p.transport = now.Add(renewTime), p.newTransport()
+		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = p.size, p.size, idleTime
 	}
 	return p.transport
+}
+
+// newTransport returns a transport without MaxConnsPerHost, with which closing an
+// [http.ClientConn] panics in Go 1.26.
+func (p *pool) newTransport() *http.Transport {
+	return &http.Transport{
+		DialContext: p.connect, TLSHandshakeTimeout: connectTime,
+		TLSClientConfig: p.tlsConfig(), ForceAttemptHTTP2: true, MaxResponseHeaderBytes: smallResponse,
+	}
+}
+
+func (p *pool) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
+	if p.dial == nil {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	return p.dial(ctx, network, address)
 }
 
 func (p *pool) tlsConfig() *tls.Config {
@@ -55,13 +82,82 @@ func (p *pool) tlsConfig() *tls.Config {
 	return p.tls()
 }
 
-// probe opens a connection and closes it again.
+// send sends a request at most once, and passes its response to read. Without a response, it
+// returns an error and whether the backend may have the request.
+func (p *pool) send(req *http.Request, read func(*http.Response)) (sent bool, _ error) {
+	// With GetBody, net/http repeats a request without a limit after a reset with PROTOCOL_ERROR,
+	// although the backend may have processed it.
+	req.GetBody = nil
+	how := p.reuse.next(time.Now())
+	if how == shared {
+		return p.sendShared(req, read)
+	}
+	conn, err := p.newTransport().NewClientConn(req.Context(), req.URL.Scheme, address(req.URL))
+	if err != nil {
+		p.reuse.closed(how)
+		return false, err
+	}
+	req.Close = how == single
+	resp, err := conn.RoundTrip(req)
+	if err != nil {
+		_ = conn.Close() // it has failed
+		p.reuse.closed(how)
+		return !unprocessed(err), err
+	}
+	read(resp)
+	_ = resp.Body.Close() // it was only read
+	p.reuse.responded(how, conn, resp)
+	return true, nil
+}
+
+func (p *pool) sendShared(req *http.Request, read func(*http.Response)) (sent bool, _ error) {
+	var connected, reused atomic.Bool
+	resp, err := p.current().RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { connected.Store(true); reused.Store(info.Reused) },
+	})))
+	if err != nil {
+		sent = connected.Load() && !unprocessed(err)
+		if req.Context().Err() == nil && !atLimit(err) {
+			p.reuse.failed(sent && reused.Load(), time.Now())
+		}
+		return sent, err
+	}
+	read(resp)
+	_ = resp.Body.Close() // it was only read
+	return true, nil
+}
+
+// unprocessed reports whether an error of a connection proves that the backend has not processed
+// the request. net/http does not export these errors.
+func unprocessed(err error) bool {
+	return slices.ContainsFunc([]string{
+		"server closed idle connection", "readLoopPeekFailLocked", // HTTP/1: closed before the request was written
+		"graceful shutdown GOAWAY", "; REFUSED_STREAM", "client conn not usable", // HTTP/2, see RFC 9113, section 8.7
+	}, func(text string) bool { return strings.Contains(err.Error(), text) })
+}
+
+// misconfigured reports whether an error of a TLS handshake remains until an operator acts.
+func misconfigured(err error) bool {
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(tls.RecordHeaderError))
+}
+
+// address returns the host and port of a URL, with a name in the form that DNS has.
+func address(u *url.URL) string {
+	host := u.Hostname()
+	if ascii, err := idna.Lookup.ToASCII(host); err == nil { // fails for IPv6 addresses and underscores
+		host = ascii
+	}
+	return net.JoinHostPort(host, cmp.Or(u.Port(), u.Scheme))
+}
+
+// probe opens a connection and closes it again. It uses a descriptor of the reserve, because a
+// router at its limit must not report the backend as down.
 func (p *pool) probe(ctx context.Context, to *url.URL) error {
 	dial := new(net.Dialer).DialContext
 	if to.Scheme == "https" {
 		dial = (&tls.Dialer{Config: p.tlsConfig()}).DialContext
 	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(to.Hostname(), cmp.Or(to.Port(), to.Scheme)))
+	conn, err := dial(ctx, "tcp", address(to))
 	if err == nil {
 		_ = conn.Close() // nothing was sent
 	}

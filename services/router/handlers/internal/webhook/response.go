@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"html"
 	"io"
@@ -34,18 +35,28 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	}
 	size := int64(len(body))
 	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))) // PHP sends the byte order mark of a source file
+	if !success || isPage(body) {
+		body = []byte(c.cfg.Headers.Hide(string(body)))
+	}
+	if decides(into) {
+		c.gate.observe(ctx, c.cfg.Log, resp, body)
+	}
 	switch {
 	case at.optional && resp.StatusCode == http.StatusNotFound:
 		return nil
 	case !success:
-		return c.failure(ctx, at, resp, body)
+		return failure(at, resp, body, decides(into))
 	case err != nil:
 		return interrupted(ctx, "POST "+at.path+": the response did not end", err)
 	case size > c.cfg.MaxResponse:
 		return InvalidError{"body", fmt.Sprintf("must be at most %d bytes", c.cfg.MaxResponse)}
 	case isPage(body):
 		return InvalidError{"body", fmt.Sprintf("must be JSON, but POST %s returned %s", at.path, summary(body))}
-	case !decides(into), len(body) == 0, string(body) == http.StatusText(resp.StatusCode): // the last one is sendStatus of Express
+	case !decides(into):
+		return nil
+	case cut(resp, body):
+		return status.Errorf(codes.Unavailable, "POST %s: the response may be cut: it has neither Content-Length nor complete JSON; respond with {} or status 204", at.path)
+	case len(body) == 0, string(body) == "null", string(body) == http.StatusText(resp.StatusCode): // the last one is sendStatus of Express
 		return nil
 	case !utf8.Valid(body):
 		return InvalidError{"body", "must be UTF-8"}
@@ -67,39 +78,40 @@ func (c *Conn) readLarge(ctx context.Context, body io.Reader) ([]byte, error) {
 	}
 }
 
-// interrupted returns the status of a call whose connection failed, or whose time was over.
-func interrupted(ctx context.Context, what string, err error) error {
-	if ctx.Err() != nil {
-		return status.Error(status.FromContextError(ctx.Err()).Code(), what+" in time")
+// cut reports whether a body may have ended early. Without a length or chunks, the end of the
+// response looks like a failure of the connection, so only complete JSON proves it.
+func cut(resp *http.Response, body []byte) bool {
+	if resp.ProtoMajor > 1 || resp.ContentLength >= 0 || len(resp.TransferEncoding) > 0 || !resp.Close {
+		return false
 	}
-	return status.Errorf(codes.Unavailable, "%s: %v", what, err)
+	err := json.NewDecoder(bytes.NewReader(body)).Decode(new(json.RawMessage))
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// failure returns the status that a gRPC backend would use instead of an HTTP status.
-func (c *Conn) failure(ctx context.Context, at endpoint, resp *http.Response, body []byte) error {
+// failure returns the status that a gRPC backend would use instead of an HTTP status. rejectable
+// is false for calls that decide nothing.
+func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) error {
 	code, detail := codes.Internal, summary(body)
-	switch resp.StatusCode {
-	case http.StatusUnauthorized:
+	switch s := resp.StatusCode; {
+	case s == http.StatusUnauthorized && rejectable:
 		return status.Error(codes.Unauthenticated, reason(body))
-	case http.StatusForbidden:
-		if bytes.Contains(body, []byte("CSRF")) { // the status is the same as for a decision of the application
-			c.csrf.Do(func() {
-				c.cfg.Log.WarnContext(ctx, "handler requires a CSRF token, exempt its routes from this check")
-			})
-		}
+	case s == http.StatusForbidden && rejectable:
 		return status.Error(codes.PermissionDenied, reason(body))
-	case http.StatusTooManyRequests:
+	case s == http.StatusTooManyRequests:
 		code = codes.ResourceExhausted
-	case http.StatusBadGateway, http.StatusServiceUnavailable:
+	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable:
 		code = codes.Unavailable
-	case http.StatusRequestTimeout, http.StatusGatewayTimeout:
+	case s == http.StatusRequestTimeout, s == http.StatusGatewayTimeout:
 		code = codes.DeadlineExceeded
-	}
-	if resp.StatusCode/100 == 3 {
+	case s/100 == 3:
 		to, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
-		detail = fmt.Sprintf("a redirect to %.100s; redirects are not followed, so serve this path directly", to)
+		advice := "serve this path directly"
+		if strings.HasSuffix(to, at.path+"/") {
+			advice = "set handler-final-slash"
+		}
+		detail = fmt.Sprintf("a redirect to %.100s; redirects are not followed, so %s", to, advice)
 	}
-	return status.Errorf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail)
+	return withRetryAfter(status.Newf(code, "POST %s returned status %d with %s", at.path, resp.StatusCode, detail), resp.Header).Err()
 }
 
 func isPage(body []byte) bool { return bytes.HasPrefix(body, []byte("<")) }

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -42,6 +43,9 @@ func (r *retries) do(ctx context.Context, once bool, attempt func() error) error
 
 // allow records the result of an attempt, and reports whether another one may follow.
 func (r *retries) allow(err error) bool {
+	if errors.As(err, new(UnsentError)) { // it was no load for the backend
+		return true
+	}
 	unavailable := status.Code(err) == codes.Unavailable
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,5 +54,5 @@ func (r *retries) allow(err error) bool {
 	} else {
 		r.debt = max(r.debt-1, 0)
 	}
-	return unavailable && r.debt < maxDebt/2
+	return unavailable && r.debt < maxDebt/2 && len(status.Convert(err).Details()) == 0 // a detail is Retry-After
 }

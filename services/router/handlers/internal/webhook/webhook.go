@@ -7,14 +7,15 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 	"unicode"
 
@@ -33,6 +34,9 @@ import (
 // Config configures the calls to one backend.
 type Config struct {
 	Secrets     Secrets
+	Headers     Headers
+	FinalSlash  bool               // paths end with a slash
+	Dial        DialFunc           // opens the connections of calls; nil for TCP
 	TLS         func() *tls.Config // returns the current certificates; nil trusts the authorities of the system
 	Calls       int                // maximum number of concurrent calls, which the caller enforces
 	MaxResponse int64              // bytes
@@ -42,7 +46,8 @@ type Config struct {
 // endpoint is the HTTP form of a method.
 type endpoint struct {
 	path     string // below the URL of the backend
-	once     bool   // the backend must not receive a call twice
+	once     bool   // a call has only one attempt
+	durable  bool   // its sender repeats it, so the same body keeps its id
 	optional bool   // the backend may respond with 404
 }
 
@@ -52,7 +57,7 @@ var endpoints = map[string]endpoint{ //nolint:gochecknoglobals // a constant tab
 	handlerv1.ChannelHandler_Join_FullMethodName:        {path: "/join"},
 	handlerv1.ChannelHandler_Push_FullMethodName:        {path: "/push", once: true},
 	handlerv1.ChannelHandler_Leave_FullMethodName:       {path: "/leave", optional: true},
-	handlerv1.EventService_HandleEvents_FullMethodName:  {path: "/events"},
+	handlerv1.EventService_HandleEvents_FullMethodName:  {path: "/events", once: true, durable: true},
 }
 
 // Conn calls one backend. All methods may be called concurrently.
@@ -62,15 +67,16 @@ type Conn struct {
 	pool    pool
 	retries retries
 	large   chan struct{} // has an element for each large response that is being read
-	csrf    sync.Once     // logs that the backend requires a CSRF token
+	gate    gate
 }
 
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.
 func New(base *url.URL, cfg Config) *Conn {
-	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, size: cfg.Calls}, large: make(chan struct{}, largeResponses)}
+	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: cfg.Calls}, large: make(chan struct{}, largeResponses)}
 }
 
-// Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status or an [InvalidError].
+// Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
+// an [InvalidError].
 func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	at, known := endpoints[method]
 	req, isRequest := args.(proto.Message)
@@ -80,15 +86,18 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	}
 	ctx, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
 	defer span.End()
+	if c.cfg.FinalSlash {
+		at.path += "/"
+	}
 	body := appendMessage(make([]byte, 0, 512), req.ProtoReflect())
-	header := c.header(ctx, req, body)
+	header := c.header(ctx, at, req, body)
 	err := c.retries.do(ctx, at.once, func() error { return c.post(ctx, at, header, body, resp) })
 	telemetry.Fail(span, err)
 	return err
 }
 
 // header returns the header for all attempts of a call.
-func (c *Conn) header(ctx context.Context, req proto.Message, body []byte) http.Header {
+func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body []byte) http.Header {
 	h := http.Header{"User-Agent": {"skein/" + version.Version}}
 	if connect, ok := req.(*handlerv1.ConnectRequest); ok {
 		forward(h, connect.GetInfo())
@@ -96,7 +105,16 @@ func (c *Conn) header(ctx context.Context, req proto.Message, body []byte) http.
 	h.Set("Content-Type", "application/json")
 	h.Set("Accept", "application/json") // otherwise Laravel and Rails redirect to their login page
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
-	c.cfg.Secrets.sign(h, "msg_"+rand.Text(), time.Now(), body)
+	maps.Copy(h, c.cfg.Headers) // after the headers of the client, which must not replace these
+	if user := c.base.User; user != nil {
+		password, _ := user.Password()
+		(&http.Request{Header: h}).SetBasicAuth(user.Username(), password)
+	}
+	id := "msg_" + rand.Text()
+	if at.durable {
+		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
+	}
+	c.cfg.Secrets.sign(h, id, time.Now(), body)
 	return h
 }
 
@@ -125,17 +143,14 @@ func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body [
 		return status.Errorf(codes.Internal, "POST %s: %v", at.path, err)
 	}
 	req.Header = header
-	if user := c.base.User; user != nil {
-		password, _ := user.Password()
-		req.Header = header.Clone() // the transport may still read that of an earlier attempt
-		req.SetBasicAuth(user.Username(), password)
+	if host := c.cfg.Headers["Host"]; host != nil {
+		req.Host = host[0]
 	}
-	resp, err := c.pool.current().RoundTrip(req)
-	if err != nil {
-		return interrupted(ctx, "POST "+at.path+": no response", err)
+	var result error
+	if sent, err := c.pool.send(req, func(resp *http.Response) { result = c.receive(ctx, at, resp, into) }); err != nil {
+		return unanswered(ctx, at.path, sent, err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was only read
-	return c.receive(ctx, at, resp, into)
+	return result
 }
 
 // NewStream implements [grpc.ClientConnInterface].
@@ -154,6 +169,7 @@ func (c *Conn) Check(ctx context.Context) error {
 
 // Close closes the connections that have no call.
 func (c *Conn) Close() error {
+	c.pool.reuse.conclude()
 	c.pool.current().CloseIdleConnections()
 	return nil
 }

@@ -1,0 +1,61 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"time"
+
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/skein-mesh/skein/pkg/descriptors"
+)
+
+// UnsentError is the error of a call that the backend has certainly not processed, and that may
+// succeed later. It is UNAVAILABLE.
+type UnsentError struct{ Message string }
+
+// Error implements error.
+func (e UnsentError) Error() string { return e.GRPCStatus().String() }
+
+// GRPCStatus is for [status.FromError].
+func (e UnsentError) GRPCStatus() *status.Status { return status.New(codes.Unavailable, e.Message) }
+
+// unanswered returns the error of an attempt without a response.
+func unanswered(ctx context.Context, path string, sent bool, err error) error {
+	switch {
+	case sent, misconfigured(err), errors.Is(ctx.Err(), context.Canceled):
+		return interrupted(ctx, "POST "+path+": no response", err)
+	case atLimit(err):
+		return status.Errorf(codes.ResourceExhausted, "POST %s: %v", path, err)
+	}
+	return UnsentError{"POST " + path + ": not sent: " + err.Error()}
+}
+
+func atLimit(err error) bool { return errors.Is(err, descriptors.ErrLimit) }
+
+// interrupted returns the status of a call whose connection failed, or whose time was over.
+func interrupted(ctx context.Context, what string, err error) error {
+	if ctx.Err() != nil {
+		return status.Error(status.FromContextError(ctx.Err()).Code(), what+" in time")
+	}
+	return status.Errorf(codes.Unavailable, "%s: %v", what, err)
+}
+
+// withRetryAfter adds the header Retry-After to a status, in the form that gRPC backends use.
+func withRetryAfter(s *status.Status, h http.Header) *status.Status {
+	var pause time.Duration
+	if seconds, err := strconv.ParseUint(h.Get("Retry-After"), 10, 32); err == nil {
+		pause = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(h.Get("Retry-After")); err == nil {
+		pause = time.Until(at)
+	}
+	if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(pause)}); err == nil && pause > 0 {
+		return detailed
+	}
+	return s
+}

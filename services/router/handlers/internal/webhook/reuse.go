@@ -1,0 +1,117 @@
+package webhook
+
+import (
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	// proofTime is how long the witness must stay open. The margin above idleTime is for the way of
+	// a request to the backend.
+	proofTime = idleTime + 250*time.Millisecond
+	// Bounds of the time without reuse after a call was lost on a reused connection.
+	minPenalty = 5 * time.Second
+	maxPenalty = 10 * time.Minute
+)
+
+// usage is the kind of connection that a call gets.
+type usage int
+
+const (
+	shared  usage = iota // one of the pool
+	single               // a new one that ends with the call
+	witness              // a new one that is then left idle, to see whether the backend keeps it
+)
+
+// reuse decides whether calls share connections. HTTP/1.1 lets a server close a connection at any
+// time without notice, and uWSGI does so after each response. A request that crosses this close
+// fails, and nothing shows whether it was processed. So calls share connections only while the
+// backend has proved that it keeps an idle one for longer than the pool does.
+type reuse struct {
+	mu      sync.Mutex // guards the fields below
+	proved  bool
+	testing bool      // a witness exists
+	due     time.Time // of the next witness while the proof holds
+	barred  time.Time // no witness before this time
+	penalty time.Duration
+	idle    idleConn // the witness after its response, or nil
+}
+
+// idleConn is the part of [http.ClientConn] that a witness needs.
+type idleConn interface {
+	Err() error
+	Close() error
+}
+
+// next returns the connection for a call. Unless that is shared, the caller must then call
+// closed or responded.
+func (r *reuse) next(now time.Time) usage {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case !r.testing && !now.Before(r.barred) && (!r.proved || !now.Before(r.due)):
+		r.testing, r.due = true, now.Add(renewTime)
+		return witness
+	case r.proved:
+		return shared
+	}
+	return single
+}
+
+// closed records that a new connection has ended without showing anything.
+func (r *reuse) closed(how usage) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.testing = r.testing && how != witness
+}
+
+// responded takes over a new connection after its response.
+func (r *reuse) responded(how usage, conn idleConn, resp *http.Response) {
+	multiplexed := resp.ProtoMajor > 1 // GOAWAY names the requests that were processed
+	watch := how == witness && !multiplexed && !resp.Close
+	r.mu.Lock()
+	r.proved = r.proved || multiplexed
+	if watch {
+		r.idle = conn
+	}
+	r.mu.Unlock()
+	if watch {
+		time.AfterFunc(proofTime, r.conclude)
+		return
+	}
+	_ = conn.Close() // its call is complete
+	r.closed(how)
+}
+
+// conclude closes the witness, and records whether the backend had kept it.
+func (r *reuse) conclude() {
+	r.mu.Lock()
+	conn := r.idle
+	r.idle = nil
+	r.mu.Unlock()
+	if conn == nil {
+		return
+	}
+	kept, now := conn.Err() == nil, time.Now()
+	r.mu.Lock()
+	r.proved, r.testing = kept && !now.Before(r.barred), false
+	r.mu.Unlock()
+	_ = conn.Close() // it has no call
+}
+
+// failed ends the proof after a call without a response, because another server may have the
+// address now. A server that loses calls although it passes the test gets growing penalties.
+func (r *reuse) failed(lost bool, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.proved = false
+	if !lost || now.Before(r.barred) {
+		return
+	}
+	if now.Sub(r.barred) > maxPenalty {
+		r.penalty = 0
+	}
+	r.penalty = min(max(4*r.penalty, minPenalty), maxPenalty)
+	r.barred = now.Add(r.penalty)
+}

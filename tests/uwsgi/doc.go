@@ -1,0 +1,2 @@
+// Package uwsgi tests HTTP handlers behind uWSGI with its default settings.
+package uwsgi
