@@ -36,12 +36,13 @@ type core struct {
 	inboxes       map[string]*inbox          // by router id
 	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	adopted       view
-	known         []member         // last known members of all reported views
-	topics        topics           // topics with subscribers on this edge
-	pending       map[string]*want // topics whose joins are not confirmed yet
-	flows         map[string]*flow // by topic
-	idle          []*flow          // for reuse
-	buffered      int              // number of buffered publishes
+	known         []member              // last known members of all reported views
+	topics        topics                // topics with subscribers on this edge
+	pending       map[string]*want      // topics whose joins are not confirmed yet
+	flows         map[string]*flow      // by topic
+	barriers      map[string][]*barrier // by router id, in their order
+	idle          []*flow               // for reuse
+	buffered      int                   // number of buffered publishes
 	bufferedBytes int
 	reach         reach
 }
@@ -56,6 +57,7 @@ type want struct {
 // lock is released, in this order.
 type effects struct {
 	answered  []answered
+	flushed   []func()
 	confirmed []confirmed
 	lost      func(topic string) bool // matches the topics that fail; nil for none
 }
@@ -92,7 +94,7 @@ func newCore(limit int, now time.Time) *core {
 	return &core{
 		limit: limit, changed: make(chan struct{}, 1), swept: now, now: now,
 		attached: map[*routerStream]struct{}{}, streams: map[string]*routerStream{}, inboxes: map[string]*inbox{},
-		topics: newTopics(), pending: map[string]*want{}, flows: map[string]*flow{},
+		topics: newTopics(), pending: map[string]*want{}, flows: map[string]*flow{}, barriers: map[string][]*barrier{},
 	}
 }
 
@@ -137,6 +139,7 @@ func (c *core) handleInterestAck(p *routerStream, ack *meshv1.InterestAck, fx *e
 	}
 	p.acked, p.ackedView = ack.GetSeq(), ack.GetView()
 	c.confirm(p, fx)
+	c.passBarriers(p.id, fx)
 	c.watchReady()
 }
 
@@ -176,6 +179,7 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	c.now = c.now.Add(min(now.Sub(c.swept), longestPause))
 	c.swept = now
 	c.expire(fx)
+	c.passAllBarriers(fx)
 	for _, p := range c.streams {
 		if len(p.waiting) > 0 {
 			c.confirm(p, fx)
@@ -204,6 +208,7 @@ func (c *core) close(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed, c.reach.ready = true, false
+	c.passAllBarriers(fx)
 	for _, f := range c.flows {
 		for _, p := range f.buffered {
 			fx.complete(p, channel.ErrUnavailable)

@@ -16,8 +16,11 @@
 //
 // The publishes of a topic go to one router at a time. When another router becomes the
 // owner, new publishes wait until the earlier ones have a response or their stream breaks.
-// If a stream breaks, all publishes fail that the router may have received. They are never
-// sent again.
+// If a stream breaks, all publishes fail that the router may have received, unless a history
+// recognizes their repetition by their key.
+//
+// A router acknowledges a publish behind its delivery. [Uplink.Flush] gives the same order to
+// broadcasts that a router has published for a handler.
 //
 // # Calls
 //

@@ -37,6 +37,9 @@ func (b *bench) apply() {
 	for _, a := range b.fx.answered {
 		a.done(a.err)
 	}
+	for _, done := range b.fx.flushed {
+		done()
+	}
 	for _, c := range b.fx.confirmed {
 		if _, twice := b.confirmed[c.topic]; twice {
 			b.t.Errorf("%s was confirmed twice", c.topic)

@@ -164,7 +164,11 @@ func newPublish(b channel.Broadcast, done func(error), at time.Time) *publish {
 		p.broadcast.Except = &p.connection
 	}
 	p.message.Broadcast = &p.broadcast
-	if b.Durable {
+	switch {
+	case !b.Durable: // no history would recognize a repetition
+	case b.Key != "":
+		p.message.Key = []byte(b.Key)
+	default:
 		p.message.Key = newKey()
 	}
 	return p

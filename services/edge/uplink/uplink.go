@@ -199,6 +199,9 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		u.counters.answered(a.err, a.at)
 		a.done(a.err)
 	}
+	for _, done := range fx.flushed {
+		done()
+	}
 	for _, c := range fx.confirmed {
 		local.Confirm(c.topic, c.err)
 	}
@@ -207,8 +210,9 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		local.Fail(fx.lost)
 	}
 	clear(fx.answered)
+	clear(fx.flushed)
 	clear(fx.confirmed)
-	fx.answered, fx.confirmed, fx.lost = fx.answered[:0], fx.confirmed[:0], nil
+	fx.answered, fx.flushed, fx.confirmed, fx.lost = fx.answered[:0], fx.flushed[:0], fx.confirmed[:0], nil
 }
 
 // hello returns the first message to a router. router is "" for a bootstrap stream.

@@ -85,6 +85,9 @@ func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) {
 	if first {
 		c.releaseAll(fx)
 	}
+	if first && !p.seed {
+		c.sendBarriers(p, c.barriers[p.id]...)
+	}
 }
 
 // detached removes a stream that has ended. The stream may never have been attached.
