@@ -167,7 +167,7 @@ func (e *Edge) newParts() error {
 	})
 	calling := cfg.callouts()
 	calling.Incarnation = e.incarnation
-	if e.callout, err = callout.New(calling, callout.Deps{Routers: e.uplink, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter}); err != nil {
+	if e.callout, err = callout.New(calling, callout.Deps{Routers: e.uplink, Flush: e.uplink.Flush, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter}); err != nil {
 		return err
 	}
 	e.histories = replay.New(e.callout, uplink.Decode)

@@ -118,6 +118,9 @@ func (r *Router) endStreams(ctx context.Context) error {
 func (r *Router) leave(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
+	if r.exchange.Stats().Routers <= 1 { // no other router can order the broadcasts of handlers
+		r.handlers.Finish()
+	}
 	r.edges.Leave()
 	if err := r.become(cluster.StateLeaving); err != nil {
 		return err
@@ -130,6 +133,7 @@ func (r *Router) leave(ctx context.Context) error {
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))
 	}
+	r.handlers.Finish()
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 	if m, ok := r.deps.Membership.(interface {

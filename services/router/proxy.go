@@ -27,6 +27,9 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 	if d.Handlers != nil {
 		deps.Dial = d.Handlers
 	}
+	if d.backends != nil {
+		deps.Publish = d.backends.PublishForHandler
+	}
 	return handlers.New(cfg.proxy(), deps)
 }
 

@@ -56,6 +56,8 @@ type Deps struct {
 	Telemetry  *telemetry.Telemetry
 	// DialRedis connects to the history store and the bridge; nil for TCP.
 	DialRedis func(ctx context.Context, address string) (net.Conn, error)
+
+	backends *api.Server // publishes the broadcasts of handlers; set by New
 }
 
 // Router is one router process.
@@ -100,20 +102,20 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log})
-	proxy, err := deps.newProxy(cfg)
-	if err != nil {
-		return nil, err
-	}
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
 	if err := observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
-	r := &Router{deps: deps, exchange: x, mesh: m, edges: edges, handlers: proxy, sites: sites}
+	r := &Router{deps: deps, exchange: x, mesh: m, edges: edges, sites: sites}
 	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), addressee.Check(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{x, m, topics.History}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Namespaces: topics})
+	deps.backends = r.backends
+	if r.handlers, err = deps.newProxy(cfg); err != nil {
+		return nil, err
+	}
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)

@@ -55,20 +55,20 @@ ype":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool
 "assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"exp\
 iresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},
 "Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"\
-string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","un\
-track"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"\
-repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"\
-Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.p\
-ayload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3}}},"L\
-eaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_\
-REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIR\
-ED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},
-"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","respo\
-nseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"field\
-s":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"\
-google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fi\
-elds":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","i\
-d":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
+string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"\
+presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event",
+"id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Reje\
+ction","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},
+"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{
+"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},
+"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_\
+REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{
+"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"metho\
+ds":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","\
+type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"\
+string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},
+"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{
+"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\

@@ -76,6 +76,9 @@ type Deps struct {
 	Dial    func(address string) (*grpc.ClientConn, error) // connects to a router; must not block
 	Log     *slog.Logger
 	Meter   metric.Meter
+	// Flush calls done when the hub has the deliveries that some routers have queued. Without it,
+	// routers leave the broadcasts of handlers in their responses.
+	Flush func(routers []string, done func())
 }
 
 // Callout calls handlers. All methods may be called concurrently. Run must be called only
@@ -85,6 +88,7 @@ type Callout struct {
 	cfg       Config
 	infoParts map[string]bool // by name of the part
 	routers   *routers
+	flush     func(routers []string, done func())
 	metrics   *instruments
 	log       *slog.Logger
 	workers   sync.WaitGroup
@@ -109,7 +113,7 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Callout{cfg: cfg, infoParts: map[string]bool{}, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
+	c := &Callout{cfg: cfg, infoParts: map[string]bool{}, flush: deps.Flush, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	for _, name := range cfg.ConnectInfo {
 		c.infoParts[name] = true
 	}
@@ -179,14 +183,6 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
 	send(c, c.spec("join", ns, who, params), req, client.Join, converted(joinResponse, done))
-}
-
-// Push implements [session.Backend].
-func (c *Callout) Push( //nolint:revive // the interface has that many arguments
-	ns *namespace.Namespace, who session.Caller, event, ref string, p session.Payload, done func(session.PushResponse, error),
-) {
-	req := &handlerv1.PushRequest{Caller: c.caller(who), Event: clean(event), Ref: clean(ref), Payload: payloadTo(p)}
-	send(c, c.spec("push", ns, who, p), req, client.Push, converted(pushResponse, done))
 }
 
 // converted returns a callback that converts the response for sessions.

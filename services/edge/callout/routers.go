@@ -22,6 +22,8 @@ import (
 type client struct {
 	handlerv1.ChannelHandlerClient
 	meshv1.MeshServiceClient
+
+	conn *grpc.ClientConn
 }
 
 // method is a method of the client.
@@ -54,7 +56,7 @@ func callOne[Req, Resp any](ctx context.Context, r *routers, address string, req
 	}
 	defer r.release(w)
 	var p peer.Peer
-	resp, err = call(client{handlerv1.NewChannelHandlerClient(w.conn), meshv1.NewMeshServiceClient(w.conn)}, ctx, req, grpc.Peer(&p))
+	resp, err = call(client{handlerv1.NewChannelHandlerClient(w.conn), meshv1.NewMeshServiceClient(w.conn), w.conn}, ctx, req, grpc.Peer(&p))
 	switch status.Code(err) { //nolint:exhaustive // with all other codes, the backend may have received the call
 	case codes.Unavailable:
 		return resp, p.Addr != nil && !rpc.OtherCluster(err), err // without a peer, the call was not sent

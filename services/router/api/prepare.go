@@ -1,7 +1,6 @@
 package api
 
 import (
-	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -27,8 +26,7 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	b.SkipHistory = hasHistory && (m.GetSkipHistory() || s.skipsHistory(b))
 	switch {
 	case len(key) == 0 && hasHistory && !b.GetSkipHistory():
-		key = make([]byte, 16)
-		_, _ = rand.Read(key) // never returns an error
+		key = newKey()
 	case len(key) == 0:
 	case !hasHistory:
 		return nil, status.Newf(codes.FailedPrecondition, "idempotency_key: topic %q has no history; set history in its namespace", m.GetTopic())

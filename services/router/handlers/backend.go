@@ -120,7 +120,7 @@ type client struct {
 	handlerv1.EventServiceClient
 }
 
-// errStopping is the error of calls that arrive after Run has returned.
+// errStopping is the error of calls that arrive after Finish, or after Run has returned.
 var errStopping = status.Error(codes.Unavailable, "this router is stopping")
 
 // backend is one target. The limit of concurrent calls is separate for each backend,

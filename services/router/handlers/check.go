@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -16,13 +17,16 @@ import (
 
 // Limits of a response of a backend.
 const (
-	MaxResponse = 8 << 20 // bytes of the whole response
-	MaxPayload  = 1 << 20 // bytes of one payload, of assigns and of meta
+	MaxResponse = 8 << 20 // bytes of an HTTP response, as for the HTTP request of a publish
+	MaxPayload  = 1 << 20 // bytes of assigns and of meta; payloads have the limit of publishes
 	MaxEvents   = 1000    // pushes of one response; the same limit applies to broadcasts
 	MaxStatus   = 255     // bytes of a reply's status: one length byte in the V2 binary frame
 	MaxName     = 1024    // bytes of a user and of a presence key
 	MaxReason   = 4096    // bytes of the reason of a rejection
 )
+
+// maxKey is the maximum size of an idempotency key in bytes, as for publishes.
+const maxKey = 255
 
 // responseError describes an invalid field of a response, in both transports.
 type responseError = webhook.InvalidError
@@ -64,16 +68,13 @@ func checkPush(req *handlerv1.PushRequest, resp *handlerv1.PushResponse) error {
 		checkPayload("reply.response", topic, resp.GetReply().GetResponse()),
 		checkObject("assigns", resp.GetAssigns()),
 		checkPushes(topic, resp.GetPushes()),
-		checkBroadcasts(topic, resp.GetBroadcasts()),
+		checkBroadcasts(req.GetCaller(), resp.GetBroadcasts()),
 		checkPresence("track", resp.GetTrack()),
 	)
 }
 
 func checkSize(resp proto.Message) error {
-	if n := proto.Size(resp); n > MaxResponse {
-		return bad("response", "must be at most %d bytes, got %d", MaxResponse, n)
-	}
-	return nil
+	return checkLen("response", proto.Size(resp), limits.Request)
 }
 
 func checkLen(field string, length, limit int) error {
@@ -88,7 +89,7 @@ func checkObject(field, text string) error {
 	if text == "" {
 		return nil
 	}
-	if err := checkJSON(field, text); err != nil {
+	if err := checkJSON(field, text, MaxPayload); err != nil {
 		return err
 	}
 	if strings.TrimLeft(text, " \t\r\n")[0] != '{' {
@@ -97,10 +98,10 @@ func checkObject(field, text string) error {
 	return nil
 }
 
-func checkJSON(field, text string) error {
+func checkJSON(field, text string, limit int) error {
 	switch {
-	case len(text) > MaxPayload:
-		return checkLen(field, len(text), MaxPayload)
+	case len(text) > limit:
+		return checkLen(field, len(text), limit)
 	case !json.Valid([]byte(text)):
 		return bad(field, "must be JSON text")
 	}
@@ -111,12 +112,12 @@ func checkJSON(field, text string) error {
 func checkPayload(field, topic string, p *payloadv1.Payload) error {
 	switch kind := p.GetKind().(type) {
 	case *payloadv1.Payload_Json:
-		return checkJSON(field+".json", kind.Json)
+		return checkJSON(field+".json", kind.Json, limits.Payload)
 	case *payloadv1.Payload_Binary:
 		if len(topic) > channel.MaxBinaryTopicLen {
 			return bad(field+".binary", "must be JSON in a topic of more than %d bytes", channel.MaxBinaryTopicLen)
 		}
-		return checkLen(field+".binary", len(kind.Binary), MaxPayload)
+		return checkLen(field+".binary", len(kind.Binary), limits.Payload)
 	}
 	return nil
 }
@@ -133,18 +134,16 @@ func checkPushes(topic string, pushes []*handlerv1.Event) error {
 	return nil
 }
 
-func checkBroadcasts(topic string, broadcasts []*handlerv1.Broadcast) error {
+func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) error {
 	if len(broadcasts) > MaxEvents {
 		return bad("broadcasts", "must be at most %d, got %d", MaxEvents, len(broadcasts))
 	}
 	for i, b := range broadcasts {
-		field, to := fmt.Sprintf("broadcasts[%d]", i), topic
-		if b.GetTopic() != "" {
-			if to = b.GetTopic(); channel.ValidateTopic(to) != nil {
-				return bad(field, "%v", channel.ValidateTopic(to))
-			}
+		field, to := fmt.Sprintf("broadcasts[%d]", i), destination(from, b)
+		if err := channel.ValidateTopic(to); err != nil {
+			return bad(field, "%v", err)
 		}
-		if err := checkEvent(field+".event", to, b.GetEvent()); err != nil {
+		if err := cmp.Or(checkEvent(field+".event", to, b.GetEvent()), checkLen(field+".idempotency_key", len(b.GetIdempotencyKey()), maxKey)); err != nil {
 			return err
 		}
 	}

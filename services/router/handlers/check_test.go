@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -45,20 +46,20 @@ func TestCheckJoin(t *testing.T) {
 	req := &handlerv1.JoinRequest{Caller: caller("room:1")}
 	for want, resp := range map[string]*handlerv1.JoinResponse{
 		"": {
-			Reply: jsonOf("[1]"), Assigns: "{}", Pushes: []*handlerv1.Event{event("a", nil), event("b", binary(MaxPayload))},
+			Reply: jsonOf("[1]"), Assigns: "{}", Pushes: []*handlerv1.Event{event("a", nil), event("b", binary(limits.Payload))},
 			Presence: &handlerv1.Presence{Key: "ann"},
 		},
-		"reply.json: must be JSON text":                    {Reply: jsonOf("")},
-		"reply.json: must be at most 1048576 bytes":        {Reply: jsonOf(text(MaxPayload + 1))},
-		"reply.binary: must be at most 1048576 bytes":      {Reply: binary(MaxPayload + 1)},
-		"pushes: must be at most 1000, got 1001":           {Pushes: slices.Repeat([]*handlerv1.Event{event("a", nil)}, MaxEvents+1)},
-		"pushes[1].name: event: must be 1 to 255 bytes":    {Pushes: []*handlerv1.Event{event("a", nil), nil}},
-		"pushes[0].name: event: must be 1 to 255 bytes,":   {Pushes: []*handlerv1.Event{event(text(256), nil)}},
-		`pushes[0].name: event: "phx_reply" is reserved`:   {Pushes: []*handlerv1.Event{event("phx_reply", nil)}},
-		"pushes[0].payload.json: must be JSON text":        {Pushes: []*handlerv1.Event{event("a", jsonOf("{}}"))}},
-		"presence.key: must be 1 to 1024 bytes, got 0":     {Presence: &handlerv1.Presence{}},
-		"presence.meta: must be a JSON object":             {Presence: &handlerv1.Presence{Key: "a", Meta: "1"}},
-		"response: must be at most 8388608 bytes, got 943": {Pushes: slices.Repeat([]*handlerv1.Event{event("a", binary(MaxPayload))}, 9)},
+		"reply.json: must be JSON text":                     {Reply: jsonOf("")},
+		"reply.json: must be at most 15000000 bytes":        {Reply: jsonOf(text(limits.Payload + 1))},
+		"reply.binary: must be at most 15000000 bytes":      {Reply: binary(limits.Payload + 1)},
+		"pushes: must be at most 1000, got 1001":            {Pushes: slices.Repeat([]*handlerv1.Event{event("a", nil)}, MaxEvents+1)},
+		"pushes[1].name: event: must be 1 to 255 bytes":     {Pushes: []*handlerv1.Event{event("a", nil), nil}},
+		"pushes[0].name: event: must be 1 to 255 bytes,":    {Pushes: []*handlerv1.Event{event(text(256), nil)}},
+		`pushes[0].name: event: "phx_reply" is reserved`:    {Pushes: []*handlerv1.Event{event("phx_reply", nil)}},
+		"pushes[0].payload.json: must be JSON text":         {Pushes: []*handlerv1.Event{event("a", jsonOf("{}}"))}},
+		"presence.key: must be 1 to 1024 bytes, got 0":      {Presence: &handlerv1.Presence{}},
+		"presence.meta: must be a JSON object":              {Presence: &handlerv1.Presence{Key: "a", Meta: "1"}},
+		"response: must be at most 16777216 bytes, got 178": {Pushes: slices.Repeat([]*handlerv1.Event{event("a", binary(1<<20))}, 17)},
 	} {
 		compare(t, checkJoin(req, resp), want)
 	}
@@ -87,6 +88,7 @@ func TestCheckPush(t *testing.T) {
 		`broadcasts[0]: topic: "phoenix" is reserved`:           broadcast("phoenix", event("a", nil)),
 		"broadcasts[0].event.name: event: must be":              broadcast("", nil),
 		"broadcasts[0].event.payload.binary: must be JSON in a": broadcast(text(channel.MaxBinaryTopicLen+1), event("a", binary(1))),
+		"broadcasts[0].idempotency_key: must be at most 255":    {Broadcasts: []*handlerv1.Broadcast{{Event: event("a", nil), IdempotencyKey: text(256)}}},
 		"track.key: must be 1 to 1024 bytes, got 0":             {Presence: &handlerv1.PushResponse_Track{Track: &handlerv1.Presence{}}},
 	} {
 		compare(t, checkPush(req, resp), want)

@@ -8,6 +8,8 @@
 //
 // Each backend has its own connection and its own limit of concurrent calls, so that a
 // slow backend does not delay calls to other backends.
+//
+// The router publishes the broadcasts of a response, so that they survive the sender's edge.
 package handlers
 
 import (
@@ -30,6 +32,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
@@ -53,6 +56,9 @@ type Deps struct {
 	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
 	Meter   metric.Meter
 	Log     *slog.Logger
+	// Publish publishes a broadcast of a handler with a key, which may be empty. It calls done once,
+	// with the owner of the topic or an error of package channel. Without it, edges publish.
+	Publish func(ctx context.Context, b *meshv1.Broadcast, key string, done func(owner string, err error))
 }
 
 // Proxy implements skein.handler.v1 by calling backends. All methods may be called
@@ -73,6 +79,10 @@ type Proxy struct {
 	eventsHandler  string              // target; empty for none
 	connectTimeout time.Duration
 	metrics        *metrics
+	publish        func(ctx context.Context, b *meshv1.Broadcast, key string, done func(owner string, err error))
+	log            *slog.Logger
+
+	calls gate
 }
 
 // New returns a proxy. It connects to a backend at the first call or health check. cfg
@@ -89,6 +99,7 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	p := &Proxy{
 		namespaces: set, backends: map[string]*backend{},
 		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, eventsHandler: cfg.EventsHandler, metrics: m,
+		publish: deps.Publish, log: deps.Log,
 	}
 	secrets, err := cfg.secrets()
 	if err != nil {
@@ -116,8 +127,8 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 }
 
 // Run checks the health of the backends until ctx ends, and then closes the connections
-// to them. Stop the gRPC server of the proxy first: calls in flight fail, and later
-// calls return UNAVAILABLE.
+// to them. Call [Proxy.Finish] first: calls in flight fail, and later calls return
+// UNAVAILABLE.
 func (p *Proxy) Run(ctx context.Context) error {
 	var watches []lifecycle.Component
 	for _, b := range p.backends {
@@ -134,9 +145,7 @@ func (p *Proxy) Run(ctx context.Context) error {
 func (p *Proxy) Findings() []*adminv1.Finding {
 	var all []*adminv1.Finding
 	for _, target := range slices.Sorted(maps.Keys(p.backends)) {
-		if f := p.backends[target].health.finding(); f != nil {
-			all = append(all, f)
-		}
+		all = append(all, p.backends[target].health.findings()...)
 		if f := p.backends[target].blocked(); f != nil {
 			all = append(all, f)
 		}
@@ -166,18 +175,6 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 	return resp, err
 }
 
-// Push implements skein.handler.v1.
-func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	resp, err := forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
-		check:  checkPush,
-		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
-	})
-	if r := resp.GetRejection(); r != nil {
-		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
-	}
-	return resp, err
-}
-
 // Leave implements skein.handler.v1.
 func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
 	return forward(ctx, p.topicRoute("leave", req.GetCaller()), req, client.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
@@ -197,12 +194,13 @@ const eventsTimeout = 10 * time.Second
 
 // HandleEvents implements skein.handler.v1. Presence instances call it.
 func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
-	r := route{metrics: p.metrics, method: "events", backend: p.backends[p.eventsHandler], missing: "events_handler", timeout: eventsTimeout}
+	r := route{calls: &p.calls, metrics: p.metrics, method: "events", backend: p.backends[p.eventsHandler], missing: "events_handler", timeout: eventsTimeout}
 	return forward(ctx, r, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 }
 
 // route selects the backend and the timeout of one call.
 type route struct {
+	calls   *gate
 	metrics *metrics
 	method  string
 	backend *backend // nil if none is configured
@@ -212,13 +210,13 @@ type route struct {
 
 func (p *Proxy) connectRoute(method string) route {
 	return route{
-		metrics: p.metrics, method: method, backend: p.backends[p.connectHandler],
+		calls: &p.calls, metrics: p.metrics, method: method, backend: p.backends[p.connectHandler],
 		missing: "connect_handler", timeout: p.connectTimeout,
 	}
 }
 
 func (p *Proxy) topicRoute(method string, c *handlerv1.Caller) route {
-	r := route{metrics: p.metrics, method: method}
+	r := route{calls: &p.calls, metrics: p.metrics, method: method}
 	if n := p.namespaces.Of(c.GetTopic()); n != nil {
 		r.backend, r.timeout = p.backends[n.Handler], n.Timeout
 	}
@@ -246,6 +244,10 @@ func forward[Req, Resp any](
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
+	if !r.calls.enter() {
+		return nil, errStopping
+	}
+	defer r.calls.leave()
 	conn, err := r.backend.enter()
 	if err != nil {
 		outcome := outcomeOf(ctx, err)

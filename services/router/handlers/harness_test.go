@@ -158,7 +158,7 @@ func (w *world) dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // serve starts a backend; register adds other services to its server.
-func (w *world) serve(address string, f *fake, register ...func(grpc.ServiceRegistrar)) {
+func (w *world) serve(address string, f handlerv1.ChannelHandlerServer, register ...func(grpc.ServiceRegistrar)) {
 	l, s := bufconn.Listen(1<<20), grpc.NewServer(grpc.MaxSendMsgSize(64<<20))
 	handlerv1.RegisterChannelHandlerServer(s, f)
 	for _, r := range register {

@@ -19,6 +19,7 @@ const (
 	checkInterval = 2 * time.Second
 	checkTimeout  = 1500 * time.Millisecond
 	tallyTime     = 5 * time.Second // a failure counts for one to two times this
+	crashTime     = 2 * time.Minute // for which a crash is reported
 )
 
 // tally counts calls by whether the backend returned a usable response.
@@ -41,6 +42,11 @@ type backendHealth struct {
 	unchecked bool      // the latest health check failed
 	since     time.Time // when the backend began to fail; zero while it does not
 	problem   string    // of the latest failed call
+
+	// A crash repeats with the same input, so it is reported however many other calls succeed.
+	crashes   int       // without a pause of crashTime
+	crashedAt time.Time // of the latest one
+	crash     string    // its cause
 }
 
 // called records the result of a call.
@@ -56,6 +62,13 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 		h.problem = reasonOf(err)
 	case cancelled, unconfigured:
 		return
+	}
+	if o == crashed || o == invalidResponse {
+		if time.Since(h.crashedAt) >= crashTime {
+			h.crashes = 0
+		}
+		h.crashes++
+		h.crashedAt, h.crash = time.Now(), h.problem
 	}
 	h.update(ctx)
 }
@@ -103,13 +116,27 @@ func (h *backendHealth) update(ctx context.Context) {
 	}
 }
 
-// finding describes the failure of the backend; nil if it does not fail.
-func (h *backendHealth) finding() *adminv1.Finding {
+// findings describes the failure of the backend, or else its latest crashes.
+func (h *backendHealth) findings() []*adminv1.Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.since.IsZero() {
+	switch {
+	case !h.since.IsZero():
+		return []*adminv1.Finding{h.down()}
+	case time.Since(h.crashedAt) >= crashTime:
 		return nil
 	}
+	return []*adminv1.Finding{{
+		Check: "handler-crashes", Subject: h.target,
+		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
+			h.target, strings.Join(h.topics, ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
+		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
+		Advice:  "Correct the handler. The router logs each of these calls.",
+	}}
+}
+
+// down describes the failure of the backend. The caller holds mu.
+func (h *backendHealth) down() *adminv1.Finding {
 	return &adminv1.Finding{
 		Check: "handler-down", Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",

@@ -885,7 +885,11 @@ type PushRequest struct {
 	// Payload of the event.
 	Payload *v1.Payload `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
 	// Ref of the push; empty if the client sent none.
-	Ref           string `protobuf:"bytes,4,opt,name=ref,proto3" json:"ref,omitempty"`
+	Ref string `protobuf:"bytes,4,opt,name=ref,proto3" json:"ref,omitempty"`
+	// Key that the client attached to the push; empty for none. A repeated push has the same
+	// key: store it once, and return the same broadcasts again. Clients choose their keys,
+	// so compare them only within one user.
+	Key           string `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -944,6 +948,13 @@ func (x *PushRequest) GetPayload() *v1.Payload {
 func (x *PushRequest) GetRef() string {
 	if x != nil {
 		return x.Ref
+	}
+	return ""
+}
+
+func (x *PushRequest) GetKey() string {
+	if x != nil {
+		return x.Key
 	}
 	return ""
 }
@@ -1201,8 +1212,12 @@ type Broadcast struct {
 	Event *Event `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// ExcludeSender omits the client that pushed the event.
 	ExcludeSender bool `protobuf:"varint,3,opt,name=exclude_sender,json=excludeSender,proto3" json:"exclude_sender,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// IdempotencyKey has at most 255 bytes. The broadcast is ignored if the history of its topic
+	// has a message with this key, from a handler or a publish. If it is empty, a key is derived
+	// from the key of the push. It has no effect on a broadcast that no history stores.
+	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Broadcast) Reset() {
@@ -1254,6 +1269,13 @@ func (x *Broadcast) GetExcludeSender() bool {
 		return x.ExcludeSender
 	}
 	return false
+}
+
+func (x *Broadcast) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
 }
 
 // LeaveRequest reports that a channel has ended.
@@ -1521,12 +1543,13 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\apayload\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\apayload\"0\n" +
 	"\bPresence\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
-	"\x04meta\x18\x02 \x01(\tR\x04meta\"\x9c\x01\n" +
+	"\x04meta\x18\x02 \x01(\tR\x04meta\"\xae\x01\n" +
 	"\vPushRequest\x120\n" +
 	"\x06caller\x18\x01 \x01(\v2\x18.skein.handler.v1.CallerR\x06caller\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
 	"\apayload\x18\x03 \x01(\v2\x19.skein.payload.v1.PayloadR\apayload\x12\x10\n" +
-	"\x03ref\x18\x04 \x01(\tR\x03ref\"\xac\x03\n" +
+	"\x03ref\x18\x04 \x01(\tR\x03ref\x12\x10\n" +
+	"\x03key\x18\x05 \x01(\tR\x03key\"\xac\x03\n" +
 	"\fPushResponse\x12-\n" +
 	"\x05reply\x18\x01 \x01(\v2\x17.skein.handler.v1.ReplyR\x05reply\x12\x18\n" +
 	"\aassigns\x18\x02 \x01(\tR\aassigns\x12/\n" +
@@ -1545,11 +1568,12 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\aUntrack\"V\n" +
 	"\x05Reply\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x125\n" +
-	"\bresponse\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\bresponse\"w\n" +
+	"\bresponse\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\bresponse\"\xa0\x01\n" +
 	"\tBroadcast\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12-\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.skein.handler.v1.EventR\x05event\x12%\n" +
-	"\x0eexclude_sender\x18\x03 \x01(\bR\rexcludeSender\"w\n" +
+	"\x0eexclude_sender\x18\x03 \x01(\bR\rexcludeSender\x12'\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"w\n" +
 	"\fLeaveRequest\x120\n" +
 	"\x06caller\x18\x01 \x01(\v2\x18.skein.handler.v1.CallerR\x06caller\x125\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1d.skein.handler.v1.LeaveReasonR\x06reason\"\x0f\n" +

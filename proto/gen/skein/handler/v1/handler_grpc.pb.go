@@ -55,7 +55,8 @@ type ChannelHandlerClient interface {
 	Connect(ctx context.Context, in *ConnectRequest, opts ...grpc.CallOption) (*ConnectResponse, error)
 	// Join accepts or rejects a channel.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
-	// Push handles an event of a client. It is never called twice for one event.
+	// Push handles an event of a client. Skein does not repeat the call, but a client
+	// repeats a push with a key until it has a reply.
 	Push(ctx context.Context, in *PushRequest, opts ...grpc.CallOption) (*PushResponse, error)
 	// Leave reports that a joined channel has ended.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
@@ -148,7 +149,8 @@ type ChannelHandlerServer interface {
 	Connect(context.Context, *ConnectRequest) (*ConnectResponse, error)
 	// Join accepts or rejects a channel.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
-	// Push handles an event of a client. It is never called twice for one event.
+	// Push handles an event of a client. Skein does not repeat the call, but a client
+	// repeats a push with a key until it has a reply.
 	Push(context.Context, *PushRequest) (*PushResponse, error)
 	// Leave reports that a joined channel has ended.
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)

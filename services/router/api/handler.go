@@ -1,0 +1,47 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/exchange"
+)
+
+// PublishForHandler publishes a valid broadcast from the response of a handler. The key may be
+// empty, and applies only if a history stores the broadcast. done receives the owner of the topic,
+// or an error of package channel. It must not block.
+func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key string, done func(owner string, err error)) {
+	p, hasHistory := &meshv1.Publish{Broadcast: b}, s.histories.Has(b.GetTopic())
+	if b.SkipHistory = hasHistory && s.skipsHistory(b); hasHistory && !b.GetSkipHistory() {
+		if p.Key = []byte(key); key == "" {
+			p.Key = newKey()
+		}
+	}
+	s.publish(ctx, handlerOrigin(done), p)
+}
+
+// newKey returns a key that no other publish has.
+func newKey() []byte {
+	key := make([]byte, 16)
+	_, _ = rand.Read(key) // never returns an error
+	return key
+}
+
+// handlerOrigin implements [exchange.Origin].
+type handlerOrigin func(owner string, err error)
+
+// Done implements [exchange.Origin].
+func (done handlerOrigin) Done(_ uint64, o exchange.Outcome) {
+	switch o.Error { //nolint:exhaustive // a later version may have new errors
+	case meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
+		done(o.Owner, nil)
+	case meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
+		done("", channel.ErrOverloaded)
+	case meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
+		done("", channel.ErrHistoryBytes)
+	default:
+		done("", channel.ErrUnavailable)
+	}
+}

@@ -1,0 +1,146 @@
+package handlers
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+)
+
+// Push implements skein.handler.v1. The handler may have stored a message, so the call continues
+// if the edge cancels it or ends, and this router publishes the broadcasts.
+func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	sender, err := cluster.ParseConnectionID(req.GetCaller().GetConnectionId())
+	if p.publish == nil || err != nil { // without the id, only the caller can exclude the sender
+		return p.callPush(ctx, req)
+	}
+	if !p.calls.enter() {
+		return nil, errStopping
+	}
+	defer p.calls.leave()
+	scopedKey, delegated := pushcall.Delegated(ctx)
+	within := context.WithoutCancel(ctx)
+	if deadline, ok := ctx.Deadline(); ok {
+		if delegated {
+			deadline = deadline.Add(-pushcall.ExtraTime)
+		}
+		var cancel context.CancelFunc
+		within, cancel = context.WithDeadline(within, deadline)
+		defer cancel()
+	}
+	resp, err := p.callPush(within, req)
+	if len(resp.GetBroadcasts()) == 0 || !delegated && ctx.Err() == nil { // an edge of an earlier version publishes them
+		return resp, err
+	}
+	receipt := awaitOutcomes(ctx, p.publishAll(ctx, origin{req.GetCaller(), sender, scopedKey}, resp.GetBroadcasts()))
+	resp.Broadcasts = nil
+	if lost := grpc.SetTrailer(ctx, receipt.Trailer()); receipt.Failed != nil && (lost != nil || ctx.Err() != nil) {
+		p.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
+			"topic", req.GetCaller().GetTopic(), "error", receipt.Failed)
+	}
+	return resp, nil
+}
+
+func (p *Proxy) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	resp, err := forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+		check:  checkPush,
+		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
+	})
+	if r := resp.GetRejection(); r != nil {
+		resp = &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: reasonPayload(r)}}
+	}
+	return resp, err
+}
+
+// origin is the push that caused some broadcasts.
+type origin struct {
+	caller    *handlerv1.Caller
+	sender    cluster.ConnectionID
+	scopedKey string // empty if the push has no key
+}
+
+// published is the outcome of one publish.
+type published struct {
+	owner string // empty if the sender does not receive the broadcast
+	err   error
+}
+
+// publishAll publishes broadcasts in their order. The capacity of the result is their number.
+func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Broadcast) <-chan published {
+	outcomes := make(chan published, len(all))
+	earlier := map[string]int{} // by topic
+	for _, b := range all {
+		m, key := from.broadcast(b), b.GetIdempotencyKey()
+		if key == "" && from.scopedKey != "" {
+			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()])
+		}
+		earlier[m.GetTopic()]++
+		p.publish(ctx, m, key, func(owner string, err error) {
+			if b.GetExcludeSender() {
+				owner = ""
+			}
+			outcomes <- published{owner, err}
+		})
+	}
+	return outcomes
+}
+
+func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {
+	m := &meshv1.Broadcast{Topic: destination(o.caller, b), Event: b.GetEvent().GetName(), Encoding: meshv1.Encoding_ENCODING_JSON}
+	if payload := b.GetEvent().GetPayload(); isBinary(payload) {
+		m.Payload, m.Encoding = payload.GetBinary(), meshv1.Encoding_ENCODING_BINARY
+	} else {
+		m.Payload = []byte(cmp.Or(payload.GetJson(), "{}"))
+	}
+	if b.GetExcludeSender() {
+		m.Except = &meshv1.Connection{Edge: o.sender.Edge, Incarnation: o.sender.Incarnation, Id: o.sender.Number}
+	}
+	return m
+}
+
+func isBinary(p *payloadv1.Payload) bool {
+	_, binary := p.GetKind().(*payloadv1.Payload_Binary)
+	return binary
+}
+
+// destination returns the topic of a broadcast. A private channel stays private, also if the
+// handler repeats its name.
+func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
+	topic := cmp.Or(b.GetTopic(), c.GetTopic())
+	if c.GetPrivate() && topic == c.GetTopic() {
+		return topic + channel.PrivateSuffix
+	}
+	return topic
+}
+
+// awaitOutcomes waits for the result of [Proxy.publishAll], even after ctx has ended.
+func awaitOutcomes(ctx context.Context, outcomes <-chan published) (r pushcall.Receipt) {
+	if len(outcomes) < cap(outcomes) {
+		_ = grpc.SendHeader(ctx, nil) // it fails only if the edge no longer waits
+	}
+	late := time.NewTimer(pushcall.PublishTime)
+	defer late.Stop()
+	for range cap(outcomes) {
+		select {
+		case o := <-outcomes:
+			r.Failed = cmp.Or(r.Failed, o.err)
+			if o.owner != "" && !slices.Contains(r.Owners, o.owner) {
+				r.Owners = append(r.Owners, o.owner)
+			}
+		case <-late.C:
+			r.Failed = cmp.Or(r.Failed, channel.ErrUnavailable)
+			return r
+		}
+	}
+	return r
+}

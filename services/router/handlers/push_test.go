@@ -1,0 +1,136 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/rpc"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// edge serves the proxy, and returns a client for it and the publishes. Those to "room:full" fail.
+func (w *world) edge(backend *fake) (handlerv1.ChannelHandlerClient, chan string) {
+	publishes := make(chan string, 10)
+	w.publish = func(_ context.Context, b *meshv1.Broadcast, key string, done func(string, error)) {
+		publishes <- fmt.Sprintf("%s %s %d %x", b.GetTopic(), b.GetPayload(), b.GetExcept().GetId(), key)
+		if b.GetTopic() == "room:full" {
+			done("", channel.ErrOverloaded)
+			return
+		}
+		done("owner-of-"+b.GetTopic(), nil)
+	}
+	w.serve("chat:1", backend)
+	w.serve("router:1", w.Proxy)
+	conn, err := rpc.Dial("passthrough:///router:1", grpc.WithContextDialer(w.dial))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { conn.Close() })
+	return handlerv1.NewChannelHandlerClient(conn), publishes
+}
+
+func taken(publishes chan string) (all []string) {
+	for len(publishes) > 0 {
+		all = append(all, <-publishes)
+	}
+	return all
+}
+
+func broadcasting(all ...*handlerv1.Broadcast) func(*handlerv1.PushRequest) *handlerv1.PushResponse {
+	return func(*handlerv1.PushRequest) *handlerv1.PushResponse { return &handlerv1.PushResponse{Broadcasts: all} }
+}
+
+func pushTo(topic string, private bool) *handlerv1.PushRequest {
+	return &handlerv1.PushRequest{Caller: &handlerv1.Caller{ConnectionId: "e1/a/7", Topic: topic, Private: private}, Event: "e"}
+}
+
+func TestRouterPublishesBroadcasts(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		forged := pushcall.Receipt{Owners: []string{"forged"}, Failed: channel.ErrHistoryBytes}
+		edge, publishes := w.edge(&fake{
+			before: func(ctx context.Context, _ string) error {
+				if _, leaked := pushcall.Delegated(ctx); leaked {
+					t.Error("the backend received the metadata of the edge")
+				}
+				return grpc.SetTrailer(ctx, forged.Trailer())
+			},
+			push: broadcasting(
+				&handlerv1.Broadcast{Event: event("a", jsonOf("[1]"))},
+				&handlerv1.Broadcast{Topic: "room:2", Event: event("a", nil), ExcludeSender: true},
+				&handlerv1.Broadcast{Topic: "room:1", Event: event("a", nil)},
+				&handlerv1.Broadcast{Topic: "room:full", Event: event("a", nil), IdempotencyKey: "own"},
+			),
+		})
+		var trailer metadata.MD
+		resp, err := edge.Push(pushcall.Delegate(t.Context(), "\xffk"), pushTo("room:1", true), grpc.Trailer(&trailer))
+		if err != nil || len(resp.GetBroadcasts()) > 0 {
+			t.Fatalf("got %v, %v", resp, err)
+		}
+		want := []string{
+			fmt.Sprintf("room:1@private [1] 0 %x", pushkey.Nth("\xffk", 0)), fmt.Sprintf("room:2 {} 7 %x", pushkey.Nth("\xffk", 0)),
+			fmt.Sprintf("room:1@private {} 0 %x", pushkey.Nth("\xffk", 1)), fmt.Sprintf("room:full {} 0 %x", "own"),
+		}
+		if got := taken(publishes); !slices.Equal(got, want) {
+			t.Errorf("published %q, want %q", got, want)
+		}
+		if r := pushcall.ReceiptOf(trailer); !slices.Equal(r.Owners, []string{"owner-of-room:1@private"}) || !errors.Is(r.Failed, channel.ErrOverloaded) {
+			t.Errorf("receipt %v", r)
+		}
+	})
+}
+
+func TestEitherRouterOrEarlierEdgePublishes(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		edge, publishes := w.edge(&fake{
+			before: func(context.Context, string) error {
+				time.Sleep(time.Second) // virtual time
+				return nil
+			},
+			push: broadcasting(&handlerv1.Broadcast{Topic: "room:full", Event: event("a", nil)}),
+		})
+		if resp, err := edge.Push(t.Context(), pushTo("room:1", false)); len(resp.GetBroadcasts()) != 1 || len(publishes) > 0 {
+			t.Errorf("got %v, %v, and published %q", resp, err, taken(publishes))
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second/2, cancel)
+		_, err := edge.Push(ctx, pushTo("room:1", false))
+		w.expect(err, codes.Canceled)
+		w.Finish()
+		if got := taken(publishes); len(got) != 1 || w.log.Count("was not published") != 1 {
+			t.Errorf("published %q, and logged %s", got, w.log.String())
+		}
+		w.expect(w.call(t.Context(), "join", "room:1"), codes.Unavailable)
+	})
+}
+
+func TestOneInvalidResponseIsReported(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("connect:1", &fake{})
+		w.serve("chat:1", &fake{push: broadcasting(&handlerv1.Broadcast{})})
+		for range 100 {
+			w.expect(w.call(t.Context(), "join", "room:1"), codes.OK)
+		}
+		w.expect(w.call(t.Context(), "push", "room:1"), codes.Internal)
+		time.Sleep(time.Second) // virtual time
+		if f := w.Findings(); len(f) != 1 || f[0].GetCheck() != "handler-crashes" || !strings.Contains(f[0].GetText(), "broadcasts[0].event.name") {
+			t.Errorf("found %v", f)
+		}
+		time.Sleep(crashTime) // virtual time
+		if got := w.subjects(); got != "" {
+			t.Errorf("found %q", got)
+		}
+	})
+}
