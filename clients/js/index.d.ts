@@ -13,14 +13,16 @@ export interface ResumeOptions {
   since?: string | null;
   /**
    * Called after a join if messages may be missing: load the current state from your
-   * backend. Later messages are delivered as usual.
+   * backend. Later messages are delivered as usual. It is repeated like `onLoad`.
    */
-  onGap?: () => void;
+  onGap?: () => unknown;
   /**
    * Called whenever the page has to load its state: after the first join, unless `since` is
-   * set, and after each gap.
+   * set, and after each gap. If it throws or its promise rejects, it is called again.
    */
-  onLoad?: () => void;
+  onLoad?: () => unknown;
+  /** Receives the errors of `onLoad` and `onGap`. The default is `console.error`. */
+  onError?: (error: unknown) => void;
 }
 
 export interface Resumption {
@@ -33,6 +35,34 @@ export interface Resumption {
  * before new ones. Call it before `channel.join()`.
  */
 export function resume(channel: ResumableChannel, options?: ResumeOptions): Resumption;
+
+export interface SendOptions {
+  /**
+   * Identifies the message among those of its user and topic, in 1 to 128 bytes. The default is
+   * random. Pass your own to repeat a message after the page was reloaded.
+   */
+  key?: string;
+  /** Ends the attempts, and rejects with its reason. A message that was sent already can still arrive. */
+  signal?: AbortSignal;
+}
+
+/**
+ * Pushes an event, and returns the response of the reply. It repeats the push after reconnects,
+ * timeouts and temporary errors, and keeps the order of its calls for each channel. In a topic with
+ * a history, subscribers receive the message once. The payload is JSON, an ArrayBuffer or a view of one.
+ */
+export function send<Response = any>(channel: ResumableChannel, event: string, payload?: object, options?: SendOptions): Promise<Response>;
+
+/** The error of `send` after a final error, or if the message cannot be sent. */
+export class SendError extends Error {
+  private constructor();
+  /** The `reason` of the reply or else its status, or one of `queue full`, `channel closed` and `message too large`. */
+  readonly reason: string;
+  /** The status of the reply, if there is one. */
+  readonly status?: string;
+  /** The response of the reply, if there is one. */
+  readonly response?: any;
+}
 
 /** AuthenticatedSocket is the part of a Socket of phoenix.js that authenticate needs. */
 export interface AuthenticatedSocket {
@@ -47,11 +77,19 @@ export interface AuthenticateOptions {
   onError?: (error: unknown) => void;
 }
 
+export interface Authentication {
+  /**
+   * Gets a new token now, for example after the user's rights have changed, and gives it to joined
+   * channels and later joins. The result is false if getToken failed.
+   */
+  refresh(): Promise<boolean>;
+}
+
 /**
- * Connects a socket with a token of getToken, and gets a new one when it expires, also while
- * the socket is offline. Call it before `socket.connect()`.
+ * Connects a socket with a token of getToken. It gets a new one when the token expires, does not
+ * allow a join, or a backend disconnects the client. Call it before `socket.connect()`.
  */
-export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): void;
+export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): Authentication;
 
 /** Random times between attempts, as options for Socket: `new Socket(url, { ...backoff })`. */
 export const backoff: {

@@ -1,5 +1,5 @@
-// Resumes channels of phoenix.js after a reconnect, and renews tokens. This is one file
-// without imports, so that a page can load it without a bundler.
+// Lets channels of phoenix.js receive and send across reconnects, and renews tokens. This is one
+// file without imports, so that a page can load it without a bundler.
 
 const cursorEvent = "skein:cursor";
 const lost = "s:0:1"; // no history has this position, so the next join reports a gap
@@ -13,7 +13,7 @@ const maxConnections = 4; // earlier connections whose own messages a replay lea
  * @param {import("./index.js").ResumeOptions} options
  * @returns {import("./index.js").Resumption}
  */
-export function resume(channel, { since = null, onGap, onLoad } = {}) {
+export function resume(channel, { since = null, onGap, onLoad, onError = console.error } = {}) {
   if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
   const { joinPush, trigger, push } = channel;
   let cursor = since;
@@ -21,6 +21,7 @@ export function resume(channel, { since = null, onGap, onLoad } = {}) {
   let connections = /** @type {string[]} */ ([]);
   let everyOffset = false; // older edges skip the offsets of binary and own messages
   let mayJump = false; // there may be such messages
+  const [reportGap, load] = [onGap, onLoad].map((callback) => untilSuccess(channel, callback, onError));
 
   addParams(channel, () => ({ _skein: { since: cursor, connections } }));
   joinPush.receive("ok", (reply) => {
@@ -29,24 +30,22 @@ export function resume(channel, { since = null, onGap, onLoad } = {}) {
     const gap = started && (cursor === null || !recovered);
     [cursor, started, everyOffset] = [at, true, connection !== undefined];
     if (connection) connections = [...new Set([connection, ...connections])].slice(0, maxConnections);
-    if (gap) onGap?.();
-    if (gap || first) onLoad?.();
+    if (gap) reportGap();
+    if (gap || first) load();
   });
 
-  const rejoin = () => channel.isJoined() && channel.trigger("phx_error", { reason: "messages missing" });
-  // Before 1.8.2, phoenix.js replaces an expired long-poll session without joining again.
-  channel.stateChangeRefs.push(channel.socket.onOpen(rejoin));
+  rejoinInNewSession(channel);
 
   /** @type {(event: string, position: string) => boolean} reports whether the message is the next one */
   const advance = (event, position) => {
     const steps = distance(cursor, position);
     if (steps <= 0) return false;
-    if (steps === 1 || (steps > 1 && !everyOffset && (mayJump || event === cursorEvent))) {
+    if (steps === 1 || (steps > 1 && !everyOffset && (mayJump || outboxes.has(channel) || event === cursorEvent))) {
       cursor = position;
       return true;
     }
     if (Number.isNaN(steps)) cursor = lost;
-    rejoin();
+    rejoin(channel);
     return false;
   };
   // Not onMessage, so that the application can replace it.
@@ -70,6 +69,45 @@ export function resume(channel, { since = null, onGap, onLoad } = {}) {
 }
 
 /**
+ * untilSuccess returns a function that calls callback until it succeeds, the channel is closed, or
+ * a later call takes over.
+ * @param {import("./phoenix.js").Channel} channel
+ * @param {(() => unknown) | undefined} callback
+ * @param {(error: unknown) => void} onError
+ * @returns {() => void}
+ */
+function untilSuccess(channel, callback, onError) {
+  let latest = 0;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
+  /** @type {(tries: number) => Promise<void>} */
+  const attempt = async (tries) => {
+    const own = ++latest;
+    clearTimeout(timer);
+    try {
+      await callback?.();
+    } catch (error) {
+      if (own === latest && !ended(channel)) timer = setTimeout(() => attempt(tries + 1), backoff.rejoinAfterMs(tries));
+      onError(error);
+    }
+  };
+  channel.onClose(() => clearTimeout(timer));
+  return () => void attempt(1);
+}
+
+/** @type {(channel: import("./phoenix.js").Channel) => boolean} reports whether a channel never joins again */
+const ended = (channel) => channel.joinedOnce && (channel.isClosed() || channel.isLeaving());
+
+/** @type {(channel: import("./phoenix.js").Channel) => unknown} */
+const rejoin = (channel) => channel.isJoined() && channel.trigger("phx_error", { reason: "messages missing" });
+
+/**
+ * Before 1.8.2, phoenix.js replaces an expired long-poll session without joining again.
+ * @type {(channel: import("./phoenix.js").Channel) => unknown}
+ */
+const rejoinInNewSession = (channel) => channel.stateChangeRefs.push(channel.socket.onOpen(() => rejoin(channel)));
+
+/**
  * distance returns the number of messages between two positions, or NaN if their epochs differ.
  * @param {string | null} from
  * @param {string} to
@@ -91,27 +129,274 @@ function addParams({ joinPush }, more) {
   joinPush.payload = () => ({ ...params.call(joinPush), ...more() });
 }
 
+const maxQueued = 5000; // messages of one channel
+const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
+const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
+const maxInFlightSize = 64 * 2 ** 10;
+const maxKey = 128; // bytes
+const temporary = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
+
+/** @type {WeakMap<import("./phoenix.js").Channel, Outbox>} */
+const outboxes = new WeakMap();
+
+/** SendError is the reason why send gave up. */
+export class SendError extends Error {
+  /**
+   * @param {string} event
+   * @param {string} reason
+   * @param {import("./phoenix.js").Reply} [reply]
+   */
+  constructor(event, reason, reply) {
+    super(`send "${event}": ${reason}`);
+    this.name = "SendError";
+    this.reason = reason;
+    this.status = reply?.status;
+    this.response = reply?.response;
+  }
+}
+
+/**
+ * send pushes an event until it has a reply that is not a temporary error. The messages of a
+ * channel keep their order.
+ * @param {import("./phoenix.js").Channel} channel
+ * @param {string} event
+ * @param {unknown} payload
+ * @param {import("./index.js").SendOptions} options
+ * @returns {Promise<unknown>} the response of the reply
+ */
+export function send(channel, event, payload, { key = randomKey(), signal } = {}) {
+  return new Promise((resolve, reject) => {
+    if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+    if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
+    if (signal?.aborted) throw signal.reason;
+    if (ended(channel)) throw new SendError(event, "channel closed");
+    const outbox = outboxes.get(channel) ?? new Outbox(channel);
+    outboxes.set(channel, outbox);
+    outbox.add({ event, key, ...snapshot(payload ?? {}), signal, resolve, reject, refs: [], tooLarge: 0 });
+  });
+}
+
+/** @type {(text: string) => Uint8Array} */
+const utf8 = (text) => new TextEncoder().encode(text);
+
+/** @returns {string} */
+function randomKey() {
+  const words = globalThis.crypto?.getRandomValues(new Uint32Array(4)) ?? [0, 0, 0, 0].map(() => Math.floor(Math.random() * 2 ** 32));
+  return Array.from(words, (word) => word.toString(36).padStart(7, "0")).join("");
+}
+
+/**
+ * snapshot copies a payload, because the caller may change it before a repetition.
+ * @param {unknown} payload
+ * @returns {{ payload: unknown, size: number }}
+ */
+function snapshot(payload) {
+  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
+  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
+  const text = JSON.stringify(payload);
+  return { payload: JSON.parse(text), size: text.length };
+}
+
+/**
+ * @typedef {object} Outgoing
+ * @property {string} event
+ * @property {string} key
+ * @property {unknown} payload
+ * @property {number} size
+ * @property {AbortSignal | undefined} signal
+ * @property {(response: unknown) => void} resolve
+ * @property {(error: unknown) => void} reject
+ * @property {string[]} refs the numbers in the refs of its attempts
+ * @property {number} tooLarge how often it was the likely reason for the end of a connection
+ * @property {() => void} [abort]
+ */
+
+/**
+ * Outbox has the messages of a channel that have no final reply. It sends them in rounds. A round
+ * begins with the oldest message, and the edge refuses the rest of it after a temporary error.
+ * It writes only to a joined channel: a copy in a buffer of phoenix.js could overtake a later round.
+ */
+class Outbox {
+  /** @param {import("./phoenix.js").Channel} channel */
+  constructor(channel) {
+    const { socket } = channel;
+    this.channel = channel;
+    this.queue = /** @type {Set<Outgoing>} */ (new Set());
+    this.size = 0;
+    this.attempts = /** @type {Map<string, Outgoing>} */ (new Map()); // of all rounds, by the number in the ref
+    this.round = /** @type {Set<Outgoing>} */ (new Set()); // the beginning of the queue
+    this.joinRef = channel.joinRef(); // of the round
+    this.failures = 0; // since the last final reply
+    this.paused = false;
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // ends the pause or the round
+
+    channel.joinPush.receive("ok", () => this.flush());
+    channel.on("phx_reply", (reply, ref) => this.replied(reply, String(ref).split(";")[0]));
+    channel.onClose(() => this.queue.forEach((message) => this.fail(message, new SendError(message.event, "channel closed"))));
+    channel.stateChangeRefs.push(socket.onClose((event) => event?.code === 1009 && this.refusedSize()), socket.onError((status) => status === 413 && this.refusedSize()));
+    rejoinInNewSession(channel);
+  }
+
+  /** @type {(message: Outgoing) => void} */
+  add(message) {
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) throw new SendError(message.event, "queue full");
+    message.abort = () => this.fail(message, message.signal?.reason);
+    message.signal?.addEventListener("abort", message.abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.flush();
+  }
+
+  /** @type {(message: Outgoing) => void} */
+  remove(message) {
+    if (message.abort) message.signal?.removeEventListener("abort", message.abort);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0) this.restart();
+  }
+
+  /** @type {(message: Outgoing, error: unknown) => void} */
+  fail(message, error) {
+    this.remove(message);
+    message.reject(error);
+    Promise.resolve().then(() => this.flush()); // the same signal may abort further messages
+  }
+
+  /** @returns {void} */
+  restart() {
+    clearTimeout(this.timer);
+    this.round.clear();
+    this.paused = false;
+  }
+
+  /** @type {(milliseconds: number, paused: boolean) => void} begins the next round after a time */
+  restartAfter(milliseconds, paused) {
+    clearTimeout(this.timer);
+    this.paused = paused;
+    this.timer = setTimeout(() => {
+      this.failures++;
+      this.restart();
+      this.flush();
+    }, milliseconds);
+  }
+
+  /** @returns {void} */
+  flush() {
+    const { channel, round } = this;
+    if (!channel.canPush()) return;
+    if (this.joinRef !== channel.joinRef()) this.restart();
+    this.joinRef = channel.joinRef();
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      // After a failure, one message finds out whether the next attempt succeeds.
+      if (this.paused || (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize))) return;
+      this.transmit(message);
+    }
+  }
+
+  /** @type {(message: Outgoing) => void} */
+  transmit(message) {
+    const { channel, round } = this;
+    const { socket, topic } = channel;
+    const { event, payload } = message;
+    const key = payload instanceof ArrayBuffer ? binaryText(socket, message.key) : message.key;
+    const number = socket.makeRef();
+    const ref = `${number}${round.size > 0 ? ";next" : ""};key=${key}`;
+    if (round.size === 0) this.restartAfter(channel.timeout, false);
+    round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    try {
+      socket.push({ topic, event, payload, ref, join_ref: this.joinRef }, channel);
+    } catch (error) {
+      this.fail(message, error); // it cannot be encoded
+    }
+  }
+
+  /** @type {(reply: import("./phoenix.js").Reply, number: string) => void} */
+  replied(reply, number) {
+    const message = this.attempts.get(number);
+    if (!message) return;
+    const reason = reply.response?.reason;
+    if (reply.status === "error" && temporary.includes(String(reason))) {
+      if (this.paused || !this.round.has(message) || message.refs.at(-1) !== number) return; // of an earlier round
+      this.restartAfter(Math.min(100 * 2 ** this.failures, 5000) * (0.5 + Math.random() / 2), true);
+      return;
+    }
+    this.failures = 0;
+    this.remove(message);
+    if (reply.status === "ok") message.resolve(reply.response);
+    else message.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    if (this.round.size > 0 && !this.paused) this.restartAfter(this.channel.timeout, false);
+    this.flush();
+  }
+
+  /**
+   * refusedSize follows the end of a connection that carried too large a message. The edge does not
+   * name it, so the largest one of the socket is given up when that happens for the second time.
+   * @returns {void}
+   */
+  refusedSize() {
+    const sent = this.channel.socket.channels.flatMap((channel) => [...(outboxes.get(channel)?.round ?? [])]);
+    const [largest] = sent.sort((a, b) => b.size - a.size);
+    if (this.round.has(largest) && ++largest.tooLarge === 2) this.fail(largest, new SendError(largest.event, "message too large"));
+  }
+}
+
+/**
+ * binaryText returns the string that becomes the UTF-8 of text in a binary frame. Older versions of
+ * phoenix.js write one byte for each character.
+ * @param {import("./phoenix.js").Socket} socket
+ * @param {string} text
+ * @returns {string}
+ */
+function binaryText(socket, text) {
+  /** @type {(ref: string) => number} */
+  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (frame) => frame.byteLength);
+  return utf8(text).length > text.length && size("\u00e9") === size("e") ? String.fromCharCode(...utf8(text)) : text;
+}
+
+// Another token can help after these errors. The last one is the default reason of handlers.
+const tokenReasons = [
+  "token expired", "token invalid", "token required", "not allowed by token", "not allowed for this user", "unauthorized",
+];
+const kicked = [1001, 3410]; // close codes after a backend disconnected the client; the latter over long-poll
+
 /**
  * authenticate keeps the token of a socket valid, while it is connected and for each reconnect.
  * @param {import("./phoenix.js").Socket} socket
  * @param {() => string | Promise<string>} getToken
  * @param {import("./index.js").AuthenticateOptions} options
- * @returns {void}
+ * @returns {import("./index.js").Authentication}
  */
 export function authenticate(socket, getToken, { param, onError = console.error } = {}) {
   if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
   const { connect, disconnect, params } = socket;
   const token = new Token(getToken, socket.timeout, onError);
+  const channels = new ChannelTokens(socket, token);
   let accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
   let attempts = 0;
+  /** @type {unknown} */
+  let opened;
 
+  const current = () => (channels.inherited = token.text);
   if (!param && "authToken" in socket) {
     // The first versions of 1.8 expect a string, later ones a function.
-    socket.authToken = Object.assign(() => token.text, { toString: () => token.text });
+    socket.authToken = Object.assign(() => current(), { toString: current });
   } else {
-    socket.params = () => ({ ...params(), [param ?? "token"]: token.text });
+    socket.params = () => ({ ...params(), [param ?? "token"]: current() });
   }
-  socket.onOpen(() => (accepted = true));
+  socket.onOpen(() => {
+    const { conn } = socket;
+    // Before 1.8.2, phoenix.js replaces a long-poll session that has ended, with the old token.
+    if (conn === opened) setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(kicked[1], "session gone"));
+    [accepted, opened] = [true, conn];
+  });
+  socket.onClose((event) => (accepted &&= !kicked.includes(event?.code ?? 0)));
   socket.connect = async (...args) => {
     const attempt = ++attempts;
     const ready = (accepted && !token.expired()) || (await token.renew()) || !token.expired();
@@ -122,18 +407,98 @@ export function authenticate(socket, getToken, { param, onError = console.error 
   };
   socket.disconnect = (...args) => {
     attempts++;
+    accepted = false;
     token.forget(); // the next connect may be that of another user
     disconnect.apply(socket, args);
   };
-  socket.onMessage(async ({ topic, event, payload }) => {
-    const warned = event === "skein:token_expired";
+  return { refresh: () => channels.refresh() };
+}
+
+/** ChannelTokens gives the latest token to the channels of a socket that have no token of their own. */
+class ChannelTokens {
+  /**
+   * @param {import("./phoenix.js").Socket} socket
+   * @param {Token} token
+   */
+  constructor(socket, token) {
+    this.socket = socket;
+    this.token = token;
+    this.inherited = ""; // the token of the connection, which a join without a token uses
+    this.requested = -Infinity; // when a channel last caused a request
+    /** @type {WeakMap<import("./phoenix.js").Channel, { tries: number, notBefore: number, inherits?: boolean }>} */
+    this.failures = new WeakMap();
+
+    const { channel } = socket;
+    socket.channels.forEach((existing) => this.follow(existing));
+    socket.channel = (...args) => this.follow(channel.apply(socket, args));
+    socket.onMessage((message) => this.handle(message));
+  }
+
+  /** @type {(channel: import("./phoenix.js").Channel) => import("./phoenix.js").Channel} */
+  follow(channel) {
+    addParams(channel, () => {
+      const { text } = this.token;
+      const inherits = text === "" || text === this.inherited || this.failures.get(channel)?.inherits;
+      return inherits || hasToken(channel.params()) ? {} : { token: text };
+    });
+    channel.joinPush.receive("ok", () => this.failures.get(channel)?.inherits || this.failures.delete(channel));
+    return channel;
+  }
+
+  /** @type {(message: import("./phoenix.js").Message) => Promise<void>} */
+  async handle({ topic, event, payload, ref }) {
     const error = event === "phx_error" ? payload : event === "phx_reply" && payload.status === "error" ? payload.response : null;
-    if (!warned && error?.reason !== "token expired") return;
-    const channel = socket.channels.find((c) => c.topic === topic);
-    if (!channel || hasToken(channel.params()) || !(await token.renew())) return;
-    if (channel.isJoined()) channel.push("skein:token", { token: token.text });
-    else if (!hasToken(channel.joinPush.payload())) addParams(channel, () => ({ token: token.text }));
-  });
+    if (!error && event !== "skein:token_expired") return;
+    const channel = this.socket.channels.find((c) => c.topic === topic);
+    if (!channel || hasToken(channel.params())) return;
+    if (error) {
+      const reason = String(error.reason);
+      const rejected = ref === channel.joinRef() && (tokenReasons.includes(reason) || reason.startsWith("private channel:"));
+      if (!(rejected || reason === "token expired") || !this.due(channel, reason)) return;
+    }
+    if (Date.now() - this.requested >= 1000 || this.token.renewal || this.token.expired()) { // otherwise another channel has just requested it
+      if (!(await this.token.renew())) return;
+      this.requested = Date.now();
+    }
+    if (channel.isJoined()) this.push(channel);
+  }
+
+  /**
+   * due reports whether an error may cause a request. A channel that keeps failing waits 2 to 30 s.
+   * @type {(channel: import("./phoenix.js").Channel, reason: string) => boolean}
+   */
+  due(channel, reason) {
+    const now = Date.now();
+    const { tries, notBefore } = this.failures.get(channel) ?? { tries: 0, notBefore: 0 };
+    const count = now - notBefore > 60_000 ? 1 : tries + 1;
+    const inherits = reason === "token invalid"; // perhaps only the connect handler can verify it
+    this.failures.set(channel, now < notBefore ? { tries, notBefore, inherits } : { tries: count, notBefore: now + Math.min(1000 * 2 ** count, 30_000), inherits });
+    return now >= notBefore;
+  }
+
+  /** @type {(channel: import("./phoenix.js").Channel) => Promise<void>} waits for a reply, or until the token has ended the channel */
+  async push(channel) {
+    const push = channel.push("skein:token", { token: this.token.text });
+    let binding = 0;
+    await new Promise((resolve) => {
+      binding = channel.onError(resolve);
+      for (const status of ["ok", "error", "timeout"]) push.receive(status, resolve);
+    });
+    channel.off("phx_error", binding);
+  }
+
+  /** @returns {Promise<boolean>} */
+  async refresh() {
+    await this.token.renewal; // it may have begun before the change that the caller knows of
+    if (!(await this.token.renew())) return false;
+    const channels = this.socket.isConnected() ? this.socket.channels.filter((channel) => !hasToken(channel.params())) : [];
+    for (const channel of channels.filter((c) => c.isErrored())) {
+      channel.rejoinTimer.reset();
+      channel.rejoin();
+    }
+    await Promise.all(channels.filter((c) => c.isJoined()).map((channel) => this.push(channel)));
+    return true;
+  }
 }
 
 /** @type {(params?: Record<string, unknown>) => boolean} */

@@ -7,26 +7,52 @@ interface JoinReply {
   _skein?: { cursor?: string; recovered?: boolean; connection?: string };
 }
 
-interface Message {
+export interface Reply {
+  status: string;
+  response?: { reason?: unknown } | null;
+}
+
+export interface Message {
   topic: string;
   event: string;
-  payload: { reason?: string; status?: string; response?: { reason?: string } };
+  payload: Reply & { reason?: string };
+  ref: string | null;
+}
+
+interface Outgoing {
+  topic: string;
+  event: string;
+  payload: unknown;
+  ref: string;
+  join_ref: string | null;
 }
 
 export interface Channel {
   topic: string;
   socket: Socket;
+  timeout: number;
   joinedOnce: boolean;
   stateChangeRefs: string[];
   joinPush: { payload(): Params; receive(status: "ok", callback: (reply: JoinReply | null) => void): unknown };
+  rejoinTimer: { reset(): void };
   params(): Params;
+  joinRef(): string | null;
+  canPush(): boolean;
+  isClosed(): boolean;
+  isErrored(): boolean;
   isJoined(): boolean;
-  push(event: string, payload: unknown, timeout?: number): unknown;
+  isLeaving(): boolean;
+  rejoin(): void;
+  on(event: "phx_reply", callback: (reply: Reply, ref: string | null) => void): unknown;
+  off(event: string, binding: number): void;
+  onClose(callback: () => void): unknown;
+  onError(callback: (reason: unknown) => void): number;
+  push(event: string, payload: unknown, timeout?: number): { receive(status: string, callback: (response: unknown) => void): unknown };
   trigger(event: string, payload: unknown, ref?: string | null, joinRef?: string | null): void;
 }
 
 export interface Socket {
-  conn: unknown;
+  conn: { close(code: number, reason: string): void } | null;
   timeout: number;
   channels: Channel[];
   authToken?: () => string;
@@ -34,6 +60,13 @@ export interface Socket {
   params(): Params;
   connect(...args: unknown[]): void;
   disconnect(...args: unknown[]): void;
+  channel(...args: unknown[]): Channel;
+  isConnected(): boolean;
+  makeRef(): string;
+  push(message: Outgoing, channel: Channel): void;
+  defaultEncoder<T>(message: Outgoing, callback: (frame: ArrayBuffer) => T): T;
   onOpen(callback: () => void): string;
+  onClose(callback: (event?: { code?: number }) => void): string;
+  onError(callback: (error: unknown) => void): string;
   onMessage(callback: (message: Message) => void): string;
 }

@@ -12,7 +12,7 @@ import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../clients/js/index.js";
 import { Member, versions } from "./client.mjs";
-import { Fleet, binaries } from "./fleet.mjs";
+import { Fleet, binaries, run } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
@@ -20,7 +20,7 @@ const key = path.join(mkdtempSync(path.join(tmpdir(), "skein-tokens-")), "key");
 execFileSync(path.join(binaries, "skein"), ["keys", "token", "--out", key]);
 const secret = readFileSync(key, "utf8").trim();
 const fleet = new Fleet({
-  routers: 1, presence: 0, edges: 1, config: 'namespaces: [{topics: "*", join: token}]',
+  routers: 1, presence: 0, edges: 1, config: 'namespaces: [{topics: "*", join: token}, {topics: "team:{teams}", join: token}]',
   edge: ["--connect", "token", "--token-keys", key, "--token-leeway", "0s", "--rejection-delay", "0s"],
 });
 before(() => fleet.start());
@@ -30,10 +30,11 @@ after(() => fleet.stop());
 class Issuer {
   calls = 0;
   seconds = 3;
+  claims = {};
   get = async () => {
     this.calls++;
     this.exp = Math.floor(Date.now() / 1000) + this.seconds;
-    const text = [{ alg: "HS256" }, { sub: "ada", exp: this.exp }].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+    const text = [{ alg: "HS256" }, { sub: "ada", exp: this.exp, ...this.claims }].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${text}.${createHmac("sha256", secret).update(text).digest("base64url")}`;
   };
 
@@ -144,4 +145,47 @@ test("disconnect cancels a connect that waits for its token", async (t) => {
   socket.disconnect();
   await connecting;
   assert.equal(socket.conn, null);
+});
+
+describe("the claims change", { concurrency: true }, () => {
+  for (const [version, phoenix] of Object.entries(versions)) {
+    for (const [name, transport] of Object.entries({ WebSocket, LongPoll: phoenix.LongPoll })) {
+      const begin = async (t) => {
+        const issuer = Object.assign(new Issuer(), { seconds: 3600, claims: { sub: t.name, teams: ["a"] } });
+        const socket = open(t, phoenix, { transport });
+        const { refresh } = authenticate(socket, issuer.get);
+        socket.connect();
+        return { issuer, socket, refresh, member: await join(socket.channel("team:a")) };
+      };
+      test(`before a join: ${version}, ${name}`, async (t) => {
+        const { issuer, socket } = await begin(t);
+        issuer.claims.teams.push("b", "c");
+        await Promise.all([join(socket.channel("team:b")), join(socket.channel("team:c"))]);
+      });
+      test(`before a disconnect: ${version}, ${name}`, async (t) => {
+        const { issuer, member } = await begin(t);
+        await run("skein", ["kick", "--user", issuer.claims.sub, "--router", fleet.routers[0].grpc]);
+        await eventually("the next join", () => member.joins > 1);
+        assert.ok(issuer.calls > 1);
+      });
+      test(`before refresh: ${version}, ${name}`, async (t) => {
+        const { issuer, socket, refresh, member } = await begin(t);
+        issuer.claims.teams = ["b"];
+        assert.equal(await refresh(), true);
+        await new Promise((resolve, reject) => socket.channel("team:b").join().receive("ok", resolve).receive("error", reject));
+        await eventually("the end of the other channel", () => member.errors.length > 0);
+      });
+    }
+  }
+
+  test("never: rejected joins cause few requests", async (t) => {
+    const issuer = Object.assign(new Issuer(), { seconds: 3600 });
+    const [socket, began] = [open(t, versions["1.8.16"]), Date.now()];
+    authenticate(socket, issuer.get);
+    socket.connect();
+    let rejections = 0;
+    for (const team of "abcde") socket.channel(`team:${team}`).join().receive("error", () => rejections++);
+    await eventually("many rejections", () => rejections > 100);
+    assert.ok(issuer.calls <= 2 + (Date.now() - began) / 1000, `${issuer.calls} requests`);
+  });
 });

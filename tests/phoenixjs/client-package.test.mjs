@@ -39,9 +39,10 @@ for (const [name, source] of Object.entries(sources)) {
 }
 
 test("TypeScript finds the types from both kinds of modules", () => {
-  const source = `import { resume, type ResumableChannel } from "@skein-mesh/client";
+  const source = `import { resume, send, SendError, type ResumableChannel } from "@skein-mesh/client";
     declare const room: ResumableChannel;
     export const cursor: string | null = resume(room, { onLoad() {} }).cursor;
+    export const id: Promise<number | string> = send<{ id: number }>(room, "m", {}, { key: "k" }).then(({ id }) => id, (e) => (e instanceof SendError ? e.reason : ""));
     // @ts-expect-error a cursor is a string
     resume(room, { since: 1 });`;
   for (const module of ["node16", "preserve"]) {
