@@ -136,6 +136,8 @@ func (b *browser) execute(e event) {
 		b.aborts[e.ID]()
 	case "acknowledge":
 		b.world.checker.Acknowledge(e.N, "")
+	case "reject":
+		b.world.checker.Reject(e.N, e.Text)
 	case "load":
 		p.topics[e.Topic].Load(e.Cursor)
 	case "receive":

@@ -3,7 +3,7 @@
 
 import { readSync, writeSync } from "node:fs";
 import { LongPoll, Socket } from "phoenix";
-import { backoff, resume } from "../../clients/js/index.js";
+import { backoff, resume, send } from "../../clients/js/index.js";
 
 let now = 0;
 let ids = 0;
@@ -145,6 +145,10 @@ class Page {
   push({ topic, n }) {
     const channel = this.channels.get(topic);
     if (channel.canPush()) channel.push("numbered", { n }).receive("ok", () => this.report("acknowledge", { n }));
+  }
+
+  submit({ topic, n }) {
+    send(this.channels.get(topic), "numbered", { n }).then(() => this.report("acknowledge", { n }), (error) => this.report("reject", { n, text: error.message }));
   }
 
   connect() {

@@ -5,6 +5,8 @@
 //     received, unless it gets a notice after the loss. An application reloads its state
 //     after a notice, which replaces the earlier messages, but no later one.
 //   - Between two notices, messages arrive once and in order.
+//   - A message that a client sends until it has a reply is acknowledged in the end, and follows
+//     the earlier ones of this client, even if these had no reply yet.
 //   - No cursor names two messages.
 //   - An idle fleet does almost no work.
 package checker
@@ -40,6 +42,8 @@ type Message struct {
 	// source that were acknowledged before it was published.
 	Source string
 	Binary bool
+	// Sender names the client that repeats the message until it has a reply; empty for none.
+	Sender string
 }
 
 type message struct {
@@ -75,6 +79,13 @@ func (c *Checker) Acknowledge(number int, cursor string) {
 	c.name(c.messages[number], cursor)
 }
 
+// Reject records that the sender of a message gave up.
+func (c *Checker) Reject(number int, reason string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.violate("rejected: %s: %s", c.messages[number], reason)
+}
+
 // Idle records the writes to a connection during a time without publishes and faults.
 func (c *Checker) Idle(connection string, writes int, d time.Duration) {
 	c.mu.Lock()
@@ -91,8 +102,9 @@ func (c *Checker) Violations() []string {
 	return slices.Clone(c.violations)
 }
 
-// Missing describes the subscribers that still need a message or a notice. It must become
-// empty after each fault, because the notice of the next fault would hide the loss.
+// Missing describes the subscribers that still need a message or a notice, and the messages that
+// still need a reply. It must become empty after each fault, because the notice of the next
+// fault would hide the loss.
 func (c *Checker) Missing() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,6 +114,11 @@ func (c *Checker) Missing() []string {
 			all = append(all, fmt.Sprintf("no subscription: %s has not begun", s))
 		} else if numbers := s.missing(); len(numbers) > 0 {
 			all = append(all, fmt.Sprintf("silent loss: %s lacks the messages %v", s, numbers))
+		}
+	}
+	for _, m := range c.messages {
+		if m.Sender != "" && m.acknowledged == 0 {
+			all = append(all, fmt.Sprintf("no reply: %s still waits with %s", m.Sender, m))
 		}
 	}
 	return all

@@ -20,6 +20,10 @@ func observe(t *testing.T, script string) *Checker {
 		switch words[0] {
 		case "publish", "binary":
 			c.Publish(Message{Topic: "room", Source: words[1], Binary: words[0] == "binary"})
+		case "send":
+			c.Publish(Message{Topic: "room", Sender: words[1]})
+		case "reject":
+			c.Reject(n, "queue full")
 		case "elsewhere":
 			c.Publish(Message{Topic: "hall"})
 		case "ack":
@@ -67,6 +71,10 @@ func TestDecisions(t *testing.T) {
 		{"binary message three times", "load, binary, receive 0, interrupt, receive 0, receive 0", "duplicate"},
 		{"binary message long before a reconnect", "load, binary, receive 0, wait, interrupt, receive 0", "duplicate"},
 		{"binary message with a cursor", "load, binary, receive 0 s:1:1, interrupt, receive 0 s:1:1", "duplicate"},
+		{"sent messages", "load, send a, send b, send a, receive 1, receive 0, receive 2, ack 0, ack 1, ack 2", ""},
+		{"sent message without a reply", "load, send a, receive 0", "no reply"},
+		{"sent message that is rejected", "load, publish, reject 0", "rejected"},
+		{"sent message that overtakes", "load, send a, send a, receive 1, receive 0, ack 0, ack 1", "swapped"},
 		{"swapped messages", "load, publish, ack 0, publish, receive 1, receive 0", "wrong order"},
 		{"overtaken by the first message of a prefix", "load, publish, ack 0, publish, prefix 1 s:1:2, prefix 0 s:1:1", ""},
 		{"overtaken by a later one", "load, publish, publish, ack 1, publish, prefix 0 s:1:1, prefix 2 s:1:3, prefix 1 s:1:2", "wrong order"},

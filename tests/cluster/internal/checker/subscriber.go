@@ -25,6 +25,7 @@ type state struct {
 	receipts    map[*message]*receipt
 	begin       channel.Position    // of the first message, if the subscriber does not resume
 	newest      map[string]*message // by source
+	lastSent    map[string]*message // by sender
 }
 
 type receipt struct {
@@ -53,7 +54,7 @@ func (s *Subscriber) Load(cursor string) {
 		s.notices++
 	}
 	at := c.parse(cursor)
-	s.state = state{loaded: c.next(), first: at, last: at, receipts: map[*message]*receipt{}, newest: map[string]*message{}}
+	s.state = state{loaded: c.next(), first: at, last: at, receipts: map[*message]*receipt{}, newest: map[string]*message{}, lastSent: map[string]*message{}}
 }
 
 // Interrupt records that the connection or the channel failed. This is no notice. It only
@@ -96,6 +97,7 @@ func (s *Subscriber) receive(number int, cursor string, ordered bool) {
 	at := c.name(m, cursor)
 	if earlier := s.receipts[m]; earlier == nil && ordered {
 		s.followSource(m)
+		s.followSender(m)
 		s.followHistory(m, at)
 	} else if earlier != nil && !earlier.repeatable {
 		c.violate("duplicate: %s received %s again", s, m)
@@ -113,6 +115,16 @@ func (s *Subscriber) followSource(m *message) {
 	case m.acknowledged > 0 && m.acknowledged < newest.published:
 		s.checker.violate("wrong order: %s received %s after %s", s, m, newest)
 	}
+}
+
+func (s *Subscriber) followSender(m *message) {
+	if m.Sender == "" {
+		return
+	}
+	if last := s.lastSent[m.Sender]; last != nil && last.number > m.number {
+		s.checker.violate("swapped: %s received %s after %s, both sent by %s", s, m, last, m.Sender)
+	}
+	s.lastSent[m.Sender] = m
 }
 
 func (s *Subscriber) followHistory(m *message, at channel.Position) {
