@@ -5,10 +5,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
 
-# Programs and data of this commit must keep working.
-released=5d8c853
+# Programs and data of these commits must keep working. The oldest is first.
+releases=(5d8c853 b7450d6)
 
-# Tools and the build of the released version, for all checkouts.
+# Tools and the builds of the released versions, for all checkouts.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build
 
 # All builds use the same settings, so that Go compiles each package only once. Only the

@@ -16,13 +16,20 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// released returns the folder with the released programs. Its parent has their sources.
-func released(t *testing.T) string {
+// eachRelease runs a test for each released version, with the folder of its programs. The parent
+// of that folder has their sources.
+func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
 	t.Helper()
 	if folder := os.Getenv("SKEIN_RELEASED_BIN"); folder != "" {
-		return folder
+		test(t, folder)
+		return
 	}
-	return filepath.Join(run(t, process.Root()+"/.ci/released"), "bin")
+	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/released"), "\n") {
+		t.Run(filepath.Base(folder), func(t *testing.T) {
+			t.Parallel()
+			test(t, filepath.Join(folder, "bin"))
+		})
+	}
 }
 
 // current returns the folder with the programs under test.

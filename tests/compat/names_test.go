@@ -23,27 +23,29 @@ import (
 // missing. The example shows that the list works.
 func TestNamesStay(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		kind, example string
-		list          func(t *testing.T, programs string) []string
-	}{
-		{"commands", "skein keys api --scopes", func(t *testing.T, programs string) []string { return commands(t, programs) }},
-		{"options", "skein-edge `--listen` | `SKEIN_LISTEN` | `listen`", options},
-		{"metrics", "skein.site.dropped", instruments},
-		{"values of the chart", ".autoscaling.enabled", chartValues},
-		{"npm exports", "js resume", npmExports},
-		{"routes", "router POST /v1/publish 400", routes},
-	} {
-		t.Run(c.kind, func(t *testing.T) {
-			old := c.list(t, released(t))
-			if !slices.Contains(old, c.example) {
-				t.Fatalf("%q is not in %q", c.example, old)
-			}
-			for _, name := range missing(old, c.list(t, current(t))) {
-				t.Errorf("%s is gone", name)
-			}
-		})
-	}
+	eachRelease(t, func(t *testing.T, released string) {
+		for _, c := range []struct {
+			kind, example string
+			list          func(t *testing.T, programs string) []string
+		}{
+			{"commands", "skein keys api --scopes", func(t *testing.T, programs string) []string { return commands(t, programs) }},
+			{"options", "skein-edge `--listen` | `SKEIN_LISTEN` | `listen`", options},
+			{"metrics", "skein.site.dropped", instruments},
+			{"values of the chart", ".autoscaling.enabled", chartValues},
+			{"npm exports", "js resume", npmExports},
+			{"routes", "router POST /v1/publish 400", func(t *testing.T, programs string) []string { return routes(t, programs, released) }},
+		} {
+			t.Run(c.kind, func(t *testing.T) {
+				old := c.list(t, released)
+				if !slices.Contains(old, c.example) {
+					t.Fatalf("%q is not in %q", c.example, old)
+				}
+				for _, name := range missing(old, c.list(t, current(t))) {
+					t.Errorf("%s is gone", name)
+				}
+			})
+		}
+	})
 }
 
 func missing(old, now []string) []string {
@@ -163,7 +165,7 @@ func npmExports(t *testing.T, programs string) []string {
 
 // routes requests each route of the release, and returns it with its status. The release is built
 // without its two pages; tests/deploy opens them.
-func routes(t *testing.T, programs string) []string {
+func routes(t *testing.T, programs, released string) []string {
 	t.Helper()
 	f := startFleet(t, programs, "{}")
 	defer f.stop(t)
@@ -174,7 +176,7 @@ func routes(t *testing.T, programs string) []string {
 			names = append(names, fmt.Sprint(server, " ", method, " ", path, " ", status))
 		}
 	}
-	for path, methods := range decode(t, released(t)+"/../services/router/httpapi/openapi.json")["paths"].(map[string]any) {
+	for path, methods := range decode(t, released+"/../services/router/httpapi/openapi.json")["paths"].(map[string]any) {
 		for method := range methods.(map[string]any) {
 			try("router", f.http[0], strings.ToUpper(method), path)
 		}
@@ -192,19 +194,21 @@ func routes(t *testing.T, programs string) []string {
 // TestFramesAndSeriesStay compares what a client receives, and then what Prometheus sees.
 func TestFramesAndSeriesStay(t *testing.T) {
 	t.Parallel()
-	old, now := startFleet(t, released(t), withHistory), startFleet(t, current(t), withHistory)
-	if got, want := chat(t, now), chat(t, old); !slices.Equal(got, want) {
-		t.Errorf("frames\n%q, want\n%q", got, want)
-	}
-	want := series(t, old)
-	if len(want) < 50 {
-		t.Fatalf("too few series: %q", want)
-	}
-	var gone []string
-	defer func() { t.Logf("missing: %q", gone) }()
-	process.Eventually(t, 30*time.Second, "all series of the release are exported", func() bool {
-		gone = missing(want, series(t, now))
-		return len(gone) == 0
+	eachRelease(t, func(t *testing.T, released string) {
+		old, now := startFleet(t, released, withHistory), startFleet(t, current(t), withHistory)
+		if got, want := chat(t, now), chat(t, old); !slices.Equal(got, want) {
+			t.Errorf("frames\n%q, want\n%q", got, want)
+		}
+		want := series(t, old)
+		if len(want) < 50 {
+			t.Fatalf("too few series: %q", want)
+		}
+		var gone []string
+		defer func() { t.Logf("missing: %q", gone) }()
+		process.Eventually(t, 30*time.Second, "all series of the release are exported", func() bool {
+			gone = missing(want, series(t, now))
+			return len(gone) == 0
+		})
 	})
 }
 

@@ -15,22 +15,24 @@ import (
 // order. So each service runs with older and newer versions of the other services.
 func TestUpgradeLosesNoMessage(t *testing.T) {
 	t.Parallel()
-	for name, store := range map[string]string{"memory": "memory", "redis": redistest.Start(t).Address()} {
-		t.Run(name, func(t *testing.T) {
-			f := startFleet(t, released(t), withHistory+"history_store: "+store)
-			tr := traffic.Start(t, "--resume", "--edge", strings.Join(f.clients, ","), "--router", strings.Join(f.grpc, ","), "--rate", "200")
-			for _, programs := range []string{current(t), released(t)} {
-				for _, p := range f.processes {
-					p.Replace(programs)
-					p.Restart(t)
-					<-time.After(time.Second) // for messages through this mix of versions
+	eachRelease(t, func(t *testing.T, released string) {
+		for name, store := range map[string]string{"memory": "memory", "redis": redistest.Start(t).Address()} {
+			t.Run(name, func(t *testing.T) {
+				f := startFleet(t, released, withHistory+"history_store: "+store)
+				tr := traffic.Start(t, "--resume", "--edge", strings.Join(f.clients, ","), "--router", strings.Join(f.grpc, ","), "--rate", "200")
+				for _, programs := range []string{current(t), released} {
+					for _, p := range f.processes {
+						p.Replace(programs)
+						p.Restart(t)
+						<-time.After(time.Second) // for messages through this mix of versions
+					}
 				}
-			}
-			r := tr.Finish(t)
-			traffic.MissedNothing(t, r, f.processes...)
-			if r.Lost > 0 || r.Reconnects < 2*len(r.Subscribers) {
-				t.Errorf("%s; %d clients had to reconnect only %d times", r.Summary, len(r.Subscribers), r.Reconnects)
-			}
-		})
-	}
+				r := tr.Finish(t)
+				traffic.MissedNothing(t, r, f.processes...)
+				if r.Lost > 0 || r.Reconnects < 2*len(r.Subscribers) {
+					t.Errorf("%s; %d clients had to reconnect only %d times", r.Summary, len(r.Subscribers), r.Reconnects)
+				}
+			})
+		}
+	})
 }
