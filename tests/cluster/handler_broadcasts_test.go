@@ -53,6 +53,7 @@ func runHandled(t *testing.T, routers int, f func(*fleet)) {
 	t.Helper()
 	run(t, size{edges: 2, routers: routers, seed: 5, more: handled()}, func(c *fleet) {
 		defer c.network.serveHandler(obedient{})()
+		time.Sleep(2 * time.Second) // virtual time: until the routers connect again
 		f(c)
 	})
 }
