@@ -3,7 +3,7 @@ package events
 import (
 	"context"
 	"errors"
-	"fmt"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,12 +12,11 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 )
 
-// caller makes unary calls at one ready router, and changes to the next one after an error. It is
-// not safe for concurrent use.
+// caller makes unary calls at one ready router, and changes to the next one after an error.
 type caller struct {
 	deps    Deps
 	timeout time.Duration
-	turn    int
+	turn    atomic.Int64
 }
 
 // Invoke implements [grpc.ClientConnInterface].
@@ -31,7 +30,8 @@ func (c *caller) Invoke(ctx context.Context, method string, args, reply any, opt
 	if len(ready) == 0 {
 		return errors.New("no router is ready")
 	}
-	router := ready[c.turn%len(ready)]
+	turn := c.turn.Load()
+	router := ready[turn%int64(len(ready))]
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	conn, err := c.deps.Conn(router)
@@ -39,11 +39,23 @@ func (c *caller) Invoke(ctx context.Context, method string, args, reply any, opt
 		err = conn.Invoke(ctx, method, args, reply, opts...)
 	}
 	if err != nil {
-		c.turn++
-		return fmt.Errorf("router %s: %s", router.ID, status.Convert(err).Message())
+		c.turn.CompareAndSwap(turn, turn+1)
+		return routerError{router.ID, status.Convert(err)}
 	}
 	return nil
 }
+
+// routerError is the error of a call at a router.
+type routerError struct {
+	router string
+	status *status.Status
+}
+
+// Error implements error.
+func (e routerError) Error() string { return "router " + e.router + ": " + e.status.Message() }
+
+// GRPCStatus is for [status.FromError].
+func (e routerError) GRPCStatus() *status.Status { return e.status }
 
 // NewStream implements [grpc.ClientConnInterface].
 func (*caller) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {

@@ -12,7 +12,10 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -30,7 +33,6 @@ const (
 	listTimeout  = time.Second
 	sendTimeout  = 12 * time.Second // longer than the timeout of the router, whose error says more
 	lingerTime   = time.Second
-	maxBackoff   = 5 * time.Second
 )
 
 // Deps are the dependencies of a sender.
@@ -122,29 +124,47 @@ func (s *Sender) decide(ctx context.Context) error {
 	return nil
 }
 
-// send makes one request at a time, which keeps the events of each key in order.
+// send begins the requests that are due after each tick and each response.
 func (s *Sender) send(ctx context.Context) error {
-	router := caller{deps: s.deps, timeout: sendTimeout}
-	for backoff := tickInterval; ctx.Err() == nil; {
-		var events []census.Event
-		s.Do(func(c *census.Census, now time.Time) { events = c.Next(now) })
-		if len(events) == 0 {
+	router := &caller{deps: s.deps, timeout: sendTimeout}
+	var inFlight sync.WaitGroup
+	defer inFlight.Wait()
+	for await(ctx, s.ticked) {
+		var requests []census.Request
+		s.Do(func(c *census.Census, now time.Time) { requests = c.Next(now) })
+		if s.stats().Failed == 0 {
 			s.sending.record(ctx, s.deps.Log, nil)
-			await(ctx, s.ticked)
-			continue
 		}
-		await(ctx, time.After(untilStored(events)))
-		_, err := handlerv1.NewEventServiceClient(&router).HandleEvents(ctx, request(events))
-		s.Do(func(c *census.Census, _ time.Time) { c.Sent(events, err == nil) })
-		s.sending.record(ctx, s.deps.Log, err)
-		if err == nil {
-			backoff = tickInterval
-			continue
+		for _, r := range requests {
+			inFlight.Go(func() { s.deliver(ctx, router, r) })
 		}
-		await(ctx, time.After(backoff))
-		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil
+}
+
+// deliver makes one request.
+func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) {
+	await(ctx, time.After(untilStored(r.Events)))
+	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(ctx, request(r.Events))
+	s.Do(func(c *census.Census, now time.Time) { c.Sent(r, resultOf(err), now) })
+	if err != nil {
+		if e := r.Events[0]; len(r.Events) == 1 {
+			err = fmt.Errorf("%s of %.100q: %w", typeOf(e), e.Key.Name, err)
+		}
+		s.sending.record(ctx, s.deps.Log, err)
+	}
+	signal(s.ticked)
+}
+
+func resultOf(err error) census.Result {
+	s := status.Convert(err)
+	result := census.Result{Acknowledged: err == nil, Unavailable: s.Code() != codes.Internal && s.Code() != codes.DeadlineExceeded}
+	for _, detail := range s.Details() {
+		if info, ok := detail.(*errdetails.RetryInfo); ok {
+			result.RetryAfter = info.GetRetryDelay().AsDuration()
+		}
+	}
+	return result
 }
 
 // untilStored returns the time that events still need to reach the edges. If the backend had one

@@ -30,6 +30,10 @@ func DefaultLimits() Limits { return Limits{Keys: 2_000_000, Queued: 100_000, En
 // off still has the event before the last one, which must not count when the edge returns.
 const rememberTime = time.Hour
 
+// maxPending limits the queued events of one key, so that a key whose events fail cannot fill
+// the queue.
+const maxPending = 100
+
 // Census has the users and topics of one instance.
 type Census struct {
 	limits  Limits
@@ -44,6 +48,7 @@ type Census struct {
 // Stats are the metrics of a census.
 type Stats struct {
 	Queued    int
+	Failed    int // keys whose oldest queued event has failed
 	Delivered uint64
 	QueueFull uint64 // visits that began and ended while the queue was full
 	KeysFull  uint64 // reports that were ignored at the limit of keys
@@ -52,7 +57,7 @@ type Stats struct {
 // New returns the census of an instance.
 func New(self ring.Member, limits Limits) *Census {
 	return &Census{
-		limits: limits, fleet: newFleet(self), queue: queue{batch: maxBatch},
+		limits: limits, fleet: newFleet(self), queue: newQueue(),
 		keys: map[occupancy.Key]*entry{}, changed: map[*entry]struct{}{},
 	}
 }
@@ -63,7 +68,7 @@ func (c *Census) Active() bool { return len(c.keys) > 0 || len(c.fleet.keepers) 
 // Stats returns the current metrics.
 func (c *Census) Stats() Stats {
 	s := c.stats
-	s.Queued = c.queue.events
+	s.Queued, s.Failed = c.queue.events, c.queue.failed()
 	return s
 }
 
@@ -213,7 +218,7 @@ func (c *Census) decide(k *entry, present bool, now time.Time) {
 	case !begins && !ends:
 	case k.last == (occupancy.Last{}) && now.Sub(c.fleet.shrunk) < relayTime:
 		return
-	case c.queue.events < c.limits.Queued:
+	case c.queue.events < c.limits.Queued && len(k.pending) < maxPending:
 		k.last = occupancy.Last{Time: max(now.UnixMilli(), k.last.Time+1), Present: begins}
 		c.queue.add(k)
 	case begins && gone:
@@ -259,23 +264,26 @@ func (c *Census) Present(names []string, areTopics bool) (present []string) {
 	return present
 }
 
-// Next returns the events to send. [Census.Sent] must follow before the next call.
-func (c *Census) Next(now time.Time) []Event {
+// Next returns the requests to begin now. [Census.Sent] must follow for each of them.
+func (c *Census) Next(now time.Time) []Request {
 	if c.queue.events == 0 || c.Complete(now) != nil {
 		return nil
 	}
-	return c.queue.next(c.fleet.owns)
+	return c.queue.next(c.fleet.owns, now)
 }
 
-// Sent records whether the backend has acknowledged events.
-func (c *Census) Sent(events []Event, acknowledged bool) {
-	c.queue.resize(len(events), acknowledged)
-	if !acknowledged {
-		return
+// Sent records the result of a request.
+func (c *Census) Sent(r Request, result Result, now time.Time) {
+	c.queue.finish(r, result, now)
+	if result.Acknowledged {
+		c.stats.Delivered += uint64(len(r.Events))
 	}
-	for _, event := range events {
-		c.stats.Delivered++
-		if k := c.keys[event.Key]; k != nil && c.queue.acknowledge(k, event) {
+	for _, event := range r.Events {
+		switch k := c.keys[event.Key]; {
+		case k == nil || len(k.pending) == 0 || k.pending[0] != event: // an event of another owner has replaced it
+		case !result.Acknowledged:
+			c.queue.reject(k, r, now)
+		case c.queue.acknowledge(k):
 			k.last.Delivered = true
 			k.distribute(c.fleet.keepers)
 			c.changed[k] = struct{}{}

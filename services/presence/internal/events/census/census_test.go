@@ -61,7 +61,7 @@ func (w *world) report(e *fakeEdge, present bool, names ...string) {
 	w.Step(e, &meshv1.TrackStep{Step: &meshv1.TrackStep_Occupancies{Occupancies: &all}}, w.now)
 }
 
-// expect lets seconds pass, with one request in each, and compares the events, sorted by name.
+// expect lets seconds pass, with one round of requests in each, and compares the events, sorted by name.
 func (w *world) expect(seconds int, want string) {
 	w.t.Helper()
 	var got []string
@@ -69,11 +69,12 @@ func (w *world) expect(seconds int, want string) {
 		w.now = w.now.Add(time.Second)
 		w.Listed(w.listed, w.now)
 		w.Tick(w.now)
-		events := w.Next(w.now)
-		ok := w.rejects == nil || !slices.ContainsFunc(events, w.rejects)
-		w.Sent(events, ok)
-		for i := 0; ok && i < len(events); i++ {
-			got = append(got, map[bool]string{true: "+", false: "-"}[events[i].Present]+events[i].Key.Name)
+		for _, r := range w.Next(w.now) {
+			ok := w.rejects == nil || !slices.ContainsFunc(r.Events, w.rejects)
+			w.Sent(r, Result{Acknowledged: ok}, w.now)
+			for i := 0; ok && i < len(r.Events); i++ {
+				got = append(got, map[bool]string{true: "+", false: "-"}[r.Events[i].Present]+r.Events[i].Key.Name)
+			}
 		}
 	}
 	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(a[1:], b[1:]) })
@@ -112,7 +113,7 @@ func TestFullQueueKeepsTheStateRight(t *testing.T) {
 		w.report(e, false, fmt.Sprint(i))
 		w.expect(1, "")
 	}
-	if got := w.Stats(); got != (Stats{Queued: 2, QueueFull: 100, KeysFull: 100}) {
+	if got := w.Stats(); got != (Stats{Queued: 2, Failed: 2, QueueFull: 100, KeysFull: 100}) {
 		t.Errorf("got %+v", got)
 	}
 	w.rejects = nil
@@ -130,7 +131,7 @@ func TestRejectedEventBlocksOnlyItsKey(t *testing.T) {
 	w.report(e, false, "a", "b")
 	w.expect(20, "+a -a +c +d")
 	w.rejects = nil
-	w.expect(2, "+b -b")
+	w.expect(6, "+b -b") // the longest pause, and one more request
 }
 
 func TestUsersOfAnEdgeThatReturnsAreOnlineAgain(t *testing.T) {

@@ -20,8 +20,12 @@ type entry struct {
 	ended   *list.Element // in the ended keys of the census, or nil
 
 	// Owned by the queue.
-	pending []Event
-	queued  *list.Element
+	pending  []Event
+	queued   *list.Element // in its lane
+	due      int64         // of the next attempt, in milliseconds since 1970
+	lane     uint8
+	limit    int16 // of the size of its next request; 0 for none
+	failures uint8 // of the oldest event in requests of its own
 }
 
 func entryOf(e *list.Element) *entry {

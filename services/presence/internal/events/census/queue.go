@@ -1,7 +1,10 @@
 package census
 
 import (
+	"cmp"
 	"container/list"
+	"slices"
+	"time"
 
 	"github.com/skein-mesh/skein/internal/occupancy"
 )
@@ -10,6 +13,24 @@ import (
 const (
 	maxBatch      = 250
 	maxBatchNames = 8 << 10 // bytes
+	minFreshBatch = 16      // failures do not shrink the requests of the first lane below this
+)
+
+// Limits of the requests in flight.
+const (
+	slowTime    = time.Second // after which a request no longer delays the next one of its lane
+	maxRequests = 4           // of one lane
+)
+
+// Pauses after failures.
+const (
+	shortPause    = 200 * time.Millisecond
+	outagePause   = time.Second
+	maxKeyPause   = 5 * time.Second
+	maxRetryAfter = 5 * time.Minute
+	quickFailures = 16 // in a row without a pause, which is enough to find a few failing events
+	quickOutages  = 4  // the same if the backend seems to be down
+	hopefulTries  = 5  // failures of a single event during which it precedes those that failed more often
 )
 
 // Event is a change of a user or a topic.
@@ -19,12 +40,51 @@ type Event struct {
 	Present bool
 }
 
-// queue has the events that the backend has not acknowledged. Keys take turns, and batches shrink
-// after a failure. So an event that the backend cannot process blocks only its own key.
+// Request is a batch of events for the backend.
+type Request struct {
+	Events []Event
+
+	lane  int
+	began time.Time
+}
+
+// Result is the response to a request.
+type Result struct {
+	Acknowledged bool
+	Unavailable  bool          // the failure is typical for a backend that is down or overloaded
+	RetryAfter   time.Duration // the pause that the backend has requested
+}
+
+// The lanes of a queue.
+const (
+	fresh   = iota // the event has not failed
+	suspect        // it was in a request that failed
+	failing        // it has failed in a request of its own
+	lanes
+)
+
+// lane has keys that are sent together.
+type lane struct {
+	keys     list.List   // of *entry with pending events
+	batch    int         // maximum number of events in the next request
+	resumes  time.Time   // end of the pause after a failure
+	requests []time.Time // when those in flight began, the oldest first
+}
+
+// queue has the events that the backend has not acknowledged. A failed request does not show which
+// event caused it. So its keys move to the next lane, whose requests shrink until they have found
+// that event. Each lane has its own requests and pauses, so an event that the backend cannot process
+// blocks only its own key. A key is in one request at a time, which keeps its events in order.
 type queue struct {
-	keys   list.List // of *entry with pending events
-	events int
-	batch  int // maximum number of events in the next request
+	lanes   [lanes]lane
+	sending map[occupancy.Key]struct{}
+	events  int
+	streak  int  // failures since the last acknowledgement, outside the last lane
+	slow    bool // the last acknowledgement was slow, so concurrent requests would only add load
+}
+
+func newQueue() queue {
+	return queue{lanes: [lanes]lane{fresh: {batch: maxBatch}, suspect: {batch: 1}, failing: {batch: 1}}, sending: map[occupancy.Key]struct{}{}}
 }
 
 // add queues the last event of a key.
@@ -32,49 +92,127 @@ func (q *queue) add(k *entry) {
 	k.pending = append(k.pending, Event{k.key, k.last.Time, k.last.Present})
 	q.events++
 	if k.queued == nil {
-		k.queued = q.keys.PushBack(k)
+		q.move(k, fresh)
 	}
+}
+
+// move puts a key at the end of a lane.
+func (q *queue) move(k *entry, to uint8) {
+	if k.queued != nil {
+		q.lanes[k.lane].keys.Remove(k.queued)
+	}
+	if to == fresh {
+		k.failures, k.due, k.limit = 0, 0, 0
+	}
+	k.lane, k.queued = to, q.lanes[to].keys.PushBack(k)
 }
 
 // remove removes all events of a key.
 func (q *queue) remove(k *entry) {
 	if k.queued != nil {
-		q.keys.Remove(k.queued)
+		q.lanes[k.lane].keys.Remove(k.queued)
 		q.events -= len(k.pending)
 		k.pending, k.queued = nil, nil
 	}
 }
 
-// next returns the oldest event of each key whose turn it is.
-func (q *queue) next(owned func(occupancy.Key) bool) (events []Event) {
-	for n, size := min(q.batch, q.keys.Len()), 0; n > 0 && size < maxBatchNames; n-- {
-		k := entryOf(q.keys.Front())
-		q.keys.MoveToBack(k.queued)
-		if owned(k.key) {
+// failed returns the number of keys whose oldest event has failed.
+func (q *queue) failed() int { return q.lanes[suspect].keys.Len() + q.lanes[failing].keys.Len() }
+
+// next begins a request for each lane that is due.
+func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []Request) {
+	for i := range q.lanes {
+		l := &q.lanes[i]
+		n := len(l.requests)
+		if now.Before(l.resumes) || n > 0 && (q.slow || n >= maxRequests || now.Sub(l.requests[n-1]) < slowTime) {
+			continue
+		}
+		if events := q.take(l, owned, now); len(events) > 0 {
+			l.requests = append(l.requests, now)
+			requests = append(requests, Request{events, i, now})
+		}
+	}
+	return requests
+}
+
+// take returns the oldest event of each key whose turn it is.
+func (q *queue) take(l *lane, owned func(occupancy.Key) bool, now time.Time) (events []Event) {
+	for e, size, limit := l.keys.Front(), 0, l.batch; e != nil && len(events) < limit && size < maxBatchNames; e = e.Next() {
+		k := entryOf(e)
+		if _, busy := q.sending[k.key]; busy || k.due > now.UnixMilli() || !owned(k.key) {
+			continue
+		}
+		if limit = min(limit, cmp.Or(int(k.limit), limit)); len(events) < limit {
+			q.sending[k.key] = struct{}{}
 			events, size = append(events, k.pending[0]), size+len(k.key.Name)
 		}
 	}
 	return events
 }
 
-func (q *queue) resize(sent int, acknowledged bool) {
-	if acknowledged {
-		q.batch = min(2*q.batch, maxBatch)
-	} else {
-		q.batch = max(sent/2, 1)
+// finish ends a request, and sets the size and the time of the next ones.
+func (q *queue) finish(r Request, result Result, now time.Time) {
+	l := &q.lanes[r.lane]
+	i := slices.Index(l.requests, r.began)
+	l.requests = slices.Delete(l.requests, i, i+1)
+	for _, event := range r.Events {
+		delete(q.sending, event.Key)
+	}
+	if result.Acknowledged {
+		l.batch, q.streak, q.slow = min(2*l.batch, maxBatch), 0, now.Sub(r.began) >= slowTime
+		return
+	}
+	if l.batch = max(len(r.Events)/4, 1); r.lane == fresh {
+		l.batch = max(len(r.Events)/2, minFreshBatch)
+	}
+	if next := &q.lanes[suspect]; next.keys.Len() == 0 {
+		next.batch = max(len(r.Events)/4, 1)
+	}
+	if r.lane != failing {
+		q.streak++
+	}
+	switch {
+	case result.Unavailable && (r.lane == failing || q.streak > quickOutages):
+		l.pause(now.Add(outagePause))
+	case r.lane == failing || q.streak > quickFailures:
+		l.pause(now.Add(shortPause))
+	}
+	for i := range q.lanes {
+		q.lanes[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
 	}
 }
 
-// acknowledge removes an event, and reports whether it was the last one of its key.
-func (q *queue) acknowledge(k *entry, event Event) (last bool) {
+func (l *lane) pause(until time.Time) {
+	if until.After(l.resumes) {
+		l.resumes = until
+	}
+}
+
+// reject moves a key after a request with its event has failed.
+func (q *queue) reject(k *entry, r Request, now time.Time) {
+	if k.limit = 0; len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
+		k.limit = int16(max(len(r.Events)/16, 1)) //nolint:gosec // less than maxBatch
+	}
 	switch {
-	case len(k.pending) == 0 || k.pending[0] != event: // an event of another owner has replaced it
-		return false
-	case len(k.pending) == 1:
+	case len(r.Events) == 1:
+		q.move(k, failing)
+		k.due = now.Add(min(shortPause<<k.failures, maxKeyPause)).UnixMilli()
+		if k.failures = min(k.failures+1, hopefulTries); k.failures < hopefulTries {
+			q.lanes[failing].keys.MoveToFront(k.queued)
+		}
+	case k.lane == fresh:
+		q.move(k, suspect)
+	}
+}
+
+// acknowledge removes the oldest event of a key, and reports whether it was the last one.
+func (q *queue) acknowledge(k *entry) (last bool) {
+	if len(k.pending) == 1 {
 		q.remove(k)
 		return true
 	}
 	k.pending = k.pending[1:]
 	q.events--
+	q.move(k, fresh)
 	return false
 }
