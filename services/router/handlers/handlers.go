@@ -269,6 +269,9 @@ func forward[Req, Resp any](
 	outcome := outcomeOf(ctx, err)
 	done(outcome)
 	r.backend.health.called(ctx, outcome, err)
+	if (outcome == crashed || outcome == invalidResponse) && handle.reject != nil { // no client waits for the other methods
+		r.backend.health.crashed(err)
+	}
 	if err != nil {
 		return nil, outcome.explain(r.backend.target, err)
 	}

@@ -63,14 +63,18 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 	case cancelled, unconfigured:
 		return
 	}
-	if o == crashed || o == invalidResponse {
-		if time.Since(h.crashedAt) >= crashTime {
-			h.crashes = 0
-		}
-		h.crashes++
-		h.crashedAt, h.crash = time.Now(), h.problem
-	}
 	h.update(ctx)
+}
+
+// crashed records an error or an invalid response that a client noticed.
+func (h *backendHealth) crashed(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.crashedAt) >= crashTime {
+		h.crashes = 0
+	}
+	h.crashes++
+	h.crashedAt, h.crash = time.Now(), reasonOf(err)
 }
 
 // checked records the result of a health check.
