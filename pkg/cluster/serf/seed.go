@@ -45,17 +45,17 @@ type seed struct {
 
 // contact is the result of an attempt to join a seed.
 type contact struct {
-	complete bool      // false before the first result
-	reached  bool      // an address leads to a member, which may be this one
-	indirect bool      // such an address is not the one that the member advertises
-	missing  bool      // an address leads to no member
-	silent   bool      // and it is unknown whether a process runs there
-	next     time.Time // when the attempt in progress began; zero if there is none
+	complete     bool      // false before the first result
+	reached      bool      // an address leads to a member, which may be this one
+	indirect     bool      // such an address is not the one that the member advertises
+	missing      bool      // an address leads to no member
+	unresponsive bool      // and it is unknown whether a process runs there
+	next         time.Time // when the attempt in progress began; zero if there is none
 }
 
 // doubtful reports whether the seed may have members that this one cannot reach.
 func (c contact) doubtful() bool {
-	return !c.complete || c.silent || !c.next.IsZero() && time.Since(c.next) > joinMissing
+	return !c.complete || c.unresponsive || !c.next.IsZero() && time.Since(c.next) > joinMissing
 }
 
 func (d *seed) run(ctx context.Context) {
@@ -96,7 +96,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	d.record(func(latest *contact) { latest.next = time.Now() })
 	addresses, err := d.resolve(ctx)
 	var dns *net.DNSError
-	c = contact{complete: true, missing: len(addresses) == 0, silent: errors.As(err, &dns) && dns.IsTimeout}
+	c = contact{complete: true, missing: len(addresses) == 0, unresponsive: errors.As(err, &dns) && dns.IsTimeout}
 	errs := make([]error, len(addresses))
 	var joins sync.WaitGroup
 	for i, address := range addresses {
@@ -111,7 +111,7 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 		c.reached = c.reached || err == nil
 		c.indirect = c.indirect || err == nil && !slices.Contains(known, addresses[i])
 		c.missing = c.missing || err != nil
-		c.silent = c.silent || err != nil && !vacant(err)
+		c.unresponsive = c.unresponsive || err != nil && !vacant(err)
 	}
 	d.record(func(latest *contact) { *latest = c })
 	return c

@@ -121,7 +121,7 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 			return r.handle(callCtx, m)
 		},
 	}.Client(ctx, meshv1.NewMeshServiceClient(conn).Attach)
-	p.silent = errors.Is(err, pump.ErrUnresponsive) || status.Code(err) == codes.DeadlineExceeded
+	p.unresponsive = errors.Is(err, pump.ErrUnresponsive) || status.Code(err) == codes.DeadlineExceeded
 	l.uplink.core.detached(p, &r.fx)
 	l.uplink.apply(&r.fx, l.local)
 	over()

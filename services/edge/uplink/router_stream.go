@@ -23,8 +23,8 @@ type routerStream struct {
 	received atomic.Uint64      // number of the last delivery
 
 	// Owned by the stream's sender until the stream ended, then by the core.
-	sent   atomic.Uint64 // seq of the last publish that was passed to gRPC
-	silent bool          // the stream has timed out
+	sent         atomic.Uint64 // seq of the last publish that was passed to gRPC
+	unresponsive bool          // the stream has timed out
 
 	// Guarded by the core's mu.
 	id          string // of the router, "" before its hello

@@ -47,7 +47,7 @@ func (c *core) interruptTenure(p *routerStream, fx *effects) {
 		return
 	}
 	separated := slices.ContainsFunc(c.adopted.ring.Members(), func(m ring.Member) bool { return m.ID != p.id && !p.view.ring.Has(m.ID) })
-	p.inbox.ring, p.inbox.outlived = p.view.ring, p.silent || separated
+	p.inbox.ring, p.inbox.outlived = p.view.ring, p.unresponsive || separated
 	if c.inboxes[p.id] != p.inbox {
 		c.endTenure(p.id, p.inbox, fx)
 	}

@@ -96,7 +96,7 @@ type edgeStream struct {
 // ended.
 func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error {
 	x := p.server.exchange
-	x.Heard()
+	x.Received()
 	if p.edge == nil {
 		if err := p.attach(ctx, m.GetHello()); err != nil {
 			return err

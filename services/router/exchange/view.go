@@ -17,14 +17,14 @@ func (x *Exchange) SetMembers(members []*meshv1.Member) {
 		}
 		x.rejoin()
 	}
-	if x.members.Stranger() && x.isolation.WasCut() { // no router may be left that can report what this one has missed
+	if x.members.FoundUnknown() && x.isolation.WasCut() { // no router may be left that can report what this one has missed
 		x.endLogs()
 	}
 }
 
-// Heard reports that a message of an edge or a router has arrived. A router that hears nothing
+// Received reports that a message of an edge or a router has arrived. A router that receives nothing
 // stops ordering messages before its streams time out.
-func (x *Exchange) Heard() { x.isolation.Heard(x.opts.Now()) }
+func (x *Exchange) Received() { x.isolation.Received(x.opts.Now()) }
 
 // Isolated reports whether this router refuses publishes, because it has lost all edges and at least
 // half of the routers.

@@ -68,7 +68,7 @@ type accepted struct {
 // handle processes one batch. The receiver may call it once more after the stream has
 // ended.
 func (a *accepted) handle(m *meshv1.PeerRequest) error {
-	a.exchange.Heard()
+	a.exchange.Received()
 	if a.in == nil {
 		if err := a.accept(m.GetHello()); err != nil {
 			return err

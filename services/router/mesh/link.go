@@ -64,7 +64,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 		Cut:       cutRequest,
 		Heartbeat: func() *meshv1.PeerRequest { return &meshv1.PeerRequest{Heartbeat: true} },
 		Handle: func(m *meshv1.PeerResponse) error {
-			x.Heard()
+			x.Received()
 			if !up {
 				if err := l.check(m.GetHello()); err != nil {
 					return err

@@ -27,8 +27,8 @@ const (
 //   - The fleet had edges, and now neither this router nor one of its peers has any.
 //   - At least half of the routers are out of reach, and have not left as planned.
 type Isolation struct {
-	members *Members
-	heard   atomic.Int64 // when the last message arrived, in nanoseconds since 1970; 0 before the first
+	members  *Members
+	received atomic.Int64 // when the last message arrived, in nanoseconds since 1970; 0 before the first
 
 	hadEdges bool      // when this router last reached all other routers, or since then
 	cut      time.Time // when it was last without edges in this isolation; zero if there is none
@@ -39,18 +39,18 @@ type Isolation struct {
 // NewIsolation returns the state of a router that is not cut off.
 func NewIsolation(m *Members) *Isolation { return &Isolation{members: m} }
 
-// Heard records a message of an edge or a router. It needs no lock.
-func (i *Isolation) Heard(now time.Time) { i.heard.Store(now.UnixNano()) }
+// Received records a message of an edge or a router. It needs no lock.
+func (i *Isolation) Received(now time.Time) { i.received.Store(now.UnixNano()) }
 
 // Update reports whether this router must order nothing. connected reports whether it has the stream
 // of an edge, and prepared whether it has all edges of its peers.
 func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bool) {
 	m := i.members
 	reached, missing, edges := 1, len(m.lost), connected
-	silent := i.heard.Load() != 0 && now.Sub(time.Unix(0, i.heard.Load())) >= silenceTime
+	unresponsive := i.received.Load() != 0 && now.Sub(time.Unix(0, i.received.Load())) >= silenceTime
 	for id, state := range m.Others() {
 		switch p := m.peers[id]; {
-		case p.Link != nil && p.Edges != nil && !silent:
+		case p.Link != nil && p.Edges != nil && !unresponsive:
 			reached, edges = reached+1, edges || len(p.Edges) > 0
 		case state == meshv1.State_STATE_READY:
 			missing++
@@ -62,7 +62,7 @@ func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bo
 	switch i.began = (time.Time{}); {
 	case minority && !edges:
 		i.began, i.cut, i.wasCut = began, now, true
-	case minority && silent: // the streams may still continue
+	case minority && unresponsive: // the streams may still continue
 		return true
 	case reached > 1 && missing == 0 && prepared, now.Sub(i.cut) >= GatherTime:
 		i.cut = time.Time{}

@@ -39,10 +39,10 @@ type Members struct {
 	self     meshv1.State
 	replaced bool // gossip listed another process with the id of this router last
 
-	lost     map[string]uint64 // incarnations of the ready routers that gossip has dropped and no other has replaced
-	lostAt   time.Time         // when it last dropped one
-	yielded  time.Time         // from when no such router orders messages
-	stranger bool              // see Stranger
+	lost    map[string]uint64 // incarnations of the ready routers that gossip has dropped and no other has replaced
+	lostAt  time.Time         // when it last dropped one
+	yielded time.Time         // from when no such router orders messages
+	unknown bool              // see FoundUnknown
 
 	suspects map[string]bool // may include this router
 	rejoins  time.Time       // when this router became one
@@ -80,7 +80,7 @@ func (m *Members) Set(all []*meshv1.Member) (returned bool) {
 
 // noteReturns forgets a lost router for each one that has become ready.
 func (m *Members) noteReturns(before map[string]*meshv1.Member) {
-	m.stranger = false
+	m.unknown = false
 	replacements := 0
 	for id, state := range m.Others() {
 		incarnation := m.routers[id].GetIncarnation()
@@ -89,7 +89,7 @@ func (m *Members) noteReturns(before map[string]*meshv1.Member) {
 			continue
 		}
 		lost, returns := m.lost[id]
-		m.stranger = m.stranger || !known && lost != incarnation
+		m.unknown = m.unknown || !known && lost != incarnation
 		if delete(m.lost, id); !returns && before[id].GetState() != state {
 			replacements++
 		}
@@ -114,8 +114,8 @@ func (m *Members) noteLosses(before map[string]*meshv1.Member, now time.Time) {
 	}
 }
 
-// Stranger reports whether the last call of Set added a ready router that this one has not seen joining.
-func (m *Members) Stranger() bool { return m.stranger }
+// FoundUnknown reports whether the last call of Set added a ready router that this one has not seen joining.
+func (m *Members) FoundUnknown() bool { return m.unknown }
 
 // LostAt returns when gossip last dropped a router that had not left, or the zero time.
 func (m *Members) LostAt() time.Time { return m.lostAt }
