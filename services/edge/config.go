@@ -68,6 +68,7 @@ type Sockets struct {
 	admit.RefusalThrottle
 	HandlerCalls     int           `conf:"handler-calls" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
 	HandlerWaitBytes conf.Size     `conf:"handler-wait-bytes" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
+	ReplayBytes      conf.Size     `conf:"replay-bytes" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, the edge reads them again when the client has room. 0 uses the default"`
 	TokenGrace       time.Duration `conf:"token-grace" usage:"time for a client to push a new token after its token expired; then its channels are closed"`
 	PresenceInterval time.Duration `conf:"presence-interval" usage:"minimum time between two presence_diff events of a topic; raise it to send fewer messages in busy topics"`
 	token.Config
@@ -127,6 +128,7 @@ func Default() Config {
 			Writer:           string(socket.AutoWriter),
 			HandlerCalls:     callout.DefaultCalls,
 			HandlerWaitBytes: callout.DefaultWaitBytes,
+			ReplayBytes:      session.DefaultReplayBytes,
 			TokenGrace:       sessions.Grace,
 			PresenceInterval: presence.Default("", 0).Interval,
 			Config:           token.Default(),

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -33,6 +34,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/replay"
 	"github.com/skein-mesh/skein/services/edge/report"
+	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/uplink"
 )
@@ -77,6 +79,7 @@ type Edge struct {
 	seeds       *seeds.Watcher
 	hub         *hub.Hub
 	histories   *replay.Reader
+	memory      *session.Budget // of all sessions
 	uplink      *uplink.Uplink
 	callout     *callout.Callout
 	tokens      *token.Verifier
@@ -104,6 +107,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(),
 		addresses: socket.NewAddresses(cfg.SocketsPerIP), refusals: admit.NewRefusals(cfg.RefusalThrottle),
 		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{},
+		memory: session.NewBudget(cmp.Or(int(cfg.ReplayBytes), session.DefaultReplayBytes)),
 	}
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,

@@ -69,6 +69,10 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: e.presence.Occupants(), Tracer: traces{tel.Tracer}, Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
+		Budget: e.memory,
+		Dropped: func(user string, messages int, why error) {
+			e.rejected.Add(context.Background(), "closed socket: "+why.Error(), "messages dropped", "mount", m.Path, "user", user, "messages", messages) //nolint:forbidigo // the socket has closed
+		},
 		Rejected: func(topic, user, reason string) {
 			e.rejected.Add(context.Background(), reason, "join refused", "mount", m.Path, "topic", topic, "user", user) //nolint:forbidigo // the join's context is that of its socket
 		},

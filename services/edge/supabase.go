@@ -35,7 +35,7 @@ func (e *Edge) supabasePages(pages *http.ServeMux, names *namespace.Set) error {
 	served := map[string]bool{} // /app and /app/socket have the same path
 	for _, p := range e.mounts {
 		deps := p.sessions.Deps
-		deps.Mount, deps.Presence, deps.Occupants = supabase.Path(p.Path), supabase.Unlisted{}, nil
+		deps.Mount, deps.Occupants = supabase.Path(p.Path), nil
 		if served[deps.Mount] || strings.Contains(p.Path, ":") {
 			continue
 		}

@@ -21,7 +21,11 @@ var layers = []struct {
 	// The packages of an edge import only those that they pass a broadcast to.
 	{"services/edge/hub/", []string{"pkg/channel/", "pkg/metrics/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/handshake/", []string{"pkg/phx/"}},
-	{"services/edge/session/", []string{"services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
+	{"services/edge/internal/rights/", []string{"pkg/grant/", "pkg/namespace/", "pkg/phx/"}},
+	{"services/edge/internal/listing/", []string{"services/edge/internal/rights/", "pkg/namespace/", "pkg/phx/"}},
+	{"services/edge/internal/gate/", []string{"pkg/channel/", "pkg/wsframe/"}},
+	{"services/edge/internal/protocol/", []string{"services/edge/internal/gate/", "services/edge/internal/listing/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
+	{"services/edge/session/", []string{"services/edge/internal/", "services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/socket/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
@@ -111,6 +115,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
 	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/listing/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/peers/", "services/router/internal/publish/",
 	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/",

@@ -101,6 +101,7 @@ func (m *Message) encode(f Format) variant {
 // and returns their number. It never blocks, because a socket with a slow client closes
 // itself.
 func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
+	defer h.later.run()
 	if b.Position.Epoch != 0 && b.Event == "" {
 		return h.deliverInOrder(b)
 	}
@@ -144,10 +145,9 @@ func (h *Hub) send(t *topic, b channel.Broadcast) int {
 	return n
 }
 
-// excludes reports whether b is not for a subscriber of this edge. A subscriber that knows
-// more about its client than the connection decides itself.
+// excludes reports whether b is not for a subscriber of this edge.
 func excludes(b *channel.Broadcast, s Subscriber, edge string) bool {
-	if client, ok := s.(interface{ Excludes(*channel.Broadcast) bool }); ok {
+	if client, ok := s.(Excluder); ok {
 		return client.Excludes(b)
 	}
 	return b.Except.Edge == edge && b.Except.ID == s.subscription().Connection

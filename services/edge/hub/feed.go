@@ -47,7 +47,7 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 // may have read an earlier one.
 func (t *topic) beginAt(at channel.Position) {
 	for _, s := range t.members {
-		if client, ok := s.(interface{ Reached(channel.Position) }); ok && s.subscription().Resumes {
+		if client, ok := s.(Follower); ok && s.subscription().Resumes {
 			client.Reached(at)
 		}
 	}
@@ -66,6 +66,7 @@ func (f *feed) readMissing() {
 }
 
 func (f *feed) handlePage(p *Page, err error) {
+	defer f.hub.later.run()
 	f.shard.mu.Lock()
 	defer f.shard.mu.Unlock()
 	if f.shard.topics[f.topic.name] != f.topic {
@@ -111,6 +112,7 @@ func (f *feed) Lost(missed bool) {
 		t.remove(s)
 		f.hub.counts.members.Add(-1)
 		time.AfterFunc(after, func() {
+			defer f.hub.later.run()
 			f.shard.mu.Lock()
 			defer f.shard.mu.Unlock()
 			s.Failed()

@@ -37,7 +37,8 @@ type Interest interface {
 // Subscriber is one channel of one socket. It must embed a [Subscription].
 //
 // Its methods can be called by any goroutine. Deliver and Failed are called while a lock
-// of the hub is held: they may only add frames to an outbox, and must not call the hub.
+// of the hub is held: they may only add frames to an outbox, and must not call the hub,
+// except for [Hub.Later].
 type Subscriber interface {
 	// Subscribed is the result of [Hub.Join]. It is called once, without a lock. If err
 	// is nil, Deliver receives every broadcast of the topic from now on, and may have
@@ -54,6 +55,18 @@ type Subscriber interface {
 	Excluded(at channel.Position)
 
 	subscription() *Subscription
+}
+
+// Excluder is a [Subscriber] that knows more about its client than the connection.
+type Excluder interface {
+	// Excludes reports whether b is not for this subscriber. It is called like Deliver.
+	Excludes(b *channel.Broadcast) bool
+}
+
+// Follower is a [Subscriber] that has read the history of its topic.
+type Follower interface {
+	// Reached reports the position after which the deliveries begin. It is called like Excluded.
+	Reached(at channel.Position)
 }
 
 // Subscription is the state of a subscriber in its topic.
@@ -80,6 +93,7 @@ type Hub struct {
 	startTime time.Time
 	shards    [shardCount]shard
 	counts    counts
+	later     later
 }
 
 type shard struct {
@@ -250,6 +264,7 @@ func (h *Hub) confirm(name string, err error) []Subscriber {
 func (h *Hub) Fail(match func(topic string) bool) {
 	for i := range h.shards {
 		h.failShard(&h.shards[i], match)
+		h.later.run()
 	}
 }
 

@@ -14,7 +14,7 @@ type Histories interface {
 	// Read reads the broadcasts after a position. With the zero value, it reads only the
 	// position of the latest broadcast.
 	Read(topic string, after channel.Position, done func(*Page, error))
-	// ReadLatest reads the last n broadcasts.
+	// ReadLatest reads the last n broadcasts. If they are large, the page has only the first of them.
 	ReadLatest(topic string, n int, done func(*Page, error))
 }
 

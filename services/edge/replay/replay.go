@@ -19,6 +19,8 @@ const (
 	Timeout = 9 * time.Second
 	// maxPage is the maximum size of the payloads of a page, in bytes.
 	maxPage = 4 << 20
+	// maxGrowing is the number of pages that may consist of several responses at the same time.
+	maxGrowing = 4
 )
 
 // Source reads a part of a history at a router.
@@ -36,6 +38,7 @@ type Reader struct {
 
 	mu      sync.Mutex // guards the fields below
 	batches map[key]*batch
+	growing int // calls that have a part of their page
 }
 
 // New returns a reader. decode converts the broadcasts of routers.
@@ -90,22 +93,25 @@ func (r *Reader) begin(k key, reads []read) {
 	for _, one := range reads {
 		after = min(after, one.after)
 	}
-	c := &call{reader: r, key: k, reads: reads, began: time.Now(), page: &hub.Page{}}
+	c := &call{reader: r, key: k, reads: reads, began: time.Now(), page: &hub.Page{}, epoch: k.epoch, latest: k.latest}
 	c.next(after)
 }
 
 // call reads one page, which can need several requests.
 type call struct {
-	reader *Reader
-	key    key
-	reads  []read
-	began  time.Time
-	page   *hub.Page
-	bytes  int
+	reader  *Reader
+	key     key
+	reads   []read
+	began   time.Time
+	page    *hub.Page
+	bytes   int
+	epoch   uint64 // of the next request
+	latest  int    // of the next request
+	growing bool
 }
 
 func (c *call) next(after uint64) {
-	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.key.epoch, Offset: after, Latest: uint32(c.key.latest)} //nolint:gosec // a small number
+	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: after, Latest: uint32(c.latest)} //nolint:gosec // a small number
 	c.reader.source.ReadHistory(req, func(resp *meshv1.ReadHistoryResponse, err error) { c.handle(after, resp, err) })
 }
 
@@ -133,19 +139,39 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 		c.page.Broadcasts = append(c.page.Broadcasts, d)
 		c.bytes += len(d.Payload)
 	}
-	if n := len(c.page.Broadcasts); n > 0 && c.key.latest == 0 && c.bytes < maxPage {
-		if end := c.page.Broadcasts[n-1].Position; end != last {
-			c.next(end.Offset)
-			return
-		}
+	switch n := len(c.page.Broadcasts); {
+	case n == 0:
+	case n < c.latest && c.page.Broadcasts[0].Position.Offset > 1: // the size of a response may have cut off the older ones
+		after := last.Offset - min(last.Offset, uint64(c.latest)) //nolint:gosec // positive
+		c.page, c.bytes, c.epoch, c.latest = &hub.Page{}, 0, last.Epoch, 0
+		c.next(after)
+		return
+	case c.page.Broadcasts[n-1].Position != last && c.bytes < maxPage && c.mayGrow():
+		c.next(c.page.Broadcasts[n-1].Position.Offset)
+		return
 	}
 	c.end(nil)
+}
+
+// mayGrow reports whether the call may keep its page while it waits for more.
+func (c *call) mayGrow() bool {
+	r := c.reader
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !c.growing && r.growing < maxGrowing {
+		c.growing = true
+		r.growing++
+	}
+	return c.growing
 }
 
 // end passes the page to all reads, and begins the next call.
 func (c *call) end(err error) {
 	r := c.reader
 	r.mu.Lock()
+	if c.growing {
+		r.growing--
+	}
 	waiting := r.batches[c.key].waiting
 	if len(waiting) > 0 {
 		r.batches[c.key] = &batch{}

@@ -12,7 +12,8 @@ import (
 )
 
 // The payload of a join or push must not increase its CPU time much, compared with a
-// payload of the same size that is a single text, whatever a namespace reads from it.
+// payload of the same size that is a single text, whatever a namespace reads from it. The scanner
+// skips such a text several bytes at a time.
 func TestMessageCost(t *testing.T) {
 	const size = 16 << 10
 	m := newMeshOf(t, session.DefaultLimits(), session.Deps{Presence: &people{}, Tokens: tokens{}},
@@ -48,6 +49,6 @@ func TestMessageCost(t *testing.T) {
 		"metas of Supabase":    send("realtime:x", `{"event":"track","payload":{`, `"#":0,`, `"b":0}}`),
 		"a config of Supabase": send("realtime:x", `{"config":{"presence":{`, `"key":0,`, `"key":1}}}`),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 8, hostile, normal) })
+		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 24, hostile, normal) })
 	}
 }

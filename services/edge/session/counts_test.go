@@ -37,7 +37,7 @@ func TestCounts(t *testing.T) {
 		"channel_failed":                func(m *mesh, _ *client) { m.hub.Fail(func(topic string) bool { return topic == "open" }) },
 		"disconnected":                  func(_ *mesh, c *client) { c.session.Disconnect("", "open", "") },
 		"token_refreshed":               func(_ *mesh, c *client) { c.text(push("gate", "skein:token", `{"token":"{}"}`)) },
-		"token_refreshed token_expired": func(_ *mesh, c *client) { c.text(push("gate", "skein:token", `{"token":"{'topics':['room:*']}"}`)) },
+		"token_refreshed token_expired": func(_ *mesh, c *client) { c.text(push("gate", "skein:token", `{"token":"{'topics':['gate']}"}`)) },
 		"token_not_refreshed":           func(_ *mesh, c *client) { c.text(push("gate", "skein:token", `{}`)) },
 		"malformed":                     func(_ *mesh, c *client) { c.text(`nonsense`) },
 		"join_failed": func(m *mesh, c *client) {

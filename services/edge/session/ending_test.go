@@ -70,8 +70,8 @@ func TestHandlerOfPushesReceivesTheEnd(t *testing.T) {
 	}
 }
 
-// If a channel ends during a call of its handler, the leave event follows the response,
-// and the response's broadcasts to other topics are published.
+// If a socket closes during a call of its handler, the later pushes and then the leave event
+// follow the response.
 func TestEndDuringAHandlerCall(t *testing.T) {
 	m, b := handled(t, session.DefaultLimits())
 	a, other := m.client(1), m.client(2)
@@ -85,7 +85,7 @@ func TestEndDuringAHandlerCall(t *testing.T) {
 		t.Errorf("told %q while it is asked", got)
 	}
 	m.settle(other)
-	other.got(t, `[null,null,"room:lobby","shout",{"m":1}]`)
+	other.got(t, `[null,null,"room:lobby","shout",{"m":1}]`, `[null,null,"room:lobby","shout",{"m":2}]`)
 	if got := b.ended(); !slices.Equal(got, []string{"room:lobby 1 1"}) {
 		t.Errorf("told %q", got)
 	}
@@ -212,9 +212,8 @@ func TestDisconnectPaused(t *testing.T) {
 	if _, n := a.session.Disconnect("", "t", ""); n != 1 {
 		t.Errorf("%d channels ended", n)
 	}
-	a.got(t)
 	m.settle(a)
-	a.got(t, `[null,null,"t","hello",{}]`, ok("1", "2", "t"), ok("5", "5", "t"), `["1","1","t","phx_close",{}]`,
+	a.got(t, `["1","1","t","phx_close",{}]`, ok("5", "5", "t"),
 		`["5","5","t","phx_close",{}]`, `[null,"6","t","phx_reply",{"response":{"reason":"unmatched topic"},"status":"error"}]`)
 	if n := m.hub.Stats().Subscribers; n != 0 || a.paused {
 		t.Errorf("%d subscribers left, paused: %v", n, a.paused)

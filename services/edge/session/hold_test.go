@@ -23,7 +23,7 @@ func TestWaitingJoinDelaysOnlyItsTopic(t *testing.T) {
 		call, _ := b.next()
 		call.join(session.JoinResponse{}, nil)
 	}
-	for _, respond := range []func(){m.confirm, handler, l.answer} {
+	for _, respond := range []func(){m.confirm, l.answer, handler} {
 		a.text(`["9","10","plain","e",{}]`)
 		a.pump()
 		p, published := m.nextPublish()

@@ -87,11 +87,12 @@ func TestJoinBehindASlowHandler(t *testing.T) {
 			pass(3 * time.Second)
 			b.serve()
 		}
-		c.got(t, ok("1", "10", "room:lobby"), ok("1", "11", "room:lobby"))
+		refused := func(ref string) string { return refusal("1", ref, "room:lobby", "unavailable") }
+		c.got(t, ok("1", "10", "room:lobby"), ok("1", "11", "room:lobby"), refused("12"), refused("13"), refused("14"))
 		m.settle(c)
 		c.got(t, ok("5", "5", "room:lobby"), `["1","1","room:lobby","phx_close",{}]`)
-		if got := m.counts(t)["unreplied"]; got != 3 {
-			t.Errorf("%d pushes counted as not replied to", got)
+		if got := m.counts(t)["push_failed"]; got != 3 {
+			t.Errorf("%d pushes counted as failed", got)
 		}
 	})
 }

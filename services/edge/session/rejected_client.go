@@ -6,6 +6,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
 const (
@@ -45,7 +46,7 @@ func (r *Rejected) Message(op wsframe.Opcode, data []byte) {
 	}
 	topic, _ := m.Topic.Text()
 	switch event, _ := m.Event.Text(); {
-	case topic == topicPhoenix && event == eventHeartbeat:
+	case topic == protocol.TopicPhoenix && event == protocol.EventHeartbeat:
 		r.reply(r.version.OK(phx.Null, m.Ref, m.Topic))
 	case event == channel.EventLeave:
 		r.reply(r.version.OK(m.JoinRef, m.Ref, m.Topic))

@@ -80,7 +80,7 @@ func TestRejoinAfterExpiry(t *testing.T) {
 	})
 }
 
-// If every client may join, an expired token no longer identifies the user.
+// If every client may join, an expired token identifies the user only during the grace time.
 func TestExpiredTokenIdentifiesNoUser(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := &backend{}
@@ -90,7 +90,7 @@ func TestExpiredTokenIdentifiesNoUser(t *testing.T) {
 		a.text(fmt.Sprintf(`["1","1","t","phx_join",{"token":%q}]`, fmt.Sprintf(`{'sub':'ann','exp':%d}`, time.Now().Add(time.Minute).Unix())))
 		m.settle(a)
 		a.got(t, ok("1", "1", "t"))
-		for _, user := range []string{"ann", ""} {
+		for _, user := range []string{"ann", "ann", ""} {
 			a.text(`["1","2","t","e",{}]`)
 			a.pump()
 			c, _ := b.next()
@@ -170,7 +170,7 @@ func TestTokenOfAnotherUser(t *testing.T) {
 	a := m.clientOf(1, session.Client{Grant: granted(t, `{"sub":"ann"}`)})
 	m.joined(t, a, "room:1")
 	m.joined(t, a, "t")
-	a.text(`["1","2","t","skein:token",{"token":"{'sub':'ann','n':2}"}]`)
+	a.text(`["1","2","t","skein:token",{"token":"{'sub':'ann','iat':2}"}]`)
 	m.settle(a)
 	a.got(t, ok("1", "2", "t"))
 	a.text(`["1","3","t","skein:token",{"token":"{'sub':'bob'}"}]`)

@@ -95,10 +95,13 @@ func TestTopicLost(t *testing.T) {
 
 // A channel can fail while its leave or crash waits for a push.
 func TestTopicLostWhileEnding(t *testing.T) {
-	for name, c := range map[string]struct{ message, want string }{
-		"leave": {`["1","3","t","phx_leave",{}]`, ok("1", "3", "t")},
-		"crash": {`["1","3","t","hello",7]`, `[null,"3","t","phx_reply",{"response":{"reason":"unmatched topic"},"status":"error"}]`},
-		"join":  {`["3","3","t","phx_join",{}]`, ok("3", "3", "t")},
+	for name, c := range map[string]struct {
+		message string
+		want    []string
+	}{
+		"leave": {`["1","3","t","phx_leave",{}]`, []string{ok("1", "3", "t")}},
+		"crash": {`["1","3","t","hello",7]`, nil},
+		"join":  {`["3","3","t","phx_join",{}]`, []string{ok("3", "3", "t"), `[null,null,"t","hello",{}]`}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMesh(t, session.DefaultLimits())
@@ -108,9 +111,8 @@ func TestTopicLostWhileEnding(t *testing.T) {
 			a.text(c.message)
 			a.pump()
 			m.hub.Fail(func(string) bool { return true })
-			a.got(t, `["1","1","t","phx_error",{"reason":"unavailable"}]`)
 			m.settle(a)
-			a.got(t, c.want)
+			a.got(t, append([]string{`["1","1","t","phx_error",{"reason":"unavailable"}]`}, c.want...)...)
 			if a.paused {
 				t.Error("the client is still paused")
 			}

@@ -13,6 +13,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/dialect"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
 // Mesh publishes the pushes of clients.
@@ -40,40 +42,12 @@ type Tracer interface {
 	Begin(within []byte, topic, name string) (context []byte, end func(failed error))
 }
 
-// Names of spans.
-const (
-	spanJoin = "edge join"
-	spanPush = "edge push"
-)
-
-// span is an optional span: the zero value is not recorded.
-type span struct {
-	context []byte
-	end     func(failed error)
-}
-
-// begin starts a span for a join of a topic or a push to it.
-func (s *Session) begin(topic, name string) span {
-	if s.shared.Tracer == nil {
-		return span{}
-	}
-	context, end := s.shared.Tracer.Begin(s.who().trace, topic, name)
-	return span{context, end}
-}
-
-// ends completes the span with the reason of a failure, or nil. It must be called once.
-func (s span) ends(failed error) {
-	if s.end != nil {
-		s.end(failed)
-	}
-}
-
 // Deps are the dependencies of sessions.
 type Deps struct {
 	Hub        *hub.Hub
 	Mesh       Mesh
 	Histories  hub.Histories // may be nil if no namespace has a history
-	Edge       string        // for broadcasts that exclude
+	Edge       string        // id of the edge, for broadcasts that exclude their sender
 	Mount      string        // path of the sockets, an attribute of their metrics; may be empty
 	Namespaces *namespace.Set
 	Backend    Backend         // may be nil if no namespace has a handler
@@ -85,6 +59,10 @@ type Deps struct {
 	// Rejected is called for each rejected join, so that operators can see the reason;
 	// nil for none. It must not keep the topic.
 	Rejected func(topic, user, reason string)
+	// Dropped is called when messages of a closed socket are not handled; nil for none.
+	Dropped func(user string, messages int, why error)
+	// Budget is shared by all mounts of an edge; nil gives this mount its own.
+	Budget *Budget
 
 	Incarnation uint64                   // of the edge
 	OpaqueEdge  string                   // name of the edge in the connection ids that clients receive
@@ -116,10 +94,10 @@ func (d *Deps) validate() error {
 type Shared struct {
 	Deps
 
-	limits    Limits
+	settings  protocol.Settings
 	supabase  bool // a namespace supports Supabase clients
-	startTime time.Time
 	counts    counts
+	finishing finishing
 }
 
 // NewShared returns the common data of the sessions of a mount.
@@ -127,71 +105,33 @@ func NewShared(deps Deps, limits Limits) (*Shared, error) {
 	if err := errors.Join(limits.Validate(), deps.validate()); err != nil {
 		return nil, err
 	}
-	s := &Shared{Deps: deps, limits: limits, startTime: time.Now()}
+	if deps.Budget == nil {
+		deps.Budget = NewBudget(DefaultReplayBytes)
+	}
+	s := &Shared{Deps: deps, settings: protocol.Settings{
+		Namespaces: deps.Namespaces, Dialects: dialect.All(), Limits: protocol.Limits(limits), Start: time.Now(),
+		Tokens: deps.Tokens != nil, Presence: deps.Presence != nil, Traced: deps.Tracer != nil,
+		CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent,
+	}}
 	for _, ns := range deps.Namespaces.All() {
 		s.supabase = s.supabase || ns.Dialect == namespace.DialectSupabase
 	}
 	return s, s.counts.observe(deps.Meter, deps.Mount)
 }
 
-// rejected reports a join that was rejected to operators.
-func (s *Shared) rejected(topic, user, why string) {
-	if s.Rejected != nil {
-		s.Rejected(topic, user, why)
-	}
-}
-
-// outcome is the result of a message or a channel of a client. The set is closed.
-type outcome int
-
-const (
-	joinedOK         outcome = iota // join with reply ok
-	joinFailed                      // join: the mesh did not confirm the topic
-	joinRefused                     // join: rejected by the handler, or ended by a backend during the join
-	joinUnauthorized                // join: not allowed by the token
-	joinUnmatched                   // join: the topic is in no namespace
-	pushed                          // push relayed, or sent to a
-	pushDenied                      // push: not allowed by the namespace or the token
-	pushFailed                      // push: not accepted by the mesh, or without a response from the handler
-	unreplied                       // push whose channel ended before the reply
-	broadcastFailed                 // broadcast of a handler that the mesh did not accept
-	unmatchedTopic                  // message for a topic that is not joined
-	tooManyChannels                 // join above the limit
-	staleRef                        // dropped without a reply: the message is for an earlier channel, or for one that is leaving
-	crashed                         // push that is invalid, or whose handler failed: the channel was closed
-	failed                          // channel ended because the mesh lost its topic
-	stopped                         // channel ended by its handler
-	kicked                          // channel or socket ended by a backend
-	refreshed                       // token replaced by a newer one
-	notRefreshed                    // token that did not replace the earlier one
-	expired                         // channel ended because its token did, or because the new one does not allow it
-	unfit                           // binary broadcast that the client's serializer cannot encode
-	paced                           // pause of a client that sends more than the limit
-	malformed                       // invalid message: the socket was closed
-	outcomes
-)
-
-func (o outcome) String() string {
-	return [outcomes]string{
-		"joined", "join_failed", "join_refused", "join_unauthorized", "join_unmatched", "pushed", "push_denied", "push_failed", "unreplied", "broadcast_failed",
-		"unmatched_topic", "too_many_channels", "stale_join_ref", "channel_crash", "channel_failed", "channel_stopped",
-		"disconnected", "token_refreshed", "token_not_refreshed", "token_expired", "binary_unfit", "rate_limited", "malformed",
-	}[o]
-}
-
 // RejectedJoins yields the number of rejected joins since the start for each reason, as in
 // the metric skein.edge.protocol.
 func (s *Shared) RejectedJoins(yield func(reason string, count uint64) bool) {
-	for _, o := range [...]outcome{joinFailed, joinRefused, joinUnauthorized, joinUnmatched, tooManyChannels} {
+	for _, o := range [...]protocol.Outcome{protocol.JoinFailed, protocol.JoinRefused, protocol.JoinUnauthorized, protocol.JoinUnmatched, protocol.TooManyChannels} {
 		if !yield(o.String(), s.counts[o].Load()) {
 			return
 		}
 	}
 }
 
-type counts [outcomes]atomic.Uint64
+type counts [protocol.Outcomes]atomic.Uint64
 
-func (c *counts) add(o outcome) { c[o].Add(1) }
+func (c *counts) add(o protocol.Outcome) { c[o].Add(1) }
 
 // observe reports the counters when they are collected.
 func (c *counts) observe(meter metric.Meter, mount string) error {
@@ -202,7 +142,7 @@ func (c *counts) observe(meter metric.Meter, mount string) error {
 		at = []string{"mount", mount}
 	}
 	return all.Observe(func(o metric.Observer) {
-		for i := range outcomes {
+		for i := range protocol.Outcomes {
 			metrics.Int(o, messages, c[i].Load(), append(at, "reason", i.String())...)
 		}
 	})

@@ -196,7 +196,7 @@ func TestTokenRefreshed(t *testing.T) {
 		}
 		a.text(`["1","4","t","access_token",{"access_token":"{'topics':['room:*']}"}]`)
 		m.settle(a)
-		a.got(t, `["1","1","t","phx_error",{"reason":"not allowed by token"}]`)
+		a.got(t, `["1","1","t","phx_error",{"reason":"not allowed by token"}]`, `["1","1","room:1","phx_error",{"reason":"authorization expired"}]`)
 		a.hangUp()
 	})
 }

@@ -10,13 +10,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -32,7 +37,7 @@ type Broadcasts struct {
 	MaxBytes int // of a body
 	NextID   func() uint64
 	Admit    func(context.Context, *handshake.Request) (session.Client, handshake.Refusal)
-	Sessions *session.Shared // with [Unlisted]
+	Sessions *session.Shared // without Occupants, because the sender is not online
 }
 
 // Path returns the path of broadcasts that clients derive from the path of a mount.
@@ -111,13 +116,25 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	}
 	messages, f := read(r, b.MaxBytes, b.Sessions.Namespaces)
 	for i, m := range messages {
-		v := newVisit(hello.Connection, i+1)
-		if f := v.publish(ctx, session.New(v, b.Sessions, client), m, token); f != nil {
-			f.Published = i
-			return f
+		if err := b.Sessions.Request(ctx, hello.Connection, client, m.messages(strconv.Itoa(i+1), token)...); err != nil {
+			return &failure{status: statusOf(err), Message: protocol.Reason(err), Published: i}
 		}
 	}
 	return f
+}
+
+func statusOf(err error) int {
+	switch {
+	case errors.Is(err, channel.ErrUnavailable), errors.Is(err, grant.ErrUnavailable):
+		return http.StatusServiceUnavailable
+	case errors.Is(err, channel.ErrOverloaded):
+		return http.StatusTooManyRequests
+	case errors.Is(err, channel.ErrTimeout):
+		return http.StatusGatewayTimeout
+	case errors.Is(err, channel.ErrCrashed):
+		return http.StatusBadGateway
+	}
+	return http.StatusForbidden
 }
 
 func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.Client, *failure) {

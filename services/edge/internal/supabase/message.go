@@ -8,8 +8,8 @@ import (
 	"mime"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -135,14 +135,18 @@ func payloadError(payload []byte) error {
 	return errors.New("the payload is not valid JSON; send bytes as application/octet-stream")
 }
 
-// frame returns the push of a Supabase client: its kind, the lengths of join_ref, ref, topic,
-// event and metadata, the encoding, these strings, and the payload.
-func (m *message) frame(ref string) []byte {
-	const kind = 3
-	encoding := byte(1)
-	if m.binary {
-		encoding = 0
+// messages returns the join, the push and the leave that a client would send over a socket.
+func (m *message) messages(ref, token string) []phx.Message {
+	of := func(event string, payload []byte) phx.Message {
+		return phx.Message{JoinRef: phx.Text(ref), Ref: phx.Text(ref), Topic: phx.Text(m.topic()), Event: phx.Text(event), Payload: payload, Object: true}
 	}
-	head := []byte{kind, byte(len(ref)), byte(len(ref)), byte(len(m.topic())), byte(len(m.Event)), 0, encoding} //nolint:gosec // validated
-	return slices.Concat(head, []byte(ref+ref+m.topic()+m.Event), m.Payload)
+	params := fmt.Appendf(nil, `{"config":{"private":%t,"broadcast":{"ack":true},"presence":{"enabled":false}},"access_token":%s}`,
+		m.Private, phx.Text(strings.ToValidUTF8(token, "?")))
+	push := of("broadcast", m.Payload)
+	if m.binary {
+		push.Binary, push.Object, push.UserEvent = true, false, phx.Text(m.Event)
+	} else {
+		push.Payload = fmt.Appendf(nil, `{"type":"broadcast","event":%s,"payload":%s}`, phx.Text(m.Event), m.Payload)
+	}
+	return []phx.Message{of(channel.EventJoin, params), push, of(channel.EventLeave, nil)}
 }

@@ -1,4 +1,5 @@
-package session
+// Package listing builds and checks the entry of a channel in the presence list of its topic.
+package listing
 
 import (
 	"bytes"
@@ -11,30 +12,36 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // Limits of one entry in a presence list, in bytes.
 const (
-	MaxPresenceKey  = 255
-	MaxPresenceMeta = 4 << 10 // without white space
+	MaxKey  = 255
+	MaxMeta = 4 << 10 // without white space
 )
 
-// validate reports whether p, which may be nil, can be sent to clients.
-func (p *Presence) validate() error {
+// Presence is the entry of a channel in the presence list of its topic.
+type Presence struct {
+	Key  string
+	Meta []byte // JSON object
+}
+
+// Validate reports whether p, which may be nil, can be sent to clients.
+func Validate(p *Presence) error {
 	switch {
 	case p == nil:
 		return nil
 	case p.Key == "":
 		return errNobody
 	case !fits(p.Meta):
-		return ruleError(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxPresenceMeta))
-	case len(p.Meta) > 0 && (!phx.Valid(p.Meta) || !isObject(p.Meta)):
+		return rights.Error(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxMeta))
+	case len(p.Meta) > 0 && (!phx.Valid(p.Meta) || !IsObject(p.Meta)):
 		return errors.New("presence metadata is not a JSON object")
 	}
-	return checkKey(p.Key)
+	return CheckKey(p.Key)
 }
 
 var errNobody = errors.New("presence has no key")
@@ -42,34 +49,57 @@ var errNobody = errors.New("presence has no key")
 // fits reports whether metadata is within the limit.
 func fits(meta []byte) bool {
 	var compact bytes.Buffer
-	return len(meta) <= MaxPresenceMeta || len(meta) <= maxMeta && json.Compact(&compact, meta) == nil && compact.Len() <= MaxPresenceMeta
+	return len(meta) <= MaxMeta || len(meta) <= maxText && json.Compact(&compact, meta) == nil && compact.Len() <= MaxMeta
 }
 
-// presenceKey returns the key of a client from its join or its token; empty for none.
-func presenceKey(p *namespace.Presence, params []byte, g *grant.Grant) string {
+// IsObject reports whether valid JSON text is an object.
+func IsObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
+
+// Of returns the entry that the namespace takes from the parameters of a join and from its token,
+// or nil if they have no key.
+func Of(p *namespace.Presence, params []byte, t *rights.Token, now time.Time) (*Presence, error) {
+	var key []byte
 	if claim, ok := strings.CutPrefix(p.Key, namespace.KeyClaims); ok {
-		return keyText(claimOf(g, claim))
+		key = t.Claim(claim)
+	} else {
+		key = find(params, strings.TrimPrefix(p.Key, namespace.KeyParams))[0]
 	}
-	return keyText(find(params, strings.TrimPrefix(p.Key, namespace.KeyParams))[0])
+	entry := &Presence{Key: rights.ID(key)}
+	if entry.Key == "" {
+		return nil, nil
+	}
+	entry.Meta = WithClaims(paramsMeta(p.Meta, params, now), p.Meta, t)
+	return entry, Validate(entry)
 }
 
-// keyText returns the text of a presence key, which is a string or a number.
-func keyText(value []byte) string {
-	if len(value) > 0 && (value[0] == '-' || value[0] >= '0' && value[0] <= '9') {
-		return string(value)
+// Update returns the entry with the fields of a JSON object. null removes a field.
+func Update(entry Presence, allowed []string, object []byte) (*Presence, error) {
+	for field := range phx.Each(object) {
+		if !slices.Contains(allowed, string(field)) {
+			return nil, rights.Error(fmt.Sprintf("presence.update does not allow the field %.64q", field))
+		}
 	}
-	return textOf(value)
+	for i, value := range phx.Members(object, allowed...) {
+		switch phx.Term(value) {
+		case "":
+		case phx.Null:
+			entry.Meta = phx.WithMember(entry.Meta, allowed[i], nil)
+		default:
+			entry.Meta = phx.WithMember(entry.Meta, allowed[i], value)
+		}
+	}
+	return &entry, Validate(&entry)
 }
 
 // errPresenceKey is the error for keys that break the lists of other clients.
-const errPresenceKey ruleError = "invalid presence key"
+const errPresenceKey rights.Error = "invalid presence key"
 
-// checkKey rejects long keys, and names of properties that every JavaScript object has. phoenix.js
+// CheckKey rejects long keys, and names of properties that every JavaScript object has. phoenix.js
 // stores presences in a plain object and would read such a property as a presence. It
 // would then throw an exception in every client that lists the topic.
-func checkKey(key string) error {
-	if len(key) > MaxPresenceKey {
-		return ruleError(fmt.Sprintf("presence key is longer than the limit of %d bytes", MaxPresenceKey))
+func CheckKey(key string) error {
+	if len(key) > MaxKey {
+		return rights.Error(fmt.Sprintf("presence key is longer than the limit of %d bytes", MaxKey))
 	}
 	switch key {
 	case "constructor", "hasOwnProperty", "isPrototypeOf", "propertyIsEnumerable", "toLocaleString", "toString", "valueOf",
@@ -102,8 +132,8 @@ const (
 	allMembers = ".*"        // suffix of a param or claim whose members become metadata fields
 )
 
-// maxMeta is the size in bytes above which metadata is too large, whatever its white space.
-const maxMeta = 2 * MaxPresenceMeta
+// maxText is the size in bytes above which metadata is too large, whatever its white space.
+const maxText = 2 * MaxMeta
 
 // fields yields the metadata fields for the value of a source: the members for NAME.*, or
 // else one field with the last name of the path. Its value is nil if it is missing.
@@ -132,7 +162,7 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 			value = strconv.AppendInt(nil, now.Unix(), 10)
 		}
 		for name, value := range fields(sources[i], value) {
-			if len(b) > maxMeta {
+			if len(b) > maxText {
 				break
 			}
 			if value != nil && !seen[string(name)] {
@@ -144,17 +174,17 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 	return append(bytes.TrimSuffix(b, []byte(",")), '}')
 }
 
-// withClaims sets the fields of the metadata whose source is a claim. A client cannot supply
+// WithClaims sets the fields of the metadata whose source is a claim. A client cannot supply
 // such a field, even if its token lacks the claim.
-func withClaims(meta []byte, sources []string, g *grant.Grant) []byte {
+func WithClaims(meta []byte, sources []string, t *rights.Token) []byte {
 	for _, source := range sources {
 		path, ok := strings.CutPrefix(source, namespace.KeyClaims)
-		if !ok || len(meta) > maxMeta { // such metadata is rejected
+		if !ok || len(meta) > maxText { // such metadata is rejected
 			continue
 		}
-		claim := claimsOf(g)
+		claim := t.Claims()
 		if path != "*" {
-			claim = claimOf(g, strings.TrimSuffix(path, allMembers))
+			claim = t.Claim(strings.TrimSuffix(path, allMembers))
 		}
 		for name, value := range fields(source, claim) {
 			meta = phx.WithMember(meta, string(name), value)

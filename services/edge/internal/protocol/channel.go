@@ -1,0 +1,200 @@
+package protocol
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// phase of a channel. It only increases.
+type phase uint8
+
+const (
+	joining  phase = iota
+	joined         // the client receives broadcasts and replies
+	detached       // it receives nothing, but its messages are still handled
+	ended          // its messages are refused
+)
+
+// Channel is one join of one topic on one socket. Its exported methods read only the static
+// fields, so any goroutine may call them.
+type Channel struct {
+	Host any // belongs to the executor of the effects
+
+	// Static after construction.
+	topic string
+	ref   phx.Term // join_ref of the join, or its ref if that was null
+	ns    *namespace.Namespace
+	extra *extra // nil if the channel has neither handler, token, presence, cursor nor options
+
+	work   *work // nil while nothing waits
+	relays int32 // relayed pushes in flight
+	phase  phase
+	listed bool // the edge was told that the channel occupies its topic
+
+	// Static after construction.
+	version   phx.Version
+	anonymous bool // the join_ref was null
+}
+
+// extra is the state that plain channels do not need.
+type extra struct {
+	options Options // static after construction
+
+	token    *rights.Token
+	user     string // that the handler returned for the join
+	assigns  []byte
+	expires  time.Time     // of the handler's decision; zero for never
+	entry    *Presence     // in the presence list, if the client can change it
+	replay   *replay       // nil while the channel is not behind its topic
+	announce time.Duration // since Settings.Start: when the cursor is due; 0 for never
+	checksum uint32        // of the latest token that the client sent for this channel alone
+	left     uint8         // the LeaveReason, from the phase detached on
+	warned   bool          // the client knows that the token has expired
+	admitted bool          // the handler expects a Leave
+	watching bool          // the client receives the presence list
+}
+
+// Topic returns the topic in the hub and the mesh.
+func (c *Channel) Topic() string { return c.topic }
+
+// Name returns the topic as the client knows it.
+func (c *Channel) Name() string {
+	if c.options().Private {
+		return strings.TrimSuffix(c.topic, channel.PrivateSuffix)
+	}
+	return c.topic
+}
+
+// Namespace returns the rules of the topic.
+func (c *Channel) Namespace() *namespace.Namespace { return c.ns }
+
+// Version returns the serializer of the channel.
+func (c *Channel) Version() phx.Version { return c.version }
+
+// Event encodes an event for this channel alone.
+func (c *Channel) Event(name string, p Payload) (wsframe.Frame, error) {
+	return c.version.Push(phx.Push{JoinRef: c.ref, Topic: phx.Text(c.Name()), Event: name, Payload: p.Data, Binary: p.Binary})
+}
+
+// Notice is [Channel.Event] for JSON text, which every serializer can encode.
+func (c *Channel) Notice(name string, payload []byte) wsframe.Frame {
+	f, _ := c.Event(name, Payload{Data: payload})
+	return f
+}
+
+// Cursor encodes the event with the client's position.
+func (c *Channel) Cursor(at channel.Position, inRef bool) wsframe.Frame {
+	b := channel.Broadcast{Topic: c.Name(), Event: "skein:cursor", Payload: []byte(`{"cursor":"` + at.String() + `"}`)}
+	if inRef {
+		b.Position = at
+	}
+	f, _ := c.version.BroadcastAt(b) // never fails for text
+	return f
+}
+
+func (c *Channel) options() Options {
+	if c.extra == nil {
+		return Options{}
+	}
+	return c.extra.options
+}
+
+// joinRef returns the join_ref as the client sent it. Replies and pushes use ref.
+func (c *Channel) joinRef() phx.Term {
+	if c.anonymous {
+		return phx.Null
+	}
+	return c.ref
+}
+
+func (c *Channel) rules(s *step) rights.Rules {
+	return rights.Rules{Namespace: c.ns, Name: c.Name(), Private: c.options().Private, User: s.who().user}
+}
+
+// caller describes a channel with extra for its handler.
+func (c *Channel) caller(s *step) Caller {
+	who, token := s.who(), c.trustedToken(s)
+	caller := Caller{
+		Connection: s.Connection.ID, Topic: c.Name(), Private: c.extra.options.Private, JoinRef: plain(c.joinRef()),
+		User: cmp.Or(c.extra.user, who.user, token.User()), Claims: token.Claims(), Assigns: c.extra.assigns,
+	}
+	if caller.Assigns == nil {
+		caller.Assigns = who.assigns
+	}
+	return caller
+}
+
+// encodeEvents encodes the events of a handler for the client.
+func (c *Channel) encodeEvents(s *step, events []Event) ([]wsframe.Frame, error) {
+	var frames []wsframe.Frame
+	for _, event := range events {
+		payload, err := event.checked()
+		if err = cmp.Or(err, channel.ValidateEvent(event.Name)); err != nil {
+			return nil, fmt.Errorf("push: %w", err)
+		}
+		f, err := s.dialect(c.ns).Event(c, event.Name, payload)
+		if err != nil {
+			return nil, fmt.Errorf("push: %w", err)
+		}
+		frames = append(frames, f)
+	}
+	return frames, nil
+}
+
+func (c *Channel) encodeReply(joinRef, ref, topic phx.Term, r Reply) (wsframe.Frame, error) {
+	payload, err := r.checked()
+	if err != nil {
+		return wsframe.Frame{}, fmt.Errorf("reply: %w", err)
+	}
+	f, err := c.version.Reply(phx.Reply{
+		JoinRef: joinRef, Ref: ref, Topic: topic, Status: cmp.Or(r.Status, phx.StatusOK), Response: payload.Data, Binary: r.Binary,
+	})
+	if err != nil {
+		return wsframe.Frame{}, fmt.Errorf("reply: %w", err)
+	}
+	return f, nil
+}
+
+// plain returns a ref for handlers: the text of a string, "" for null, and otherwise
+// JSON.
+func plain(ref phx.Term) string {
+	if s, ok := ref.Text(); ok {
+		return s
+	}
+	if ref == phx.Null {
+		return ""
+	}
+	return string(ref)
+}
+
+// Reason returns the text of an error for clients. The error itself may contain
+// internal details.
+func Reason(err error) string {
+	if rule, ok := errors.AsType[rights.Error](err); ok {
+		return rule.Error()
+	}
+	for _, e := range []error{
+		channel.ErrOverloaded, channel.ErrHistoryBytes, channel.ErrTimeout, grant.ErrMissing, grant.ErrInvalid, grant.ErrExpired, grant.ErrTopic,
+	} {
+		if errors.Is(err, e) {
+			return e.Error()
+		}
+	}
+	return channel.ErrUnavailable.Error()
+}
+
+// rejectionIn returns the reason in the error reply of a handler.
+func rejectionIn(p Payload) error {
+	reason, _ := phx.Term(phx.Members(p.json(), "reason")[0]).Text()
+	return rights.Error(cmp.Or(reason, "rejected"))
+}

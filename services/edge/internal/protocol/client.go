@@ -1,0 +1,258 @@
+package protocol
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// Settings are the same for all clients of a mount.
+type Settings struct {
+	Namespaces *namespace.Set
+	Dialects   map[namespace.Dialect]Dialect
+	Limits     Limits
+	Start      time.Time // not after the time of any step
+
+	Tokens           bool // the edge can verify tokens
+	Presence         bool // the edge has presence lists
+	Traced           bool // the edge records spans
+	CloseOnError     bool // the socket is closed after each phx_error
+	CloseReasonEvent bool // phx_close is always empty, and an event before it has the reason
+}
+
+// Env is what a step needs to know besides its event.
+type Env struct {
+	*Settings
+	Now        time.Time
+	Connection channel.Connection
+	OpaqueEdge string // name of the edge in the connection ids that clients receive
+}
+
+// Client is the state of one connection. Only one goroutine at a time may use it.
+type Client struct {
+	channels []*Channel // a slice, because a map needs more memory and there are few channels
+	identity *identity  // nil if nothing is known
+
+	// Times since Settings.Start.
+	due   time.Duration // when the client could have sent its messages at the limited rate
+	until time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
+
+	pending int32 // messages that wait, and pushes without a result
+	bytes   int32 // of those that wait, and of the pushes at handlers
+
+	version   phx.Version
+	deflate   bool
+	throttled bool // too much is pending
+	moving    bool // the client reconnects to another edge
+	broken    bool // it has sent an invalid message, so that later ones are ignored
+	banned    bool
+	closed    bool
+	finished  bool
+}
+
+type identity struct {
+	user    string // as the handler's Connect returned it; empty leaves it to the token
+	assigns []byte
+	trace   []byte
+	token   *rights.Token // of the socket, not of a join
+}
+
+// Hello is what the edge knows about a new connection.
+type Hello struct {
+	Version phx.Version
+	Deflate bool
+	User    string
+	Grant   *grant.Grant
+	Assigns []byte
+	Trace   []byte
+}
+
+// NewClient returns the state of a new connection.
+func NewClient(h Hello) Client {
+	c := Client{version: h.Version, deflate: h.Deflate}
+	if h.User != "" || h.Grant != nil || h.Assigns != nil || h.Trace != nil {
+		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, token: rights.NewToken(h.Grant)}
+	}
+	return c
+}
+
+// Step changes the state for one event, and adds its effects to fx.
+func (c *Client) Step(env Env, e Input, fx *Effects) {
+	paused := c.paused()
+	s := &step{Client: c, Env: env, fx: fx}
+	e.apply(s)
+	s.throttle()
+	fx.Pause, fx.Resume = !paused && c.paused(), paused && !c.paused()
+	if c.closed && !c.finished && c.NoPending() {
+		c.finished = true
+		s.do(Finished{})
+	}
+}
+
+// Version returns the serializer of the connection. It never changes.
+func (c *Client) Version() phx.Version { return c.version }
+
+// Closed reports whether the connection has ended.
+func (c *Client) Closed() bool { return c.closed }
+
+// Moving reports whether the latest [Move] was not undone.
+func (c *Client) Moving() bool { return c.moving }
+
+// User returns the user of the socket; empty if it is unknown.
+func (c *Client) User() string { return c.userOf(nil) }
+
+// Joined yields the topic and the user of each joined channel.
+func (c *Client) Joined(yield func(topic, user string) bool) {
+	for _, ch := range c.channels {
+		if ch.phase == joined && !yield(ch.topic, c.userOf(ch)) {
+			return
+		}
+	}
+}
+
+// Pending returns the number of messages that wait or have no result yet.
+func (c *Client) Pending() int { return int(c.pending) }
+
+// NoPending reports whether the client waits for nothing.
+func (c *Client) NoPending() bool {
+	for _, ch := range c.channels {
+		if ch.busy() {
+			return false
+		}
+	}
+	return c.pending == 0 && !c.paused()
+}
+
+// Backlog returns the approximate memory of the messages that wait, in bytes.
+func (c *Client) Backlog() (bytes int) {
+	const overhead = 256
+	for _, ch := range c.channels {
+		for _, m := range ch.waiting() {
+			bytes += overhead + int(sizeOf(m))
+		}
+	}
+	return bytes
+}
+
+func (c *Client) paused() bool { return !c.closed && (c.throttled || c.until != 0) }
+
+// gone reports whether the client receives nothing any more.
+func (c *Client) gone() bool { return c.closed || c.banned }
+
+func (c *Client) who() identity {
+	if c.identity == nil {
+		return identity{}
+	}
+	return *c.identity
+}
+
+// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown.
+func (c *Client) userOf(ch *Channel) string {
+	who := c.who()
+	if ch == nil || ch.extra == nil {
+		return cmp.Or(who.user, who.token.User())
+	}
+	return cmp.Or(ch.extra.user, who.user, ch.extra.token.User(), who.token.User())
+}
+
+// step is a client during one event.
+type step struct {
+	*Client
+	Env
+	fx    *Effects
+	known string // see [Frame]
+}
+
+func (s *step) do(e Effect) { s.fx.Queue = append(s.fx.Queue, e) }
+
+func (s *step) send(frames ...wsframe.Frame) {
+	for _, f := range frames {
+		s.report(f, nil)
+	}
+}
+
+// report sends a frame that reports the failure err, unless that is nil.
+func (s *step) report(f wsframe.Frame, err error) {
+	if s.gone() {
+		f = wsframe.Frame{}
+	}
+	if f.Len() > 0 || err != nil {
+		s.do(Send{f, err})
+	}
+}
+
+// reached reports whether a deadline has come. Otherwise it requests a tick. The zero time never
+// comes.
+func (s *step) reached(deadline time.Time) bool {
+	switch {
+	case deadline.IsZero():
+		return false
+	case !s.Now.Before(deadline):
+		return true
+	case s.fx.WakeAt.IsZero() || deadline.Before(s.fx.WakeAt):
+		s.fx.WakeAt = deadline
+	}
+	return false
+}
+
+// after returns a new deadline, and requests a tick for it.
+func (s *step) after(d time.Duration) time.Time {
+	deadline := s.Now.Add(d)
+	s.reached(deadline)
+	return deadline
+}
+
+func (s *step) dialect(ns *namespace.Namespace) Dialect { return s.Dialects[ns.Dialect] }
+
+// connectionID is the connection as the client receives it.
+func (s *step) connectionID() string {
+	id := s.Connection
+	id.Edge = s.OpaqueEdge
+	return id.Text()
+}
+
+func (s *step) beginSpan(span *Span, topic, name string) {
+	if s.Traced {
+		s.do(BeginSpan{span, topic, name, s.who().trace})
+	}
+}
+
+func (s *step) endSpan(span *Span, err error) {
+	if s.Traced {
+		s.do(EndSpan{span, err})
+	}
+}
+
+// each calls do for all channels, and then continues their queues.
+func (s *step) each(do func(c *Channel)) {
+	all := append([]*Channel(nil), s.channels...)
+	for _, c := range all {
+		do(c)
+	}
+	for _, c := range all {
+		s.advance(c)
+	}
+}
+
+func (Tick) apply(s *step) {
+	if s.until != 0 && s.reached(s.Start.Add(s.until)) {
+		s.until = 0
+		if s.closed {
+			s.dropBacklog(channel.ErrTimeout)
+		}
+	}
+	s.each(func(c *Channel) {
+		if j := c.joining(); j != nil {
+			j.tick(s)
+			return
+		}
+		c.watchRights(s)
+		c.watchCursor(s)
+	})
+}

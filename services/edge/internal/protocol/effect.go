@@ -1,0 +1,171 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/gate"
+)
+
+// Effects is what the edge has to do after a step. A step only adds to it.
+type Effects struct {
+	// Queue must be executed in order, and after the effects of all earlier steps. Further steps
+	// may happen in the meantime.
+	Queue []Effect
+	// WakeAt is a time at which a [Tick] is needed; zero for none. It does not replace an earlier
+	// time that has not come yet.
+	WakeAt time.Time
+	// Pause and Resume stop and continue the reading of the connection, before the next step.
+	Pause, Resume bool
+}
+
+// Effect is an [Outcome], or one of the types in this file.
+type Effect any
+
+// Effects on the connection.
+type (
+	// Send sends a frame. Err is the failure that the frame reports, or nil.
+	Send struct {
+		Frame wsframe.Frame
+		Err   error
+	}
+	// Close closes the socket.
+	Close struct {
+		Code   wsframe.Code
+		Reason string
+	}
+	// Finished is the last effect of a closed connection that matters.
+	Finished struct{}
+)
+
+// Effects on the deliveries to a channel.
+type (
+	// Subscribe adds a channel to its topic, and buffers the broadcasts. If Replaces is set, no
+	// broadcast falls between that channel and the new one.
+	Subscribe struct {
+		Channel, Replaces *Channel
+		Format            hub.Format
+		Resumes           bool
+		User              string
+	}
+	// GoLive sends Frames and opens the gate, in one step between two broadcasts.
+	GoLive struct {
+		CatchUp
+		Frames []wsframe.Frame
+		Form   gate.Form
+		Start  channel.Position
+	}
+	// CatchUp passes a page, which may be nil, to the gate.
+	CatchUp struct {
+		Channel *Channel
+		Page    *hub.Page
+		Marked  []wsframe.Frame // in place of the first frames of the page
+		Earlier []string        // ids of earlier connections; broadcasts that excluded them are left out
+		Shed    bool            // the gate must not keep what the client does not take now
+	}
+	// Announce lets the gate send the client's cursor.
+	Announce struct{ Channel *Channel }
+	// Unsubscribe ends the deliveries. It may be repeated.
+	Unsubscribe struct{ Channel *Channel }
+	// Identify changes the user of a channel, or of the socket if Channel is nil.
+	Identify struct {
+		Channel *Channel
+		User    string
+	}
+)
+
+// Calls of other parts of the fleet.
+type (
+	// Verify checks a token.
+	Verify struct {
+		Channel *Channel
+		Token   string
+	}
+	// Read reads the last Latest broadcasts of the history, or else those after a position.
+	Read struct {
+		Channel *Channel
+		After   channel.Position
+		Latest  int
+	}
+	// CallJoin lets the handler decide about a join.
+	CallJoin struct {
+		Channel *Channel
+		Caller  Caller
+		Params  Payload
+		Span    *Span
+	}
+	// CallPush lets the handler decide about a push.
+	CallPush struct {
+		Push       *Push
+		Caller     Caller
+		Event, Ref string
+		Payload    Payload
+	}
+	// Leave reports the end of a channel to the handler.
+	Leave struct {
+		Channel *Channel
+		Caller  Caller
+		Reason  LeaveReason
+	}
+	// Publish publishes a broadcast of a push.
+	Publish struct {
+		Push      *Push
+		Broadcast channel.Broadcast
+	}
+)
+
+// Effects on presence lists, and on the events of backends.
+type (
+	// Watch starts to send the presence list to a channel, and adds Entry unless it is nil.
+	Watch struct {
+		Channel *Channel
+		Entry   *Presence
+	}
+	// Track changes the entry of a channel that watches the list. nil removes it.
+	Track Watch
+	// Unwatch undoes Watch. Returns is set if the client reconnects to another edge.
+	Unwatch struct {
+		Channel *Channel
+		Returns bool
+	}
+	// Occupy reports a joined channel.
+	Occupy Identify
+	// Vacate reports the end of a channel, or of the socket if Channel is nil. Returns is set if the
+	// client did not choose to leave.
+	Vacate Unwatch
+)
+
+// Effects for operators.
+type (
+	// Rejected logs the reason of a rejected join.
+	Rejected struct{ Topic, User, Reason string }
+	// Dropped reports messages of a closed socket that the edge has read, but will not handle.
+	Dropped struct {
+		Messages int
+		Err      error
+	}
+	// Banned reports that a [Kick] has matched a channel, or the socket if Channel is nil. If Live is
+	// set, the deliveries of the channel may be ended before the earlier effects are executed.
+	Banned struct {
+		Channel *Channel
+		Live    bool
+	}
+	// BeginSpan starts a span below the context Within.
+	BeginSpan struct {
+		Span        *Span
+		Topic, Name string
+		Within      []byte
+	}
+	// EndSpan ends a span with the reason of a failure, or nil.
+	EndSpan struct {
+		Span *Span
+		Err  error
+	}
+)
+
+// Span is the trace of a join or a push.
+type Span struct {
+	Host any // belongs to the executor of the effects
+}

@@ -1,0 +1,248 @@
+package protocol
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// eventClosed has the reason of the phx_close that follows it.
+const eventClosed = "skein:closed"
+
+// reasonCrash is the reason that Phoenix sends if the process of a channel dies.
+const reasonCrash = "channel_crash"
+
+// detach ends the deliveries and the presence of a joined channel, after the last frames.
+func (c *Channel) detach(s *step, why LeaveReason, last ...wsframe.Frame) {
+	if c.phase != joined {
+		return
+	}
+	c.phase = detached
+	c.setLeaveReason(why)
+	s.do(Unsubscribe{c})
+	s.send(last...)
+	c.unlist(s, why)
+}
+
+// end is detach for a channel whose waiting messages are refused. It reports whether the channel
+// had not ended before.
+func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
+	if c.phase == ended {
+		return false
+	}
+	c.detach(s, why, last...)
+	if c.phase == detached && c.ns.Push == namespace.PushHandler {
+		c.emptyMailbox(s)
+	}
+	c.phase = ended
+	c.setLeaveReason(why)
+	c.leaveHandler(s)
+	return true
+}
+
+// emptyMailbox removes the messages that wait for the handler. As in Phoenix, the end of the
+// channel is their only reply.
+func (c *Channel) emptyMailbox(s *step) {
+	for len(c.waiting()) > 0 && eventOf(c.waiting()[0]) != channel.EventJoin {
+		if s.do(unreplied); eventOf(s.dequeue(c)) != channel.EventLeave {
+			s.report(wsframe.Frame{}, errUnmatched)
+		}
+	}
+}
+
+func (c *Channel) setLeaveReason(why LeaveReason) {
+	if c.extra != nil {
+		c.extra.left, c.extra.replay = uint8(why), nil //nolint:gosec // a constant
+	}
+}
+
+func (c *Channel) leaveReason() LeaveReason {
+	if c.extra == nil {
+		return LeftClosed
+	}
+	return LeaveReason(c.extra.left)
+}
+
+// unlist reports the end of a channel to presence.
+func (c *Channel) unlist(s *step, why LeaveReason) {
+	if c.listed {
+		c.listed = false
+		s.do(Vacate{c, why == LeftLost || s.moving})
+	}
+	if c.extra != nil && c.extra.watching {
+		c.extra.watching = false
+		s.do(Unwatch{c, why == LeftClosed && s.moving})
+	}
+}
+
+// leaveHandler reports the end of a channel to its handler: once, and after the call in flight.
+func (c *Channel) leaveHandler(s *step) {
+	if c.extra != nil && c.extra.admitted && !c.busy() {
+		c.extra.admitted = false
+		s.do(Leave{c, c.caller(s), c.leaveReason()})
+	}
+}
+
+func (c *Channel) leave(s *step, m phx.Message) {
+	if c.phase == detached {
+		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
+	}
+	c.end(s, LeftByClient, c.version.OK(c.ref, m.Ref, m.Topic), c.version.Close(c.joinRef(), m.Topic, ""))
+}
+
+// close ends the channel without a rejoin. The reason may be empty.
+func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
+	topic := phx.Text(c.Name())
+	if reason == "" || !s.CloseReasonEvent {
+		return c.end(s, why, c.version.Close(c.joinRef(), topic, reason))
+	}
+	event := c.Notice(eventClosed, phx.WithMember(nil, "reason", []byte(phx.Text(reason))))
+	return c.end(s, why, event, c.version.Close(c.joinRef(), topic, ""))
+}
+
+// fail ends the channel so that the client joins again.
+func (c *Channel) fail(s *step, why LeaveReason, counted Outcome, err error, reason string) {
+	live := c.phase == joined
+	if !c.end(s, why) {
+		return
+	}
+	s.do(counted)
+	if live || s.gone() {
+		s.report(c.version.Error(c.joinRef(), phx.Text(c.Name()), reason), err)
+		c.reconnect(s, why)
+	}
+}
+
+// crash ends the channel as Phoenix does when its process dies.
+func (c *Channel) crash(s *step) {
+	c.fail(s, LeftCrashed, crashed, crashError(reasonCrash), reasonCrash)
+}
+
+// crashError is [channel.ErrCrashed] with the reason that Phoenix has for it.
+type crashError string
+
+func (e crashError) Error() string { return string(e) }
+
+func (e crashError) Unwrap() []error { return []error{rights.Error(e), channel.ErrCrashed} }
+
+// expire ends a channel because its token or its handler does not allow it any more. The
+// client joins again, with another token if it has one.
+func (c *Channel) expire(s *step, why error) { c.fail(s, LeftExpired, expired, why, Reason(why)) }
+
+// lose detaches a channel that has missed broadcasts. The client joins again, and receives them
+// or learns that they are lost.
+func (c *Channel) lose(s *step, last ...wsframe.Frame) {
+	if c.phase == joined {
+		s.do(failed)
+		c.detach(s, LeftLost, append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))...)
+		c.reconnect(s, LeftLost)
+	}
+}
+
+// reconnect closes the socket after the error of a channel, for clients that join again only
+// after a reconnect.
+func (c *Channel) reconnect(s *step, why LeaveReason) {
+	if !s.gone() && (s.CloseOnError || why == LeftLost && c.options().Reconnects) {
+		s.do(Close{wsframe.CodeRestart, channel.ErrUnavailable.Error()})
+	}
+}
+
+func (e TopicLost) apply(s *step) {
+	if j := e.Channel.joining(); j != nil {
+		j.lost = true
+		return
+	}
+	e.Channel.lose(s)
+	s.advance(e.Channel)
+}
+
+func (e Move) apply(s *step) {
+	if !s.closed {
+		s.moving = !e.Undo
+		s.each(func(*Channel) {})
+	}
+}
+
+func (Closed) apply(s *step) {
+	if s.closed {
+		return
+	}
+	s.closed, s.until = true, 0
+	s.do(Vacate{nil, s.moving})
+	s.each(func(c *Channel) {
+		if j := c.joining(); j != nil {
+			j.disconnect(s)
+		}
+		c.detach(s, LeftClosed)
+	})
+	if s.Backlog() > 0 {
+		s.until = s.after(FinishTime).Sub(s.Start)
+	}
+}
+
+func (k Kick) apply(s *step) {
+	if k.Topic == "" && (k.User == "" || k.User == s.User() || slices.ContainsFunc(s.channels, func(c *Channel) bool { return k.matches(s, c) })) {
+		s.ban(k.Reason)
+		return
+	}
+	s.each(func(c *Channel) {
+		switch j := c.joining(); {
+		case j != nil:
+			j.kick(s, k)
+		case k.matches(s, c):
+			s.do(Kicked)
+			s.do(Banned{c, c.phase == joined})
+			c.kick(s, k.Reason)
+		}
+	})
+}
+
+// matches reports whether the kick concerns a channel, or the messages that wait in its queue.
+func (k Kick) matches(s *step, c *Channel) bool {
+	return (c.phase != ended || len(c.waiting()) > 0) && k.covers(c) && (k.User == "" || k.User == s.userOf(c))
+}
+
+func (k Kick) covers(c *Channel) bool {
+	prefix, isPrefix := strings.CutSuffix(k.Topic, "*")
+	return k.Topic == "" || k.Topic == c.topic || k.Topic == c.Name() || isPrefix && strings.HasPrefix(c.topic, prefix)
+}
+
+// kick ends the channel for a backend. The joins in its queue are older than the kick, so they
+// end, too.
+func (c *Channel) kick(s *step, reason string) {
+	c.close(s, LeftKicked, reason)
+	for len(c.waiting()) > 0 {
+		switch m := s.dequeue(c); eventOf(m) {
+		case channel.EventJoin:
+			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic), s.version.Close(m.JoinRef, m.Topic, reason))
+		case channel.EventLeave:
+			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
+		default:
+			s.unmatched(m, unmatchedTopic)
+		}
+	}
+}
+
+// ban closes the socket for a backend. No further message of the client is handled.
+func (s *step) ban(reason string) {
+	s.do(Kicked)
+	s.do(Banned{})
+	s.do(Close{wsframe.CodeGoingAway, reason})
+	s.banned, s.moving = true, false
+	s.each(func(c *Channel) {
+		for len(c.waiting()) > 0 {
+			s.dequeue(c)
+			s.do(unreplied)
+		}
+		if j := c.joining(); j != nil {
+			j.disconnect(s)
+		} else {
+			c.end(s, LeftKicked)
+		}
+	})
+}

@@ -1,0 +1,367 @@
+package protocol
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// stage is what a join waits for. A join passes the stages in this order, and skips those that it
+// does not need.
+//
+// The edge subscribes and reads the head of the history before it calls the handler, so that the
+// client misses nothing that was published after a snapshot in the handler's reply.
+type stage uint8
+
+const (
+	started     stage = iota
+	takingOver        // the subscription of the channel that it replaces
+	verifying         // the token in the parameters
+	subscribing       // the edge receives the broadcasts of the topic, and buffers them
+	readingHead       // the position of the topic before the handler reads its data
+	calling           // the handler decides
+	reading           // the broadcasts that the client missed
+	opening           // the client receives the reply, missed and buffered broadcasts, then live ones
+	delaying          // the error of a rejected join, so that clients that retry immediately cause less load
+)
+
+// maxKicks limits the kicks that a join remembers until it knows its user.
+const maxKicks = 1024
+
+// join is a join without a reply.
+type join struct {
+	JoinRequest
+	c          *Channel
+	ref, topic phx.Term // of the message
+	params     Payload  // kept for channels with extra only
+	old        *Channel // that the join has ended; its phx_close follows the reply
+	span       Span
+	stage      stage
+	deadline   time.Time // of the stage; zero for none
+
+	// Results of the stages.
+	subscribed  bool
+	invalid     error // why the token in the parameters was not verified
+	head        channel.Position
+	response    JoinResponse
+	page        *hub.Page
+	readsLatest bool // the history does not reach back to the cursor
+	entry       *Presence
+	rejection   rejection
+
+	// What has happened in the meantime.
+	kicked  *Kick
+	kicks   []Kick // for other users than the join has so far
+	revoked error  // why the right of the client has ended
+	lost    bool
+}
+
+// startJoin returns the channel of the topic afterwards. old is the current one, or nil.
+func startJoin(s *step, old *Channel, m phx.Message) *Channel {
+	if s.closed && len(old.waiting()) == 0 {
+		return old // nobody needs the channel
+	}
+	name, _ := m.Topic.Text()
+	ns := s.Namespaces.Of(name)
+	params := Payload{m.Payload, m.Binary}
+	r, counted, err := readJoin(s, old, ns, name, params)
+	if err != nil {
+		s.do(Rejected{name, s.User(), err.Error()})
+		if errors.Is(err, errUnmatched) {
+			s.unmatched(m, counted)
+		} else {
+			s.do(counted)
+			s.report(s.version.Refusal(m.JoinRef, m.Ref, m.Topic, err.Error()), err)
+		}
+		return old
+	}
+	c := newChannel(s, ns, r, m)
+	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic}
+	if c.work.join = j; c.extra != nil {
+		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
+	}
+	s.beginSpan(&j.span, c.topic, "edge join")
+	if old == nil {
+		s.channels = append(s.channels, c)
+	} else {
+		j.replace(s, old)
+	}
+	if j.stage == started {
+		j.next(s)
+	}
+	return c
+}
+
+func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, params Payload) (JoinRequest, Outcome, error) {
+	others := 0
+	for _, c := range s.channels {
+		if c != old && c.phase != ended {
+			others++
+		}
+	}
+	switch {
+	case len(name) > channel.MaxTopicLen:
+		return JoinRequest{}, JoinUnmatched, rights.Error(fmt.Sprintf("topic is longer than the limit of %d bytes", channel.MaxTopicLen))
+	case ns == nil || channel.ValidateTopic(name) != nil: // "" if it is no string
+		return JoinRequest{}, JoinUnmatched, errUnmatched
+	case others >= s.Limits.Channels:
+		return JoinRequest{}, TooManyChannels, rights.Error("too many channels joined")
+	}
+	r, err := s.dialect(ns).Join(ns, name, params, hub.Format{Version: s.version, Deflate: s.deflate})
+	return r, JoinRefused, err
+}
+
+func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
+	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, work: new(work), version: r.Format.Version, anonymous: m.JoinRef == phx.Null}
+	if c.topic != r.Topic {
+		c.topic = strings.Clone(r.Topic)
+	}
+	if c.anonymous {
+		c.ref = m.Ref
+	}
+	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
+	if r.Options != (Options{}) || c.rules(s).UsesClaims() || ns.Presence.Enabled() || r.Resume.needed() {
+		c.extra = &extra{options: r.Options}
+	}
+	return c
+}
+
+// replace gives the place and the queue of old to the new channel. The user stays in the presence
+// list until the new channel is there.
+func (j *join) replace(s *step, old *Channel) {
+	s.channels[slices.Index(s.channels, old)] = j.c
+	j.c.work.queue, old.work = old.waiting(), nil
+	if old.phase != joined {
+		old.end(s, old.leaveReason())
+		old.leaveHandler(s)
+		return
+	}
+	j.old, old.phase = old, detached
+	if old.topic == j.c.topic {
+		j.subscribe(s, takingOver, old)
+	} else { // one is private, the other public
+		old.unlist(s, LeftReplaced)
+	}
+	s.do(Unsubscribe{old})
+	old.end(s, LeftReplaced)
+}
+
+func (j *join) subscribe(s *step, at stage, replaces *Channel) {
+	j.stage, j.subscribed = at, true
+	s.do(Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)})
+	if j.OwnerWait > 0 {
+		j.deadline = s.after(j.OwnerWait)
+	}
+}
+
+// next begins the next stage that the join needs.
+func (j *join) next(s *step) {
+	c := j.c
+	j.deadline = time.Time{}
+	if j.stage < verifying && !j.abandoned(s) && j.verify(s) {
+		return
+	}
+	if j.stage <= verifying && !j.abandoned(s) && !j.authorize(s) {
+		return
+	}
+	handled, reads := c.ns.Join == namespace.JoinHandler, j.Resume.needed() && !s.closed
+	switch {
+	case j.abandoned(s):
+		j.finish(s, errClosed)
+		c.end(s, j.leaveReason(s, LeftClosed))
+	case !j.subscribed && !s.closed:
+		j.subscribe(s, subscribing, nil)
+	case j.stage < readingHead && handled && reads:
+		j.stage = readingHead
+		s.do(Read{Channel: c})
+	case j.stage < calling && handled:
+		j.stage = calling
+		s.do(CallJoin{c, c.caller(s), j.params, &j.span})
+	case j.stage < reading && reads && (!handled || j.Resume.wantsPast()):
+		j.stage = reading
+		s.do(j.Resume.read(c))
+	default:
+		j.accept(s)
+	}
+}
+
+// errClosed is the error in the span of a join or push whose socket closed.
+var errClosed = errors.New("socket closed")
+
+// abandoned reports whether the client is gone, and no message needs the channel.
+func (j *join) abandoned(s *step) bool { return s.gone() && len(j.c.waiting()) == 0 }
+
+func (j *join) leaveReason(s *step, otherwise LeaveReason) LeaveReason {
+	if s.banned {
+		return LeftKicked
+	}
+	return otherwise
+}
+
+// verify reports whether the join has a token to wait for.
+func (j *join) verify(s *step) bool {
+	c := j.c
+	if c.extra == nil {
+		return false
+	}
+	token := s.dialect(c.ns).JoinToken(j.params.json())
+	c.extra.checksum = checksum(token)
+	if token == "" || !s.Tokens || !c.rules(s).UsesClaims() {
+		return false
+	}
+	j.stage = verifying
+	s.do(Verify{c, token})
+	return true
+}
+
+// authorize applies the rules of the namespace, and reports whether the join continues.
+func (j *join) authorize(s *step) bool {
+	c := j.c
+	j.stage = verifying
+	if c.extra == nil {
+		return true
+	}
+	if c.extra.token == nil {
+		c.extra.token = s.who().token
+	}
+	if err := c.rules(s).MayJoin(c.extra.token, j.invalid, s.Now); err != nil {
+		j.refuse(s, JoinUnauthorized, err)
+		return false
+	}
+	return true
+}
+
+// identified is called when the user may have changed. It applies the kicks that waited for that.
+func (j *join) identified(s *step, before string) {
+	user := s.userOf(j.c)
+	if user == before {
+		return
+	}
+	if j.subscribed {
+		s.do(Identify{j.c, user})
+	}
+	for _, k := range j.kicks {
+		if k.User == user {
+			k.apply(s)
+		}
+	}
+}
+
+// kick ends the channel after its reply. A kick for another user is kept while a token or the
+// handler can still name that user.
+func (j *join) kick(s *step, k Kick) {
+	switch {
+	case j.stage == delaying || j.kicked != nil || !k.covers(j.c):
+	case k.matches(s, j.c):
+		j.kicked = &k
+		s.do(Kicked)
+		s.do(Banned{j.c, j.stage == opening})
+	case j.c.extra == nil || j.stage > calling:
+	case len(j.kicks) < maxKicks:
+		j.kicks = append(j.kicks, k)
+	default:
+		j.lost = true
+	}
+}
+
+// disconnect continues a join whose client is gone, without the stages that serve deliveries.
+func (j *join) disconnect(s *step) {
+	s.do(Unsubscribe{j.c})
+	if j.old != nil {
+		j.old.unlist(s, j.leaveReason(s, LeftClosed))
+	}
+	switch j.stage {
+	case started, verifying, calling, opening: // their results matter
+	case takingOver, subscribing, readingHead, reading:
+		j.next(s)
+	case delaying:
+		if j.abandoned(s) {
+			j.reply(s)
+		}
+	}
+}
+
+func (j *join) tick(s *step) {
+	switch {
+	case !s.reached(j.deadline):
+	case j.stage == delaying:
+		j.reply(s)
+	default:
+		j.fail(s, channel.ErrUnavailable)
+	}
+}
+
+// awaited returns the join of a channel if it is in one of the stages, or else nil.
+func awaited(c *Channel, stages ...stage) *join {
+	if j := c.joining(); j != nil && slices.Contains(stages, j.stage) {
+		return j
+	}
+	return nil
+}
+
+func (e Subscribed) apply(s *step) {
+	switch j := awaited(e.Channel, takingOver, subscribing); {
+	case j == nil:
+		return
+	case e.Err != nil:
+		j.fail(s, e.Err)
+	default:
+		j.next(s)
+	}
+	s.advance(e.Channel)
+}
+
+func (j *join) verified(s *step, e Verified) {
+	before := s.userOf(j.c)
+	j.c.extra.token, j.invalid = rights.NewToken(e.Grant), e.Err
+	j.identified(s, before)
+	j.next(s)
+}
+
+func (e JoinReplied) apply(s *step) {
+	c, j, r := e.Channel, e.Channel.joining(), e.Response
+	before := s.userOf(c)
+	j.response, c.extra.user, c.extra.assigns = r, r.User, r.Assigns
+	c.extra.admitted = e.Err == nil && !r.Refused
+	switch {
+	case c.extra.admitted:
+		j.identified(s, before)
+		j.next(s)
+	case j.abandoned(s):
+		j.next(s)
+	case errors.Is(e.Err, channel.ErrCrashed):
+		j.refuse(s, JoinRefused, errJoinCrashed)
+	case e.Err != nil:
+		j.refuse(s, JoinRefused, e.Err)
+	default:
+		j.refuseForHandler(s)
+	}
+	s.advance(c)
+}
+
+func (j *join) paged(s *step, e Page) {
+	switch {
+	case e.Err != nil:
+		j.fail(s, e.Err)
+	case j.stage == readingHead:
+		j.head, j.page = e.Page.Last, e.Page
+		j.next(s)
+	case j.head.Epoch != 0 && j.head.Epoch != e.Page.Last.Epoch:
+		j.fail(s, channel.ErrUnavailable) // the broadcasts since the snapshot are lost
+	case j.Resume.Since != (channel.Position{}) && j.Resume.Latest > 0 && !e.Page.Recovers(j.Resume.Since) && !j.readsLatest:
+		j.readsLatest = true
+		s.do(Read{Channel: j.c, Latest: j.Resume.Latest})
+	default:
+		j.page = e.Page
+		j.next(s)
+	}
+}

@@ -1,0 +1,229 @@
+package protocol
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/listing"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// errJoinCrashed has the reason that Phoenix sends if join/3 raises an exception.
+const errJoinCrashed crashError = "join crashed"
+
+// errRefused is the error in the span of a rejected join.
+var errRefused = errors.New("refused")
+
+// accept ends a join that has passed all stages, unless something has happened in the meantime.
+func (j *join) accept(s *step) {
+	c := j.c
+	if c.extra != nil {
+		c.extra.expires = j.response.Expires
+	}
+	if err := cmp.Or(j.revoked, c.overdue(s)); err != nil {
+		j.refuse(s, JoinUnauthorized, err)
+		return
+	}
+	live := GoLive{CatchUp: CatchUp{Channel: c}}
+	if j.Resume.needed() && !s.closed {
+		live = j.startReplay(s)
+	}
+	var err error
+	switch live.Frames, err = j.encode(s, live.Start); {
+	case errors.As(err, new(rights.Error)):
+		j.refuse(s, JoinRefused, err)
+	case err != nil:
+		j.refuse(s, JoinRefused, errJoinCrashed)
+	case j.kicked != nil:
+		j.replyKicked(s)
+	case j.lost:
+		j.fail(s, channel.ErrUnavailable)
+	case s.closed:
+		j.admit(s, detached)
+	default:
+		j.stage = opening
+		s.do(live)
+	}
+}
+
+// encode returns the reply and the frames that follow it, and sets the entry for the presence list.
+func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) {
+	c := j.c
+	reply, err1 := j.encodeReply(s, j.response.Reply.Payload, start)
+	pushes, err2 := c.encodeEvents(s, j.response.Pushes)
+	err := errors.Join(err1, err2, listing.Validate(j.response.Presence), listing.CheckKey(j.Options.Key))
+	j.entry = j.response.Presence
+	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
+		j.entry, err = listing.Of(p, j.params.json(), c.trustedToken(s), s.Now)
+	}
+	return append(j.withOldClose(reply), pushes...), err
+}
+
+// encodeReply adds the cursor start to the response of a client that resumes, unless it is zero.
+func (j *join) encodeReply(s *step, response Payload, start channel.Position) (wsframe.Frame, error) {
+	c := j.c
+	_, err := response.checked()
+	if err == nil {
+		response, err = s.dialect(c.ns).JoinReply(response)
+	}
+	if err == nil && j.Resume.resumes() && start.Epoch != 0 {
+		response, err = j.withCursor(s, response, start)
+	}
+	switch {
+	case err != nil:
+		return wsframe.Frame{}, err
+	case response.Data == nil && !response.Binary:
+		return c.version.OK(c.joinRef(), j.ref, j.topic), nil
+	}
+	return c.encodeReply(c.joinRef(), j.ref, j.topic, Reply{Payload: response})
+}
+
+func (j *join) withOldClose(reply wsframe.Frame) []wsframe.Frame {
+	if j.old == nil {
+		return []wsframe.Frame{reply}
+	}
+	return []wsframe.Frame{reply, j.c.version.Close(j.old.joinRef(), j.topic, "")}
+}
+
+// replyKicked accepts the join without any data, because a client would repeat a rejected one.
+func (j *join) replyKicked(s *step) {
+	reply, _ := j.encodeReply(s, Payload{}, channel.Position{}) // never fails without a response
+	s.do(Unsubscribe{j.c})
+	s.send(j.withOldClose(reply)...)
+	j.admit(s, joined)
+}
+
+func (e Opened) apply(s *step) {
+	c, j := e.Channel, e.Channel.joining()
+	switch {
+	case s.gone() && j.abandoned(s) && e.Err != nil:
+		j.next(s)
+	case s.gone():
+		j.admit(s, detached)
+	case e.Err == nil:
+		j.admit(s, joined)
+		c.progressed(s, e.Progressed)
+	case j.kicked != nil:
+		j.replyKicked(s)
+	default:
+		j.fail(s, e.Err)
+	}
+	s.advance(c)
+}
+
+// admit ends a successful join, and applies what has happened while the reply was sent.
+func (j *join) admit(s *step, p phase) {
+	c := j.c
+	c.phase = p
+	c.setAdmitted(s)
+	if p == joined && j.kicked == nil && j.revoked == nil {
+		c.list(s, j.entry)
+	}
+	s.do(JoinedOK)
+	j.finish(s, nil)
+	switch {
+	case s.banned:
+		c.end(s, LeftKicked)
+	case j.kicked != nil:
+		c.kick(s, j.kicked.Reason)
+	case j.revoked != nil:
+		c.expire(s, j.revoked)
+	case j.lost:
+		c.lose(s)
+	}
+	c.watchRights(s)
+}
+
+// setAdmitted makes the handler receive the end, also if it was not called for the join.
+func (c *Channel) setAdmitted(s *step) {
+	if c.extra != nil {
+		c.extra.admitted = c.ns.CallsHandler()
+	}
+	if s.gone() {
+		c.setLeaveReason(LeftClosed)
+	}
+}
+
+// finish removes the join from its channel.
+func (j *join) finish(s *step, err error) {
+	j.c.work.join = nil
+	s.endSpan(&j.span, err)
+	if j.old != nil {
+		j.old.unlist(s, LeftReplaced)
+	}
+}
+
+// rejection is the error reply to a join.
+type rejection struct {
+	frame   wsframe.Frame
+	err     error
+	counted Outcome
+}
+
+// refuse rejects the join because a token or a handler does not allow it.
+func (j *join) refuse(s *step, counted Outcome, err error) {
+	j.reject(s, Reason(err), rejection{j.refusal(err), err, counted})
+}
+
+func (j *join) refuseForHandler(s *step) {
+	reply := Reply{Status: phx.StatusError, Payload: j.response.Reply.Payload}
+	f, err := j.c.encodeReply(j.c.joinRef(), j.ref, j.topic, reply)
+	if err != nil {
+		j.refuse(s, JoinRefused, errJoinCrashed)
+		return
+	}
+	j.reject(s, "refused by the handler", rejection{f, rejectionIn(reply.Payload), JoinRefused})
+}
+
+// reject logs the reason, and replies after the delay. The client's other messages wait, too.
+func (j *join) reject(s *step, logged string, r rejection) {
+	s.do(Rejected{j.c.topic, s.userOf(j.c), logged})
+	s.do(Unsubscribe{j.c})
+	j.stage, j.rejection, j.deadline, j.page = delaying, r, time.Time{}, nil
+	if delay := s.Limits.RefusalDelay; delay > 0 {
+		j.deadline = s.after(delay)
+		s.pauseFor(delay)
+	} else {
+		j.reply(s)
+	}
+}
+
+// fail rejects the join because the edge cannot serve it now.
+func (j *join) fail(s *step, err error) {
+	s.do(Unsubscribe{j.c})
+	j.rejection = rejection{j.refusal(err), err, JoinFailed}
+	j.reply(s)
+}
+
+func (j *join) refusal(err error) wsframe.Frame {
+	return j.c.version.Refusal(j.c.joinRef(), j.ref, j.topic, Reason(err))
+}
+
+// reply sends the rejection, and ends the channel. The handler may have accepted the join.
+func (j *join) reply(s *step) {
+	r, c := j.rejection, j.c
+	frames := j.withOldClose(r.frame)
+	s.do(r.counted)
+	s.report(frames[0], r.err)
+	s.send(frames[1:]...)
+	switch r.counted { //nolint:exhaustive // the outcomes of rejected joins
+	case JoinFailed:
+		j.finish(s, r.err)
+		c.end(s, LeftLost)
+		c.reconnect(s, LeftLost)
+	case JoinUnauthorized:
+		j.finish(s, errRefused)
+		c.end(s, LeftExpired)
+	default:
+		j.finish(s, errRefused)
+		c.end(s, LeftCrashed)
+	}
+	if j.kicked != nil {
+		c.kick(s, j.kicked.Reason)
+	}
+}

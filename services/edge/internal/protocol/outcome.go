@@ -1,0 +1,43 @@
+package protocol
+
+// Outcome is the result of a message or a channel of a client. The set is closed. As an
+// effect, it is counted.
+type Outcome int
+
+// The outcomes.
+const (
+	JoinedOK         Outcome = iota // join with reply ok
+	JoinFailed                      // join: the mesh did not confirm the topic
+	JoinRefused                     // join: rejected by the handler, or ended by a backend during the join
+	JoinUnauthorized                // join: not allowed by the token
+	JoinUnmatched                   // join: the topic is in no namespace
+	pushed                          // push relayed, or sent to a handler
+	pushDenied                      // push: not allowed by the namespace or the token
+	pushFailed                      // push: not accepted by the mesh, or without a response from the handler
+	unreplied                       // push whose channel ended before the reply
+	broadcastFailed                 // broadcast of a handler that the mesh did not accept
+	unmatchedTopic                  // message for a topic that is not joined
+	TooManyChannels                 // join above the limit
+	staleRef                        // dropped without a reply: the message is for an earlier channel, or for one that is leaving
+	crashed                         // push that is invalid, or whose handler failed: the channel was closed
+	failed                          // channel ended because the mesh lost its topic
+	stopped                         // channel ended by its handler
+	Kicked                          // channel or socket ended by a backend
+	refreshed                       // token replaced by a newer one
+	notRefreshed                    // token that did not replace the earlier one
+	expired                         // channel ended because its token did, or because the new one does not allow it
+	Unfit                           // binary broadcast that the client's serializer cannot encode
+	paced                           // pause of a client that sends more than the limit
+	malformed                       // invalid message: the socket was closed
+	dropped                         // message of a closed socket that was not handled within the limits
+	Outcomes
+)
+
+// String returns the value of the metric attribute "reason".
+func (o Outcome) String() string {
+	return [Outcomes]string{
+		"joined", "join_failed", "join_refused", "join_unauthorized", "join_unmatched", "pushed", "push_denied", "push_failed", "unreplied", "broadcast_failed",
+		"unmatched_topic", "too_many_channels", "stale_join_ref", "channel_crash", "channel_failed", "channel_stopped",
+		"disconnected", "token_refreshed", "token_not_refreshed", "token_expired", "binary_unfit", "rate_limited", "malformed", "dropped",
+	}[o]
+}

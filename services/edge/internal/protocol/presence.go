@@ -1,0 +1,100 @@
+package protocol
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/listing"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// ErrNoFields is the reason for a payload in which the edge cannot read or set a field.
+const ErrNoFields rights.Error = "payload must be a JSON object"
+
+const errNotListed rights.Error = "not in the presence list"
+
+// list reports a joined channel to presence. entry is nil if the client is not in the list.
+func (c *Channel) list(s *step, entry *Presence) {
+	if c.ns.Presence.Enabled() || s.Presence && c.options().Watches {
+		c.extra.watching = true
+		c.remember(entry)
+		s.do(Watch{c, entry})
+	}
+	user := s.userOf(c)
+	if entry != nil {
+		user = cmp.Or(user, entry.Key)
+	}
+	c.listed = true
+	s.do(Occupy{c, user})
+}
+
+// remember keeps the entry of the channel, if the client can change it later.
+func (c *Channel) remember(entry *Presence) {
+	if p := &c.ns.Presence; len(p.Update) > 0 || c.extra.options.Key != "" && p.Enabled() && entry != nil {
+		c.extra.entry = entry
+	}
+}
+
+// presenceChange is the change of a channel's entry in the presence list by a push.
+type presenceChange struct {
+	track   *Presence // the new entry; nil for none
+	untrack bool
+	watch   bool // add the entry even if the client does not receive the list yet, and start to send the list
+}
+
+func (change presenceChange) execute(s *step, c *Channel) {
+	switch {
+	case c.phase != joined || change.track == nil && !change.untrack:
+	case c.extra.watching && change.untrack:
+		c.remember(nil)
+		s.do(Track{c, nil})
+	case c.extra.watching:
+		c.remember(change.track)
+		s.do(Track{c, change.track})
+	case change.watch:
+		c.extra.watching = true
+		s.do(Watch{c, change.track})
+	}
+}
+
+// updated returns the change for [UpdatesEntry]. The rule for pushes does not apply to it.
+func updated(s *step, c *Channel, m phx.Message) (presenceChange, error) {
+	allowed := c.ns.Presence.Update
+	switch err := c.rules(s).MayWrite(c.token()); {
+	case err != nil:
+		return presenceChange{}, err
+	case len(allowed) == 0:
+		return presenceChange{}, rights.Error("presence.update is not set")
+	case c.extra.entry == nil:
+		return presenceChange{}, errNotListed
+	case !m.Object:
+		return presenceChange{}, ErrNoFields
+	}
+	entry, err := listing.Update(*c.extra.entry, allowed, m.Payload)
+	return presenceChange{track: entry}, err
+}
+
+// tracked returns the change for [Tracks] and [Untracks]. The client chooses neither a key nor
+// fields that the namespace takes from another source.
+func tracked(s *step, c *Channel, r PushRequest) (presenceChange, error) {
+	p := &c.ns.Presence
+	switch {
+	case !s.Presence:
+		return presenceChange{}, rights.Error("presence is off")
+	case r.Kind == Untracks:
+		return presenceChange{untrack: true}, nil
+	case !listing.IsObject(r.Meta):
+		return presenceChange{}, ErrNoFields
+	}
+	entry := &Presence{Key: c.extra.options.Key, Meta: listing.WithClaims(bytes.Clone(r.Meta), p.Meta, c.token())}
+	switch {
+	case c.extra.entry != nil:
+		entry.Key = c.extra.entry.Key
+	case p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams) && c.ns.Push != namespace.PushHandler:
+		return presenceChange{}, errNotListed
+	}
+	return presenceChange{track: entry, watch: true}, listing.Validate(entry)
+}

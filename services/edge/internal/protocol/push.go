@@ -1,0 +1,231 @@
+package protocol
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+const (
+	errEventDenied rights.Error = "event not allowed"
+	errEarlier     rights.Error = "earlier push failed"
+)
+
+// Push is a push without a result.
+type Push struct {
+	Span Span
+
+	c          *Channel
+	ref, topic phx.Term
+	quiet      bool  // the client wants no reply
+	keyed      bool  // the client repeats the push until it has a result
+	size       int32 // that counts as waiting
+	call       *call // nil unless a handler decides
+	renewal    *renewal
+}
+
+// Channel returns the channel of the push.
+func (p *Push) Channel() *Channel { return p.c }
+
+// startPush handles a message that is neither a join nor a leave. It returns false if the message
+// has to wait.
+func startPush(s *step, c *Channel, event string, m phx.Message) bool {
+	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
+	key, follows, keyed := pushkey.Parse(plain(m.Ref))
+	p := &Push{c: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
+	switch w := c.work; {
+	case w != nil && !s.closed && !w.replaceBy.IsZero() && !s.Now.Before(w.replaceBy):
+		p.refuse(s, pushFailed, channel.ErrUnavailable)
+	case keyed && follows && w != nil && w.keyFailed:
+		p.refuse(s, pushFailed, errEarlier)
+	case keyed && (key == "" || len(key) > pushkey.MaxLen):
+		p.refuse(s, pushDenied, rights.Error(fmt.Sprintf("key must be 1 to %d bytes", pushkey.MaxLen)))
+	case r.Kind == RenewsToken || r.Kind == ReplacesToken:
+		startRenewal(s, p, r)
+	case r.Kind == ReadsID:
+		response := Payload{Data: phx.WithMember(nil, "connection_id", []byte(phx.Text(s.connectionID())))}
+		f, _ := c.encodeReply(c.ref, m.Ref, m.Topic, Reply{Payload: response}) // never fails for text
+		p.reply(s, f, nil)
+	case r.Kind == UpdatesEntry:
+		change, err := updated(s, c, m)
+		p.track(s, change, err)
+	default:
+		return p.decide(s, r, m, key)
+	}
+	return true
+}
+
+// decide applies the rules of the namespace to an event for other clients.
+func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
+	c, handled := p.c, p.c.ns.Push == namespace.PushHandler
+	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
+	var change presenceChange
+	err := cmp.Or(c.rules(s).MayPush(c.token()), r.Err)
+	switch invalid := channel.ValidateEvent(r.Event); {
+	case len(r.Event) > channel.MaxEventLen:
+		err = rights.Error(fmt.Sprintf("event is longer than the limit of %d bytes", channel.MaxEventLen))
+	case invalid != nil: // reserved for the protocol, or not a string
+		return p.crash(s, rights.Error(invalid.Error()))
+	case err != nil:
+	case r.Kind != Broadcasts:
+		change, err = tracked(s, c, r)
+	case !c.ns.AllowsEvent(s.dialect(c.ns).EventName(b)):
+		err = errEventDenied
+	case !handled && (!m.Object && !m.Binary || b.Validate() != nil):
+		return p.crash(s, ErrNoFields)
+	}
+	switch {
+	case err != nil:
+		p.refuse(s, pushDenied, err)
+	case handled:
+		p.callHandler(s, b, key, change)
+	case r.Kind != Broadcasts:
+		p.track(s, change, nil)
+	default:
+		if r.ExcludeSender {
+			b.Except = s.Connection
+		}
+		p.relay(s, b, m, key)
+	}
+	return true
+}
+
+// crash handles a push that would raise an exception in a Phoenix channel. A client that repeats
+// its pushes receives the reason instead.
+func (p *Push) crash(s *step, why error) bool {
+	switch {
+	case p.keyed:
+		p.refuse(s, pushDenied, why)
+	case p.c.relaying():
+		return false
+	default:
+		p.c.crash(s)
+	}
+	return true
+}
+
+func (p *Push) track(s *step, change presenceChange, err error) {
+	if err != nil {
+		p.refuse(s, pushDenied, err)
+		return
+	}
+	s.do(pushed)
+	change.execute(s, p.c)
+	p.reply(s, p.ok(), nil)
+}
+
+// relay publishes a push. The mesh acknowledges it after it has delivered the broadcast to this
+// client. A push with a key makes later ones wait, so that none overtakes it if it fails.
+func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, key string) {
+	c := p.c
+	b.Key, b.Trace = p.scoped(s, b, key), s.who().trace
+	markHistory(s, c.ns, &b)
+	if c.ns.Sender == "" {
+		b.Payload = bytes.Clone(b.Payload)
+	} else {
+		var err error
+		if b.Payload, err = withSender(s, c, m); err != nil {
+			p.refuse(s, pushDenied, err)
+			return
+		}
+	}
+	s.do(pushed)
+	s.do(Publish{p, b})
+	s.pending++
+	if p.keyed {
+		c.working().push = p
+	} else {
+		c.relays++
+	}
+}
+
+// scoped returns the key of the push in histories; empty for none.
+func (p *Push) scoped(s *step, b channel.Broadcast, key string) string {
+	if !p.keyed {
+		return ""
+	}
+	return pushkey.Push{User: s.userOf(p.c), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}.Scoped()
+}
+
+// markHistory sets whether the history stores b. ns is nil if its topic has no namespace.
+func markHistory(s *step, ns *namespace.Namespace, b *channel.Broadcast) {
+	if ns != nil && ns.History.Enabled() {
+		b.SkipHistory = ns.SkipsHistory(s.dialect(ns).EventName(*b))
+		b.Durable = !b.SkipHistory
+	}
+}
+
+// withSender returns the payload with the verified sender.
+func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
+	sender := phx.Null
+	switch user := c.caller(s).User; {
+	case user != "":
+		sender = phx.Text(user)
+	case c.token().User() != "":
+		return nil, grant.ErrExpired
+	}
+	return s.dialect(c.ns).WithField(m, c.ns.Sender, sender)
+}
+
+func (e Published) apply(s *step) {
+	p := e.Push
+	switch {
+	case p.call != nil:
+		p.published(s, e.Err)
+	case e.Err != nil:
+		p.refuse(s, pushFailed, e.Err)
+		p.finish(s)
+	default:
+		p.reply(s, p.ok(), nil)
+		p.finish(s)
+	}
+	s.advance(p.c)
+}
+
+// finish ends a push that had to wait, so that the next message can follow.
+func (p *Push) finish(s *step) {
+	s.pending, s.bytes = s.pending-1, s.bytes-p.size
+	if w := p.c.work; w != nil && w.push == p {
+		w.push = nil
+	} else {
+		p.c.relays--
+	}
+}
+
+func (p *Push) ok() wsframe.Frame { return p.c.version.OK(p.c.ref, p.ref, p.topic) }
+
+func (p *Push) refuse(s *step, counted Outcome, err error) {
+	s.do(counted)
+	p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, Reason(err)), err)
+}
+
+// reply sends the result of the push, which reports the failure err unless that is nil.
+func (p *Push) reply(s *step, f wsframe.Frame, err error) {
+	c := p.c
+	if repeats := err != nil && Temporary(Reason(err)); p.keyed && (repeats || c.work != nil) {
+		c.working().keyFailed = repeats
+	}
+	switch {
+	case p.quiet:
+	case c.phase == joined:
+		s.report(f, err)
+	default:
+		s.do(unreplied)
+		s.report(wsframe.Frame{}, err)
+	}
+}
+
+// Temporary reports whether a client repeats a push with a key after an error with this reason.
+func Temporary(reason string) bool {
+	return slices.ContainsFunc([]error{channel.ErrUnavailable, channel.ErrOverloaded, channel.ErrTimeout, grant.ErrExpired, errEarlier, errUnmatched},
+		func(err error) bool { return err.Error() == reason })
+}

@@ -1,0 +1,160 @@
+package protocol
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/listing"
+)
+
+// call is the state of a push about which a handler decides.
+type call struct {
+	key    string         // in histories; empty for none
+	change presenceChange // if the handler replies ok
+
+	// From the response, until its broadcasts are published.
+	reply      wsframe.Frame // zero for none
+	rejection  error         // in the reply; nil for ok
+	stop       bool
+	stopReason string
+	publishing int
+	failure    error // of a broadcast
+}
+
+func (p *Push) callHandler(s *step, b channel.Broadcast, key string, change presenceChange) {
+	p.call = &call{key: p.scoped(s, b, key), change: change}
+	p.size = int32(len(b.Payload) + len(b.Event) + len(p.ref) + len(p.topic)) //nolint:gosec // of one frame
+	p.c.working().push = p
+	s.pending, s.bytes = s.pending+1, s.bytes+p.size
+	caller := p.c.caller(s)
+	caller.Key, caller.ScopedKey = key, p.call.key
+	s.do(pushed)
+	s.beginSpan(&p.Span, p.c.topic, "edge push")
+	s.do(CallPush{p, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
+}
+
+func (e PushReplied) apply(s *step) {
+	p := e.Push
+	switch {
+	case errors.Is(e.Err, channel.ErrCrashed):
+		p.handlerCrashed(s, e.Err)
+	case e.Err != nil:
+		p.refuse(s, pushFailed, e.Err)
+		p.endCall(s, e.Err)
+	default:
+		p.respond(s, e.Response)
+	}
+	s.advance(p.c)
+}
+
+func (p *Push) handlerCrashed(s *step, err error) {
+	if p.keyed { // otherwise the client would repeat the push without end
+		p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
+	}
+	p.c.crash(s)
+	p.endCall(s, err)
+}
+
+// respond executes the response of a handler. If a part of it is invalid, nothing is executed,
+// and the channel crashes. Broadcasts reach their topics even if the channel has ended.
+func (p *Push) respond(s *step, r PushResponse) {
+	c, k := p.c, p.call
+	pushes, err1 := c.encodeEvents(s, r.Pushes)
+	broadcasts, err2 := p.broadcasts(s, r.Broadcasts)
+	change, err3 := p.readReply(r)
+	if err := errors.Join(listing.Validate(r.Presence), err1, err2, err3); err != nil {
+		p.handlerCrashed(s, err)
+		return
+	}
+	if r.Assigns != nil {
+		c.extra.assigns = r.Assigns
+	}
+	change.execute(s, c)
+	if c.phase == joined {
+		s.send(pushes...)
+	}
+	for _, b := range broadcasts {
+		s.do(Publish{p, b})
+	}
+	k.stop, k.stopReason, k.publishing = r.Stop, r.StopReason, len(broadcasts)+1
+	p.published(s, r.Failed) // the router has published the other broadcasts
+}
+
+// readReply encodes the reply, and returns the change of the client's presence.
+func (p *Push) readReply(r PushResponse) (change presenceChange, err error) {
+	k := p.call
+	change = presenceChange{track: r.Presence, untrack: r.Untrack}
+	if r.Reply == nil {
+		if p.keyed {
+			k.reply = p.ok()
+		}
+		return change, nil
+	}
+	switch {
+	case r.Reply.Status != "" && r.Reply.Status != phx.StatusOK:
+		k.rejection = rejectionIn(r.Reply.Payload)
+	case r.Presence == nil && !r.Untrack:
+		change = k.change
+	}
+	k.reply, err = p.c.encodeReply(p.c.ref, p.ref, p.topic, *r.Reply)
+	return change, err
+}
+
+// broadcasts returns the broadcasts that a router of an earlier version leaves to the edge.
+func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error) {
+	all, earlier := make([]channel.Broadcast, len(from)), map[string]int{}
+	for i, f := range from {
+		payload, err := f.Event.checked()
+		b := channel.Broadcast{Topic: f.Topic, Event: f.Event.Name, Payload: payload.Data, Binary: payload.Binary, Key: f.Key}
+		if f.Topic == "" || f.Topic == p.c.Name() { // a private channel stays private
+			b.Topic = p.c.topic
+		}
+		if f.ExcludeSender {
+			b.Except = s.Connection
+		}
+		if b.Key == "" && p.keyed {
+			b.Key = pushkey.Nth(p.call.key, earlier[b.Topic])
+		}
+		if err = errors.Join(err, b.Validate()); err != nil {
+			return nil, fmt.Errorf("broadcast: %w", err)
+		}
+		markHistory(s, s.Namespaces.Of(b.Topic), &b)
+		all[i] = b
+		earlier[b.Topic]++
+	}
+	return all, nil
+}
+
+// published replies when the last broadcast has a result, which is after this client has received
+// them.
+func (p *Push) published(s *step, err error) {
+	c, k := p.c, p.call
+	if err != nil {
+		s.do(broadcastFailed)
+	}
+	k.failure = cmp.Or(k.failure, err)
+	if k.publishing--; k.publishing > 0 {
+		return
+	}
+	switch {
+	case k.failure != nil: // ok would hide the loss
+		p.reply(s, c.version.Refusal(c.ref, p.ref, p.topic, Reason(k.failure)), k.failure)
+	case k.reply.Len() > 0:
+		p.reply(s, k.reply, k.rejection)
+	}
+	if k.stop && c.close(s, LeftStopped, k.stopReason) {
+		s.do(stopped)
+	}
+	p.endCall(s, k.failure)
+}
+
+func (p *Push) endCall(s *step, err error) {
+	s.endSpan(&p.Span, err)
+	p.finish(s)
+}

@@ -1,0 +1,229 @@
+package protocol
+
+import (
+	"bytes"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/gate"
+	"github.com/skein-mesh/skein/services/edge/internal/listing"
+)
+
+const (
+	// maxSocketReplays is the size of the replays of a socket from which further channels keep
+	// nothing, and read the history when it is their turn.
+	maxSocketReplays = 8 << 20
+	// replayTimeout ends a channel whose client reads nothing of its replays, to free the memory.
+	replayTimeout = 30 * time.Second
+	// A replay checks a full outbox again after a time between these two. A signal from the
+	// writer would cost every socket memory.
+	minReplayWait, maxReplayWait = 2 * time.Millisecond, 200 * time.Millisecond
+	// cursorInterval is the maximum delay of the cursor with [gate.CursorInRef].
+	cursorInterval = 100 * time.Millisecond
+)
+
+func (r *Resume) resumes() bool { return r.Form != gate.NoCursor }
+
+// needed reports whether the join has to read the history.
+func (r *Resume) needed() bool { return r.resumes() || r.Latest > 0 }
+
+// wantsPast reports whether the join needs more than the latest position.
+func (r *Resume) wantsPast() bool { return r.Since != (channel.Position{}) || r.Latest > 0 }
+
+func (r *Resume) read(c *Channel) Read {
+	if r.Since == (channel.Position{}) {
+		return Read{Channel: c, Latest: r.Latest}
+	}
+	return Read{Channel: c, After: r.Since}
+}
+
+func (j *join) recovered() bool { return !j.readsLatest && j.page.Recovers(j.Resume.Since) }
+
+// startReplay decides where the channel begins.
+func (j *join) startReplay(s *step) GoLive {
+	page, start := j.page, j.Resume.Since
+	present := page.Last // later broadcasts are live ones
+	if j.head.Epoch != 0 {
+		present = j.head
+	}
+	if !j.recovered() || start == (channel.Position{}) {
+		start = page.Last
+		if j.Resume.Latest > 0 && len(page.Broadcasts) > 0 {
+			available := page.Last.Offset - page.Broadcasts[0].Position.Offset + 1
+			start.Offset -= min(uint64(j.Resume.Latest), available)
+		}
+		start.Offset = min(start.Offset, present.Offset)
+	}
+	r := &replay{earlier: j.Resume.Earlier, last: start, progress: s.Now}
+	if j.Resume.Marked {
+		r.markUntil, r.markFrom = present.Offset, j.Resume.From
+	}
+	j.c.extra.replay = r
+	return GoLive{CatchUp: r.catchUp(s, j.c, page), Form: j.Resume.Form, Start: start}
+}
+
+var errNoObject = errors.New("the reply to a join with _skein must be a JSON object")
+
+// withCursor adds the position before the first broadcast to the response to the join.
+func (j *join) withCursor(s *step, response Payload, start channel.Position) (Payload, error) {
+	if response.Data == nil {
+		response.Data = []byte("{}")
+	}
+	end := bytes.LastIndexByte(response.Data, '}')
+	if response.Binary || end < 0 || !listing.IsObject(response.Data) {
+		return response, errNoObject
+	}
+	data := bytes.Clone(response.Data[:end])
+	for range phx.Each(response.Data) {
+		data = append(data, ',')
+		break
+	}
+	data = append(data, `"_skein":{"cursor":"`+start.String()+`","recovered":`+strconv.FormatBool(j.recovered())...)
+	if j.Resume.Form == gate.CursorVerified {
+		data = append(data, `,"connection":`+phx.Text(s.connectionID())...)
+	}
+	return Payload{Data: append(data, "}}"...)}, nil
+}
+
+// replay is the state of a channel that is behind its topic. Its gate has the broadcasts.
+type replay struct {
+	earlier             []string // see [Resume]
+	markUntil, markFrom uint64   // offset and time of the broadcasts that are marked as replayed
+
+	last     channel.Position // of the client
+	head     uint64           // highest offset that was known when the read began
+	reading  bool
+	bytes    int       // that the gate keeps, or may keep after the read
+	progress time.Time // when the client last took a replayed broadcast of any channel
+	retry    time.Time // zero while the replay waits for a result
+}
+
+// crowded reports whether the other replays of the socket need its memory.
+func (r *replay) crowded(s *step) bool {
+	total := 0
+	for _, c := range s.channels {
+		if c.extra != nil && c.extra.replay != nil && c.extra.replay != r {
+			total += c.extra.replay.bytes
+		}
+	}
+	return total >= maxSocketReplays
+}
+
+// catchUp returns the effect for a page, which may be nil.
+func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
+	do := CatchUp{Channel: c, Earlier: r.earlier, Shed: r.crowded(s)}
+	if page == nil || page.Last == r.last {
+		return do
+	}
+	do.Page = page
+	for _, b := range page.Broadcasts {
+		if b.Position.Offset > r.markUntil {
+			break
+		}
+		var f wsframe.Frame
+		if b.Position.Offset > r.last.Offset && b.Published >= r.markFrom {
+			f, _ = c.version.Replayed(b) // zero if the serializer cannot encode it
+		}
+		do.Marked = append(do.Marked, f)
+	}
+	return do
+}
+
+// progressed continues the replay after the gate has sent what it could.
+func (c *Channel) progressed(s *step, e Progressed) {
+	if c.phase != joined || c.extra == nil {
+		return
+	}
+	p := e.Progress
+	if p.Announcing {
+		Unannounced{c}.apply(s)
+	}
+	for _, other := range s.channels {
+		if p.Sent && other.extra != nil && other.extra.replay != nil {
+			other.extra.replay.progress = s.Now
+		}
+	}
+	switch {
+	case p.State == gate.Live:
+		c.extra.replay = nil
+	case p.State == gate.Lost && p.Invalid:
+		c.lose(s, c.Cursor(gate.Unknown, p.InRef))
+	case p.State == gate.Lost:
+		c.lose(s)
+	case c.extra.replay == nil:
+		c.extra.replay = &replay{progress: s.Now}
+		fallthrough
+	default:
+		c.extra.replay.wait(s, c, e)
+	}
+}
+
+// wait reads the next page, or waits for the client.
+func (r *replay) wait(s *step, c *Channel, e Progressed) {
+	switch idle := s.Now.Sub(r.progress); {
+	case r.reading:
+	case idle >= replayTimeout:
+		c.lose(s)
+	case e.Progress.State == gate.Missing && !r.crowded(s):
+		r.reading, r.bytes, r.retry = true, gate.MaxQueue, time.Time{}
+		r.last, r.head = e.Progress.Last, e.Progress.Head
+		s.do(Read{Channel: c, After: r.last})
+	default:
+		r.bytes, r.retry = e.Bytes, s.after(min(max(idle/2, minReplayWait), maxReplayWait))
+	}
+}
+
+// watchCursor handles the deadlines of the replay and of the cursor.
+func (c *Channel) watchCursor(s *step) {
+	x := c.extra
+	if x == nil || c.phase != joined {
+		return
+	}
+	if x.announce != 0 && s.reached(s.Start.Add(x.announce)) {
+		x.announce = 0
+		s.do(Announce{c})
+	}
+	if r := x.replay; r != nil && s.reached(r.retry) {
+		r.retry = time.Time{}
+		s.do(r.catchUp(s, c, nil))
+	}
+}
+
+func (e Page) apply(s *step) {
+	c := e.Channel
+	switch j, r := awaited(c, readingHead, reading), c.extra.replay; {
+	case j != nil:
+		j.paged(s, e)
+	case r == nil || !r.reading:
+	case e.Err != nil || !e.Page.Recovers(r.last) || e.Page.Last.Offset < r.head:
+		c.lose(s)
+	default:
+		r.reading = false
+		s.do(r.catchUp(s, c, e.Page))
+	}
+	s.advance(c)
+}
+
+func (e Progressed) apply(s *step) {
+	e.Channel.progressed(s, e)
+	s.advance(e.Channel)
+}
+
+func (e Gap) apply(s *step) {
+	if e.Channel.phase <= joined {
+		s.do(CatchUp{Channel: e.Channel})
+	}
+}
+
+func (e Unannounced) apply(s *step) {
+	if x := e.Channel.extra; x.announce == 0 {
+		x.announce = s.after(cursorInterval).Sub(s.Start)
+	} else {
+		s.reached(s.Start.Add(x.announce))
+	}
+}

@@ -1,0 +1,200 @@
+package protocol
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// eventTokenExpired requests a new token, with the payload {"grace_ms": N}.
+const eventTokenExpired = "skein:token_expired" //nolint:gosec // a name
+
+func (c *Channel) token() *rights.Token {
+	if c.extra == nil {
+		return nil
+	}
+	return c.extra.token
+}
+
+// trustedToken returns the token that handlers and other clients can trust; nil for none. If every
+// client may join, a channel continues after its token and the grace time. All other channels end.
+func (c *Channel) trustedToken(s *step) *rights.Token {
+	if t := c.token(); !t.Expired(s.Now.Add(-s.Limits.Grace)) || !c.rules(s).Open() {
+		return t
+	}
+	return nil
+}
+
+// overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
+// for that time.
+func (c *Channel) overdue(s *step) error {
+	switch expires := c.token().Expires(); {
+	case c.extra == nil:
+	case s.reached(c.extra.expires):
+		return rights.ErrDecisionExpired
+	case !expires.IsZero() && !c.rules(s).Open() && s.reached(expires.Add(s.Limits.Grace)):
+		return grant.ErrExpired
+	}
+	return nil
+}
+
+// watchRights asks for a new token when the old one expires, and ends a channel whose right has
+// ended.
+func (c *Channel) watchRights(s *step) {
+	if c.extra == nil || c.phase != joined && c.phase != detached {
+		return
+	}
+	if c.phase == joined && !c.extra.warned && c.rules(s).UsesClaims() && s.reached(c.extra.token.Expires()) {
+		c.extra.warned = true
+		s.send(c.Notice(eventTokenExpired, graceOf(s.Limits.Grace)))
+	}
+	if err := c.overdue(s); err != nil {
+		c.expire(s, err)
+	}
+}
+
+func graceOf(d time.Duration) []byte { return fmt.Appendf(nil, `{"grace_ms":%d}`, d.Milliseconds()) }
+
+// checksum recognizes a repeated token. It need not be secure: a client that wants to keep
+// its old token can simply send no new one.
+func checksum(token string) uint32 { return crc32.ChecksumIEEE([]byte(token)) }
+
+// renewal is a push with a new token. Tokens are never broadcast.
+type renewal struct {
+	*Push
+	alone bool // it is a [ReplacesToken]
+}
+
+func startRenewal(s *step, p *Push, r PushRequest) {
+	c, n := p.c, &renewal{p, r.Kind == ReplacesToken}
+	rules, repeated := c.rules(s), false
+	if n.alone {
+		sum := checksum(r.Token)
+		repeated, c.extra.checksum = c.extra.checksum == sum, sum
+		p.quiet = r.Token == ""
+	}
+	switch {
+	case repeated || !rules.UsesClaims() || !n.alone && !s.Tokens:
+		p.reply(s, p.ok(), nil)
+	case r.Token == "" && !n.alone:
+		n.verified(s, nil, grant.ErrMissing)
+	case r.Token == "":
+		if rules.Private || rules.Open() { // a sign-out leaves the other public channels alone
+			n.verified(s, nil, nil)
+		}
+	case !s.Tokens:
+		n.verified(s, nil, grant.ErrUnchecked)
+	default:
+		p.renewal, c.working().push = n, p
+		s.pending++
+		s.do(Verify{c, r.Token})
+	}
+}
+
+func (e Verified) apply(s *step) {
+	c := e.Channel
+	if j := c.joining(); j != nil {
+		j.verified(s, e)
+	} else {
+		p, t, err := c.work.push, rights.NewToken(e.Grant), e.Err
+		if err == nil && t.Expired(s.Now) {
+			t, err = nil, grant.ErrExpired
+		}
+		p.finish(s)
+		p.renewal.verified(s, t, err)
+	}
+	s.advance(c)
+}
+
+// verified applies the result of verifying the token. Both are nil after a sign-out.
+func (n *renewal) verified(s *step, t *rights.Token, err error) {
+	switch {
+	case n.alone:
+		n.replace(s, t, err)
+		err = nil
+	case err == nil:
+		err = n.adopt(s, t)
+	}
+	switch {
+	case err != nil:
+		n.refuse(s, notRefreshed, err)
+	case n.c.phase == joined:
+		n.reply(s, n.ok(), nil)
+	}
+}
+
+// adopt replaces the token of the channel, also in the socket and in other channels that have this
+// token. Channels that the new one does not allow end.
+func (n *renewal) adopt(s *step, t *rights.Token) error {
+	socket := s.who().token
+	replaced := cmp.Or(n.c.token(), socket)
+	if user := replaced.User(); user != "" && user != t.User() {
+		return rights.ErrUserChanged
+	}
+	s.do(refreshed)
+	if socket.Equal(replaced) {
+		before := s.User()
+		if s.identity == nil {
+			s.identity = new(identity)
+		}
+		if s.identity.token = t; s.User() != before {
+			s.do(Identify{nil, s.User()})
+		}
+	}
+	for _, c := range s.channels {
+		if c.extra == nil || c.phase == ended || !cmp.Or(c.extra.token, socket).Equal(replaced) {
+			continue
+		}
+		if j := c.joining(); j != nil {
+			j.renew(s, t)
+		} else if err := c.setToken(s, t); err != nil {
+			c.expire(s, err)
+		}
+	}
+	return nil
+}
+
+// renew applies a new token to a join. A join that has not been authorized yet takes its own, or
+// the latest one of the socket.
+func (j *join) renew(s *step, t *rights.Token) {
+	if j.stage > verifying && j.stage != delaying {
+		j.revoked = cmp.Or(j.revoked, j.c.setToken(s, t))
+	}
+}
+
+// setToken replaces the token of the channel, or returns the reason why the channel must end.
+func (c *Channel) setToken(s *step, t *rights.Token) error {
+	if err := c.rules(s).MayStay(c.extra.token, t); err != nil {
+		return err
+	}
+	before := s.userOf(c)
+	c.extra.token, c.extra.warned = t, false
+	if user := s.userOf(c); user != before {
+		s.do(Identify{c, user})
+	}
+	c.watchRights(s)
+	return nil
+}
+
+// replace handles [ReplacesToken]. These clients ignore the reply, so a token without the right
+// ends the channel.
+func (n *renewal) replace(s *step, t *rights.Token, err error) {
+	c := n.c
+	if r := c.rules(s); err == nil || r.Open() || r.HandlerChecks(err) {
+		err = c.setToken(s, t)
+	}
+	switch {
+	case err == nil:
+		s.do(refreshed)
+	case errors.Is(err, rights.ErrUserChanged), errors.Is(err, rights.ErrDecisionExpired), Reason(err) == grant.ErrUnavailable.Error():
+		c.expire(s, err) // the next join may succeed
+	case c.end(s, LeftExpired, append(s.dialect(c.ns).Revoked(c, Reason(err)), c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))...):
+		s.do(expired)
+	}
+}

@@ -1,0 +1,230 @@
+package protocol
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// The topic and event of heartbeats.
+const (
+	TopicPhoenix   = "phoenix"
+	EventHeartbeat = "heartbeat"
+)
+
+// replaceWait is the maximum time that a join waits for the pushes of the channel that it replaces.
+// The remaining ones are refused. Phoenix has the same timeout.
+const replaceWait = 5 * time.Second
+
+const errUnmatched rights.Error = "unmatched topic"
+
+// work is what a channel waits for, and the messages that wait for the channel.
+type work struct {
+	join      *join
+	push      *Push         // that waits for a handler, a token, or the mesh if it has a key
+	queue     []phx.Message // for the topic, so a join passes the rest to the next channel
+	replaceBy time.Time     // when the first join in queue stops waiting; zero for none
+	keyFailed bool          // the client has to repeat the latest push with a key
+}
+
+func (c *Channel) working() *work {
+	if c.work == nil {
+		c.work = new(work)
+	}
+	return c.work
+}
+
+func (c *Channel) joining() *join {
+	if c.work == nil {
+		return nil
+	}
+	return c.work.join
+}
+
+// waiting returns the queue. c may be nil.
+func (c *Channel) waiting() []phx.Message {
+	if c == nil || c.work == nil {
+		return nil
+	}
+	return c.work.queue
+}
+
+func (c *Channel) busy() bool { return c.work != nil && (c.work.join != nil || c.work.push != nil) }
+
+func sizeOf(m phx.Message) int32 {
+	return int32(len(m.JoinRef) + len(m.Ref) + len(m.Topic) + len(m.Event) + len(m.Payload)) //nolint:gosec // of one frame
+}
+
+func eventOf(m phx.Message) string {
+	event, _ := m.Event.Text()
+	return event
+}
+
+func (e Frame) apply(s *step) {
+	if s.gone() || s.broken {
+		return
+	}
+	s.known = e.Known
+	if topic, _ := e.Topic.Text(); topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
+		s.send(s.version.OK(phx.Null, e.Ref, e.Topic))
+	} else {
+		s.receive(topic, e.Message)
+	}
+	s.pace()
+}
+
+func (Malformed) apply(s *step) {
+	if !s.gone() && !s.broken {
+		s.broken = true
+		s.do(malformed)
+		s.do(Close{Code: wsframe.CodeInternal})
+	}
+}
+
+func (e Request) apply(s *step) {
+	topic, _ := e.Messages[0].Topic.Text()
+	c := s.placeholder(topic)
+	for _, m := range e.Messages {
+		s.enqueue(c, m)
+	}
+	Closed{}.apply(s)
+}
+
+// receive handles a message now, or after the earlier ones for its topic.
+func (s *step) receive(topic string, m phx.Message) {
+	var c *Channel
+	if i := slices.IndexFunc(s.channels, func(c *Channel) bool { return c.Name() == topic }); i >= 0 {
+		c = s.channels[i]
+		c.watchRights(s) // the tick may be late
+	}
+	if len(c.waiting()) == 0 {
+		if next, done := s.handle(c, m); done {
+			s.advance(next)
+			return
+		}
+	}
+	if c == nil {
+		c = s.placeholder(topic)
+	}
+	s.enqueue(c, m)
+	s.advance(c)
+}
+
+// placeholder adds a channel that only has the queue of a topic.
+func (s *step) placeholder(topic string) *Channel {
+	c := &Channel{topic: topic, version: s.version, phase: ended}
+	s.channels = append(s.channels, c)
+	return c
+}
+
+func (s *step) enqueue(c *Channel, m phx.Message) {
+	w := c.working()
+	m.Payload = bytes.Clone(m.Payload)
+	w.queue = append(w.queue, m)
+	s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m)
+	if w.push != nil && w.replaceBy.IsZero() && eventOf(m) == channel.EventJoin {
+		w.replaceBy = s.Now.Add(replaceWait)
+	}
+}
+
+func (s *step) dequeue(c *Channel) phx.Message {
+	w := c.work
+	m := w.queue[0]
+	w.queue[0] = phx.Message{}
+	w.queue = w.queue[1:]
+	s.pending, s.bytes = s.pending-1, s.bytes-sizeOf(m)
+	return m
+}
+
+// advance handles the messages that can continue, and removes a channel that has nothing left to
+// do. Every event that concerns a channel ends with it. c may be nil.
+func (s *step) advance(c *Channel) {
+	for len(c.waiting()) > 0 && !c.busy() {
+		if c.watchRights(s); len(c.waiting()) == 0 {
+			break
+		}
+		queue := c.work.queue
+		m := s.dequeue(c)
+		next, done := s.handle(c, m)
+		if !done {
+			queue[0], c.work.queue = m, queue
+			s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m)
+			return
+		}
+		c = next
+	}
+	if c == nil || c.busy() {
+		return
+	}
+	if c.phase == detached {
+		c.end(s, c.leaveReason())
+	}
+	if c.phase == ended {
+		c.leaveHandler(s)
+		s.channels = slices.DeleteFunc(s.channels, func(other *Channel) bool { return other == c })
+	}
+	if c.work != nil && !c.work.keyFailed {
+		c.work = nil
+	}
+}
+
+// handle handles the first message for the topic of c, unless that has to wait. c may be nil. next
+// is the channel of the topic afterwards.
+func (s *step) handle(c *Channel, m phx.Message) (next *Channel, done bool) {
+	if c != nil && c.busy() {
+		return c, false
+	}
+	switch event := eventOf(m); {
+	case event == channel.EventJoin:
+		if c.relaying() || s.moving && !s.closed { // a client that moves joins here only for its pushes
+			return c, false
+		}
+		return startJoin(s, c, m), true
+	case (c == nil || c.phase == ended) && event == channel.EventLeave:
+		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
+	case c == nil || c.phase == ended:
+		s.unmatched(m, unmatchedTopic)
+	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
+		s.do(staleRef)
+	case event == channel.EventLeave:
+		if c.relaying() {
+			return c, false
+		}
+		c.leave(s, m)
+	default:
+		return c, startPush(s, c, event, m)
+	}
+	return c, true
+}
+
+// relaying reports whether the end of a channel has to wait for replies. c may be nil.
+func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
+
+func (s *step) unmatched(m phx.Message, counted Outcome) {
+	s.do(counted)
+	s.report(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
+}
+
+// dropBacklog forgets the messages of a closed socket.
+func (s *step) dropBacklog(why error) {
+	n := 0
+	for _, c := range s.channels {
+		for ; len(c.waiting()) > 0; n++ {
+			s.dequeue(c)
+			s.do(dropped)
+		}
+	}
+	if n > 0 {
+		s.do(Dropped{n, why})
+	}
+}
+
+func (Overloaded) apply(s *step) {
+	s.dropBacklog(channel.ErrOverloaded)
+	s.each(func(*Channel) {})
+}

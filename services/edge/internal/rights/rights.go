@@ -1,0 +1,130 @@
+// Package rights contains all rules for the rights of a client in a topic. The namespace
+// decides first, then the client's token, then the handler. A handler can reject what the
+// token allows, but it cannot allow what the token does not.
+package rights
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
+)
+
+// Error is a violated rule. The client receives its text as the reason.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+// The rules of this package.
+const (
+	ErrPushDenied      Error = "push not allowed"
+	ErrNotOwnTopic     Error = "not allowed for this user"
+	ErrPrivate         Error = "private channel: a token whose claim topics allows it is required"
+	ErrUserChanged     Error = "token of another user"
+	ErrDecisionExpired Error = "authorization expired"
+)
+
+// Rules decides about one channel.
+type Rules struct {
+	Namespace *namespace.Namespace
+	Name      string // the topic as the client joins it
+	Private   bool   // the channel needs a right even in an open namespace
+	User      string // from the handler's Connect; empty leaves it to the token
+}
+
+// Open reports whether every client may join. A token then restricts nothing, because the
+// client could omit it. It only identifies the client.
+func (r Rules) Open() bool {
+	return r.Namespace.Join == namespace.JoinOpen && !r.Private && !r.Namespace.Bound()
+}
+
+// UsesClaims reports whether the channel uses the tokens of clients.
+func (r Rules) UsesClaims() bool {
+	ns := r.Namespace
+	return !r.Open() || ns.CallsHandler() || ns.Sender != "" || ns.Presence.UsesClaims()
+}
+
+// MayJoin returns the reason if a client must not join. t is the token in the join, or else
+// that of the socket. invalid is the reason why the token in the join was not verified.
+func (r Rules) MayJoin(t *Token, invalid error, now time.Time) error {
+	switch listed := r.Namespace.Presence.UsesClaims(); {
+	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && (listed || r.Namespace.Sender != ""):
+		return grant.ErrExpired // other clients would silently stop seeing the user
+	case r.Open():
+		return nil
+	case invalid != nil && !r.HandlerChecks(invalid):
+		return invalid
+	case t.Expired(now):
+		return grant.ErrExpired
+	}
+	return r.mayRead(t)
+}
+
+// HandlerChecks reports whether the handler decides about a token that failed with err.
+func (r Rules) HandlerChecks(err error) bool {
+	return r.Namespace.Join == namespace.JoinHandler && errors.Is(err, grant.ErrUnchecked)
+}
+
+func (r Rules) mayRead(t *Token) error {
+	switch ns := r.Namespace; {
+	case r.Open():
+	case t == nil && ns.Join == namespace.JoinToken:
+		return grant.ErrMissing
+	case t != nil && !t.grant.MayJoin(r.Name):
+		return grant.ErrTopic
+	case ns.Bound():
+		if !ns.MatchClaims(r.Name, func(claim, value string) bool { return r.hasClaim(t, claim, value) }) {
+			return ErrNotOwnTopic
+		}
+	case r.Private && ns.Join != namespace.JoinHandler && t.Claim("topics") == nil:
+		return ErrPrivate // a public key for all clients is a valid token, too
+	}
+	return nil
+}
+
+// hasClaim lets sub stand for the user, so that it also works for sockets that a handler has
+// identified.
+func (r Rules) hasClaim(t *Token, name, value string) bool {
+	if name == grant.UserClaim {
+		return value != "" && value == cmp.Or(r.User, t.User())
+	}
+	return value != "" && t.has(name, value)
+}
+
+// MayStay returns the reason if the channel must end when its token old is replaced by t: the
+// new token does not allow the topic, it belongs to another user than the presence list shows,
+// or a handler has decided about other claims.
+func (r Rules) MayStay(old, t *Token) error {
+	if err := r.mayRead(t); err != nil {
+		return err
+	}
+	p, handled := &r.Namespace.Presence, r.Namespace.Join == namespace.JoinHandler
+	key, keyIsClaim := strings.CutPrefix(p.Key, namespace.KeyClaims)
+	switch {
+	case old.User() != t.User() && (p.UsesClaims() || r.User == "" && (handled || p.Key == namespace.KeyHandler)),
+		keyIsClaim && ID(old.Claim(key)) != ID(t.Claim(key)):
+		return ErrUserChanged
+	case handled && !sameRights(old, t):
+		return ErrDecisionExpired
+	}
+	return nil
+}
+
+// MayPush returns the reason if the client must not send events to the topic.
+func (r Rules) MayPush(t *Token) error {
+	if r.Namespace.Push == namespace.PushDeny {
+		return ErrPushDenied
+	}
+	return r.MayWrite(t)
+}
+
+// MayWrite returns an error if the token allows only to read the topic.
+func (r Rules) MayWrite(t *Token) error {
+	if t == nil || r.Open() || t.grant.MayPush(r.Name) {
+		return nil
+	}
+	return grant.ErrTopic
+}

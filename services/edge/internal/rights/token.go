@@ -1,0 +1,144 @@
+package rights
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/phx"
+)
+
+// Token is a verified token of one connection. It reads each claim once, however many channels
+// depend on it, so it is not safe for concurrent use. nil is a client without a token.
+type Token struct {
+	grant *grant.Grant
+	read  *readClaims // nil until a rule needs a claim
+}
+
+type readClaims struct {
+	claims []claim
+	stable []byte // all claims except for times and ids; nil until a renewal compares them
+}
+
+type claim struct {
+	path   string
+	value  []byte   // JSON text; nil if the token lacks the claim
+	values []string // sorted texts of the value or of its items; nil until a topic is matched
+}
+
+// NewToken returns the token of a grant, or nil without one.
+func NewToken(g *grant.Grant) *Token {
+	if g == nil {
+		return nil
+	}
+	return &Token{grant: g}
+}
+
+// User returns the user of the token; empty for none.
+func (t *Token) User() string {
+	if t == nil {
+		return ""
+	}
+	return t.grant.User
+}
+
+// Claims returns all claims as JSON text; nil for none.
+func (t *Token) Claims() []byte {
+	if t == nil {
+		return nil
+	}
+	return t.grant.Claims
+}
+
+// Expires returns the end of the token; zero for never.
+func (t *Token) Expires() time.Time {
+	if t == nil {
+		return time.Time{}
+	}
+	return t.grant.Expires
+}
+
+// Expired reports whether the token has expired at the given time.
+func (t *Token) Expired(now time.Time) bool { return t != nil && t.grant.Expired(now) }
+
+// Equal reports whether two tokens have the same claims.
+func (t *Token) Equal(other *Token) bool { return bytes.Equal(t.Claims(), other.Claims()) }
+
+// Claim returns a claim as JSON text; nil if it is missing.
+func (t *Token) Claim(path string) []byte {
+	if t == nil {
+		return nil
+	}
+	return t.claim(path).value
+}
+
+func (t *Token) cache() *readClaims {
+	if t.read == nil {
+		t.read = new(readClaims)
+	}
+	return t.read
+}
+
+func (t *Token) claim(path string) *claim {
+	read := t.cache()
+	i := slices.IndexFunc(read.claims, func(c claim) bool { return c.path == path })
+	if i < 0 {
+		i, read.claims = len(read.claims), append(read.claims, claim{path: path, value: t.grant.Claim(path)})
+	}
+	return &read.claims[i]
+}
+
+// has reports whether a claim is value, or a list with it.
+func (t *Token) has(path, value string) bool {
+	if t == nil {
+		return false
+	}
+	c := t.claim(path)
+	if c.values == nil {
+		var items []json.RawMessage
+		if json.Unmarshal(c.value, &items) != nil {
+			items = []json.RawMessage{c.value}
+		}
+		c.values = make([]string, len(items))
+		for i, item := range items {
+			c.values[i] = ID(item)
+		}
+		slices.Sort(c.values)
+	}
+	_, found := slices.BinarySearch(c.values, value)
+	return found
+}
+
+// sameRights reports whether two verified tokens differ only in their times and ids.
+func sameRights(a, b *Token) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	if !bytes.Equal(a.stable(), b.stable()) {
+		return false
+	}
+	a.read.stable = b.read.stable // the next comparison ends at the equal addresses
+	return true
+}
+
+func (t *Token) stable() []byte {
+	read := t.cache()
+	if read.stable == nil {
+		read.stable = t.grant.Claims
+		for _, name := range []string{"exp", "iat", "nbf", "jti"} {
+			read.stable = phx.WithMember(read.stable, name, nil)
+		}
+	}
+	return read.stable
+}
+
+// ID returns the text of a JSON string or number, and otherwise "".
+func ID(value []byte) string {
+	if len(value) > 0 && (value[0] == '-' || value[0] >= '0' && value[0] <= '9') {
+		return string(value)
+	}
+	text, _ := phx.Term(value).Text()
+	return text
+}

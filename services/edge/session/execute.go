@@ -1,0 +1,153 @@
+package session
+
+import (
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+)
+
+// execute runs on the goroutine with the turn, without a lock. Results return as events.
+func (s *Session) execute(effect protocol.Effect) {
+	switch e := effect.(type) {
+	case protocol.Outcome:
+		s.shared.counts.add(e)
+	case protocol.Send:
+		if e.Frame.Len() > 0 {
+			s.conn.Send(e.Frame)
+		}
+		s.failed(e.Err)
+	case protocol.Close:
+		s.conn.Close(e.Code, e.Reason)
+	case protocol.Finished:
+		s.finished()
+	case protocol.Subscribe:
+		s.subscribe(e)
+	case protocol.GoLive:
+		s.post(channelOf(e.Channel).goLive(e))
+	case protocol.CatchUp:
+		channelOf(e.Channel).catchUp(e)
+	case protocol.Announce:
+		channelOf(e.Channel).announce()
+	case protocol.Unsubscribe:
+		if c, ok := e.Channel.Host.(*Channel); ok {
+			c.unsubscribe()
+		}
+	default:
+		s.call(effect)
+	}
+}
+
+// call executes the effects that reach other processes.
+func (s *Session) call(effect protocol.Effect) {
+	switch deps := s.shared; e := effect.(type) {
+	case protocol.Publish:
+		p := e.Push
+		if within := spanOf(&p.Span).context; within != nil {
+			e.Broadcast.Trace = within
+		}
+		deps.Mesh.Publish(e.Broadcast, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
+	case protocol.CallPush:
+		p := e.Push
+		e.Caller.Trace = spanOf(&p.Span).context
+		deps.Backend.Push(p.Channel().Namespace(), e.Caller, e.Event, e.Ref, e.Payload, func(r PushResponse, err error) {
+			s.post(protocol.PushReplied{Push: p, Response: r, Err: err})
+		})
+	case protocol.CallJoin:
+		c := e.Channel
+		e.Caller.Trace = spanOf(e.Span).context
+		deps.Backend.Join(c.Namespace(), e.Caller, e.Params, func(r JoinResponse, err error) {
+			s.post(protocol.JoinReplied{Channel: c, Response: r, Err: err})
+		})
+	case protocol.Leave:
+		deps.Backend.Leave(e.Channel.Namespace(), e.Caller, e.Reason)
+	case protocol.Verify:
+		c := e.Channel
+		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.post(protocol.Verified{Channel: c, Grant: g, Err: err}) })
+	case protocol.Read:
+		c := e.Channel
+		done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
+		if e.Latest > 0 {
+			deps.Histories.ReadLatest(c.Topic(), e.Latest, done)
+		} else {
+			deps.Histories.Read(c.Topic(), e.After, done)
+		}
+	default:
+		s.list(effect)
+	}
+}
+
+// list executes the effects on presence lists and occupants.
+func (s *Session) list(effect protocol.Effect) {
+	switch tracker, occupants := s.shared.Presence, s.shared.Occupants; e := effect.(type) {
+	case protocol.Watch:
+		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.Channel.Namespace().Presence.MaxListed, e.Entry)
+	case protocol.Track:
+		if e.Entry == nil {
+			tracker.Untrack(e.Channel.Topic(), channelOf(e.Channel))
+		} else {
+			tracker.Track(e.Channel.Topic(), channelOf(e.Channel), *e.Entry)
+		}
+	case protocol.Unwatch:
+		tracker.Leave(e.Channel.Topic(), channelOf(e.Channel), e.Returns)
+	case protocol.Occupy:
+		if occupants != nil {
+			occupants.Enter(channelOf(e.Channel), e.User, e.Channel.Topic())
+		}
+	case protocol.Vacate:
+		if occupants != nil {
+			occupants.Leave(s.occupant(e.Channel), e.Returns)
+		}
+	case protocol.Identify:
+		if e.Channel == nil {
+			s.user.Store(optional(e.User))
+		} else if c, ok := e.Channel.Host.(*Channel); ok {
+			c.identify(e.User)
+		}
+		if occupants != nil {
+			occupants.SetUser(s.occupant(e.Channel), e.User)
+		}
+	default:
+		s.observe(effect)
+	}
+}
+
+func (s *Session) occupant(c *protocol.Channel) any {
+	if c == nil {
+		return s
+	}
+	return c.Host
+}
+
+// observe executes the effects for operators.
+func (s *Session) observe(effect protocol.Effect) {
+	switch deps := s.shared; e := effect.(type) {
+	case protocol.BeginSpan:
+		if context, end := deps.Tracer.Begin(e.Within, e.Topic, e.Name); end != nil {
+			e.Span.Host = span{context, end}
+		}
+	case protocol.EndSpan:
+		if end := spanOf(e.Span).end; end != nil {
+			end(e.Err)
+		}
+	case protocol.Rejected:
+		if deps.Rejected != nil {
+			deps.Rejected(e.Topic, e.User, e.Reason)
+		}
+	case protocol.Dropped:
+		s.failed(e.Err)
+		if deps.Dropped != nil {
+			deps.Dropped(s.socketUser(), e.Messages, e.Err)
+		}
+	}
+}
+
+// span is an optional span: the zero value is not recorded.
+type span struct {
+	context []byte
+	end     func(failed error)
+}
+
+func spanOf(s *protocol.Span) span {
+	recorded, _ := s.Host.(span)
+	return recorded
+}

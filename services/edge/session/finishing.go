@@ -1,0 +1,114 @@
+package session
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+)
+
+// FinishTime is the time for which the waiting messages of a closed socket are still handled. The
+// call that is in flight then has its own timeout.
+const FinishTime = protocol.FinishTime
+
+// finishing has the sessions whose connection has closed before they were done.
+type finishing struct {
+	mu       sync.Mutex
+	sessions map[*Session]int // with their bytes of the budget
+}
+
+// Finishing returns the sessions that still handle messages of a closed connection. No transport
+// lists them any more, but disconnects have to reach them, and a stop has to wait for them.
+func (s *Shared) Finishing() []*Session {
+	s.finishing.mu.Lock()
+	defer s.finishing.mu.Unlock()
+	return slices.Collect(maps.Keys(s.finishing.sessions))
+}
+
+// finish posts the event that closes the session.
+func (s *Session) finish(e protocol.Input) {
+	s.run(func() {
+		if s.client.Closed() {
+			return
+		}
+		s.step(e)
+		if s.client.NoPending() && !s.turn.taken {
+			return
+		}
+		bytes := s.client.Backlog()
+		if bytes > 0 && !s.shared.Budget.finishing.take(bytes) {
+			s.step(protocol.Overloaded{})
+			bytes = 0
+		}
+		f := &s.shared.finishing
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.sessions == nil {
+			f.sessions = map[*Session]int{}
+		}
+		f.sessions[s] = bytes
+	})
+}
+
+func (s *Session) finished() {
+	s.stopTimer()
+	f := &s.shared.finishing
+	f.mu.Lock()
+	s.shared.Budget.finishing.release(f.sessions[s])
+	if delete(f.sessions, s); len(f.sessions) == 0 {
+		f.sessions = nil
+	}
+	f.mu.Unlock()
+	if r, ok := s.conn.(*request); ok {
+		r.end(nil)
+	}
+}
+
+// Request handles the messages of a client without a connection. They must be for one topic, and
+// begin with a join. It returns when they are handled, or with the first failure: an error of
+// package channel or grant, or the reason of a rejection.
+func (s *Shared) Request(ctx context.Context, id uint64, client Client, messages ...phx.Message) error {
+	r := &request{id: id, result: make(chan error, 1)}
+	New(r, s, client).finish(protocol.Request{Messages: messages})
+	select {
+	case err := <-r.result:
+		return err
+	case <-ctx.Done():
+		return channel.ErrTimeout
+	}
+}
+
+// failed reports a failure, or nothing for nil, to a client that receives no frames.
+func (s *Session) failed(err error) {
+	if r, ok := s.conn.(*request); ok && err != nil {
+		r.end(err)
+	}
+}
+
+// request is the [Conn] of [Shared.Request].
+type request struct {
+	id     uint64
+	result chan error // capacity one: the first result counts
+}
+
+func (r *request) end(err error) {
+	select {
+	case r.result <- err:
+	default:
+	}
+}
+
+func (r *request) Close(wsframe.Code, string) bool {
+	r.end(channel.ErrUnavailable)
+	return true
+}
+
+func (r *request) ID() uint64       { return r.id }
+func (*request) Send(wsframe.Frame) {}
+func (*request) Pause()             {}
+func (*request) Resume()            {}

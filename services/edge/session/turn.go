@@ -1,0 +1,134 @@
+package session
+
+import (
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+)
+
+// turn is the state of a session that has effects to execute, or a deadline. It is guarded by the
+// session's lock.
+type turn struct {
+	effects *effects // nil if there are none
+	taken   bool     // a goroutine is executing effects
+	timer   *time.Timer
+	wakeAt  time.Time // of the timer; zero if it is stopped
+}
+
+// effects are reused, because nearly every message needs them only until it has been handled.
+type effects struct {
+	protocol.Effects
+	next int // index of the first one in Queue that was not executed
+}
+
+//nolint:gochecknoglobals // pools
+var (
+	turns     = sync.Pool{New: func() any { return new(turn) }}
+	effectSet = sync.Pool{New: func() any { return new(effects) }}
+)
+
+// post passes an event to the protocol. Any goroutine may call it, but not under a lock of the hub.
+func (s *Session) post(e protocol.Input) { s.run(func() { s.step(e) }) }
+
+// run calls steps under the lock. It then executes all effects, unless another goroutine does.
+func (s *Session) run(steps func()) {
+	if s.lockedSteps(steps) {
+		s.executeAll()
+	}
+}
+
+// lockedSteps reports whether the caller has taken the turn.
+func (s *Session) lockedSteps(steps func()) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock() // also after a panic, which the transport turns into a call of Closed
+	if s.turn == nil {
+		s.turn = turns.Get().(*turn) //nolint:forcetypeassert // see New
+	}
+	steps()
+	free := !s.turn.taken
+	s.turn.taken = true
+	return free
+}
+
+// step returns the new effects of an event. The lock is held. Pauses and the timer change here, so
+// that the reader stops after its current message even if the effects are late.
+func (s *Session) step(e protocol.Input) []protocol.Effect {
+	t, shared := s.turn, s.shared
+	if t.effects == nil {
+		t.effects = effectSet.Get().(*effects) //nolint:forcetypeassert // see New
+	}
+	fx, now := &t.effects.Effects, time.Now()
+	before := len(fx.Queue)
+	s.client.Step(protocol.Env{Settings: &shared.settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}, e, fx)
+	if fx.Pause {
+		s.conn.Pause()
+	} else if fx.Resume {
+		s.conn.Resume()
+	}
+	if at := fx.WakeAt; !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt)) {
+		if t.wakeAt = at; t.timer == nil {
+			t.timer = time.AfterFunc(at.Sub(now), s.tick)
+		} else {
+			t.timer.Reset(at.Sub(now))
+		}
+	}
+	fx.WakeAt = time.Time{}
+	return fx.Queue[before:]
+}
+
+func (s *Session) tick() {
+	s.run(func() {
+		s.turn.wakeAt = time.Time{}
+		s.step(protocol.Tick{})
+	})
+}
+
+// stopTimer lets a finished session be collected before its next deadline.
+func (s *Session) stopTimer() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.turn.wakeAt = time.Time{}
+}
+
+func (s *Session) executeAll() {
+	complete := false
+	defer func() {
+		if !complete { // after a panic, the next event continues with the remaining effects
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.turn.taken = false
+		}
+	}()
+	for e := s.nextEffect(); e != nil; e = s.nextEffect() {
+		s.execute(e)
+	}
+	complete = true
+}
+
+// nextEffect gives up the turn and returns nil if no effect is left.
+func (s *Session) nextEffect() protocol.Effect {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.turn
+	if fx := t.effects; fx != nil {
+		if fx.next < len(fx.Queue) {
+			e := fx.Queue[fx.next]
+			fx.Queue[fx.next] = nil
+			if fx.next++; fx.next == len(fx.Queue) {
+				fx.Queue, fx.next = fx.Queue[:0], 0
+			}
+			return e
+		}
+		effectSet.Put(fx)
+	}
+	t.effects, t.taken = nil, false
+	if t.wakeAt.IsZero() {
+		if t.timer != nil {
+			t.timer.Stop()
+		}
+		*t, s.turn = turn{}, nil
+		turns.Put(t)
+	}
+	return nil
+}
