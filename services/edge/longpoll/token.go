@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -71,7 +72,7 @@ func (t token) String() string {
 
 // parseToken returns an error for every text that [token.String] cannot return.
 func parseToken(text string) (token, error) {
-	if len(text) > encoding().EncodedLen(tokenHead+maxEdgeID) {
+	if len(text) > encoding().EncodedLen(tokenHead+maxEdgeID) || strings.ContainsAny(text, "\r\n") { // base64 would skip these
 		return token{}, errToken
 	}
 	raw, err := encoding().DecodeString(text)
