@@ -128,7 +128,7 @@ func (s *scanner) str() bool {
 	s.escapes = false
 	s.pos++
 	for s.pos += ordinary(s.data[s.pos:]); s.pos < len(s.data); {
-		n := 1
+		var n int
 		switch c := s.data[s.pos]; {
 		case c == '"':
 			s.pos++

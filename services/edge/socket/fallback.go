@@ -82,7 +82,7 @@ func (b *body) Read(p []byte) (int, error) {
 	if b.left > 0 {
 		b.left -= int64(n)
 	}
-	if err == io.EOF { //nolint:errorlint // an error that wraps it is no regular end
+	if err == io.EOF { // an error that wraps it is no regular end
 		if b.left > 0 {
 			return n, io.ErrUnexpectedEOF
 		}
