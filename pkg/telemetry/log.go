@@ -48,7 +48,7 @@ func (t *Telemetry) startLog(stderr io.Writer, id Identity) {
 	// each unexpected response of a backend.
 	slog.SetDefault(slog.New(libraryHandler{t.Log.Handler()}))
 	otel.SetLogger(logr.FromSlogHandler(sdkHandler{t.Log.Handler()}))
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { t.Log.Warn("OpenTelemetry failed", "error", err) }))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { t.Log.Warn("error in OpenTelemetry", "error", err) }))
 }
 
 // notice writes a line about the log itself, at every log level.

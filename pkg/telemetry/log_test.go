@@ -45,8 +45,8 @@ func TestFloodsAreLimitedAndEveryLineIsAccountedFor(t *testing.T) {
 		"the level error": {func(log *slog.Logger, _ int) { log.Error("panicked") }, errorBurst + seconds + 1},
 		"an event":        {func(log *slog.Logger, i int) { log.With("user", i).Info("login") }, burst + seconds + 1},
 		"changing messages": {func(log *slog.Logger, i int) {
-			log.Log(context.Background(), slog.LevelError, time.Duration(i).String())
-		}, errorBurst + seconds + 1}, //nolint:sloglint // as libraries do
+			log.Log(context.Background(), slog.LevelError, time.Duration(i).String()) //nolint:sloglint // as libraries do
+		}, errorBurst + seconds + 1},
 		"changing reasons": {func(log *slog.Logger, i int) { log.Error("failed", "reason", time.Duration(i).String()) }, maxKinds + errorBurst + seconds + 1},
 		"the level debug":  {func(log *slog.Logger, _ int) { log.Debug("detail") }, events},
 	} {

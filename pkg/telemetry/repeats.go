@@ -27,7 +27,7 @@ type kind struct {
 }
 
 // kindOf also returns how many lines of this kind may be written at once.
-func kindOf(r slog.Record) (k kind, limit time.Duration) {
+func kindOf(r slog.Record) (k kind, limit int) {
 	k, limit = kind{statement: r.PC}, burst
 	r.Attrs(func(a slog.Attr) bool {
 		switch a.Key {
@@ -86,7 +86,7 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 	if a.restored.Before(now) {
 		a.restored = now
 	}
-	if a.restored.Sub(now) <= (limit-1)*lineTime {
+	if a.restored.Sub(now) <= time.Duration(limit-1)*lineTime {
 		a.restored = a.restored.Add(lineTime)
 		return a.take(), true
 	}
