@@ -99,6 +99,9 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Meter:  tel.Meter,
 
 		BinaryFrames: m.LongPollBinary,
+		Rejected: func(reason, remote, detail string) {
+			e.rejected.Add(context.Background(), reason, "socket refused", "remote", remote, "detail", detail) //nolint:forbidigo // the request has no trace yet
+		},
 	})
 	return p, nil
 }

@@ -2,6 +2,7 @@ package longpoll
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -15,7 +16,10 @@ import (
 // open starts a session and responds with its token, or rejects the client.
 func (q request) open() {
 	s := q.server
-	if s.leaving() || s.opts.Full() {
+	if leaving := s.leaving(); leaving || s.opts.Full() {
+		if !leaving {
+			q.report("full", "the edge is at its limit of connections or memory; add edges")
+		}
 		q.refuse(http.StatusServiceUnavailable)
 		return
 	}
@@ -37,6 +41,7 @@ func (q request) open() {
 	c := newConn(s, q.mount, hello.Connection, hello.Remote.Addr())
 	if !s.opts.Addresses.Enter(c.addr) {
 		s.opts.Addresses.Leave(c.addr)
+		q.report("address", "the address has reached sockets-per-ip")
 		q.forbid()
 		return
 	}
@@ -47,6 +52,13 @@ func (q request) open() {
 	}
 	q.count(outcomeOpened)
 	q.writePoll(pollBody{Messages: []any{}, Status: http.StatusGone, Token: token{s.opts.Edge, c.secret}.String()})
+}
+
+// report gives operators the reason why a client got no session.
+func (q request) report(reason, detail string) {
+	if q.server.opts.Rejected != nil {
+		q.server.opts.Rejected(reason, q.r.RemoteAddr, detail)
+	}
 }
 
 // begin registers the session and creates its handler. It returns false if the server
@@ -93,10 +105,12 @@ func (s *Server) delay(ctx context.Context, d time.Duration) {
 func (q request) handshake() (*handshake.Request, bool) {
 	r, err := handshake.FromHTTP(q.r)
 	if err != nil {
+		q.report("malformed", fmt.Sprintf("the long-poll request is invalid (%.300s)", err))
 		return nil, false
 	}
 	version, ok := handshake.ParamsVersion(r.Params)
 	if !ok {
+		q.report("version", "the parameter vsn is neither 1.0.0 nor 2.0.0; check the client library")
 		return nil, false
 	}
 	r.Connection, r.Transport, r.Version = q.server.opts.NextID(), handshake.LongPoll, version

@@ -40,8 +40,9 @@ type Options struct {
 	Addresses Addresses
 	Router    func() (grpc.ClientConnInterface, bool) // returns a connected router for unary calls; false if there is none
 	Limits    Limits
-	Scarce    func() bool          // reports whether memory is short. Then an outbox cannot grow above [Limits.OutboxBytes]. nil never reports it
-	Slow      func(transport.Conn) // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block
+	Scarce    func() bool                         // reports whether memory is short. Then an outbox cannot grow above [Limits.OutboxBytes]. nil never reports it
+	Slow      func(transport.Conn)                // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block
+	Rejected  func(reason, remote, detail string) // reports a client that got no session, unless Admit rejected it; may be nil
 	Log       *slog.Logger
 	Meter     metric.Meter
 

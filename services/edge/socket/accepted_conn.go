@@ -28,6 +28,8 @@ type acceptedConn struct {
 	upgraded bool // the HTTP server has released the connection; written before finish is called
 	adopted  bool // an engine owns the connection
 
+	opening   opening     // owned by the reader
+	requested bool        // the HTTP server has read a request; owned by the reader
 	due       time.Time   // of the first request; static after construction
 	lingers   bool        // the client may still be sending a request that was rejected; owned by the reader
 	surplus   bool        // accepted above the budget: the client gets a response, but no socket
@@ -95,6 +97,14 @@ func (g *acceptedConn) tlsState() *tls.ConnectionState {
 // Read returns the unread bytes first, even after the deadline, and then reads from the
 // client.
 func (g *acceptedConn) Read(p []byte) (int, error) {
+	n, err := g.read(p)
+	if err := g.opening.add(p[:n]); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+func (g *acceptedConn) read(p []byte) (int, error) {
 	if len(g.unread) == 0 {
 		return g.Conn.Read(p)
 	}

@@ -69,12 +69,12 @@ func (s *Server) accept(ctx context.Context, listener net.Listener) error {
 // client has sent something.
 func (s *Server) receive(conn net.Conn) {
 	if len(s.opts.Balancers) > 0 && !s.opts.trusted(conn.RemoteAddr()) {
-		s.rejectConn(conn, refusedPeer, errNotTrusted)
+		s.rejectUntrusted(conn)
 		return
 	}
 	g := newAcceptedConn(conn, s.opts.TLS, time.Now().Add(s.opts.Limits.Handshake))
-	if why, err := s.enter(g); err != nil {
-		s.reject(g, why, err)
+	if why, ok := s.enter(g); !ok {
+		s.reject(g, why)
 		return
 	}
 	s.mu.Lock()
@@ -93,10 +93,11 @@ func (s *Server) receive(conn net.Conn) {
 func (s *Server) serve(g *acceptedConn) {
 	defer s.serving.Done()
 	growStack()
-	if s.checkProxyHeader(g) {
-		_ = s.http.ServeConn(g) // errors are ignored: the client has disconnected or received an error response
+	if s.checkProxyHeader(g) && s.checkTLS(g) {
+		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}
 	g.ended.Wait()
+	s.recordOpening(g)
 	if g.upgraded {
 		s.adopt(g)
 	}

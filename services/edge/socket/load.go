@@ -1,7 +1,6 @@
 package socket
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"sync/atomic"
@@ -26,11 +25,6 @@ type load struct {
 // higher limit does not help.
 const handshakesPerCPU = 4096
 
-var (
-	errFull = errors.New("the edge is at its limit of connections")
-	errBusy = errors.New("too many handshakes are in progress")
-)
-
 // Full returns the response to clients when the edge has reached its limit of
 // connections. Load balancers try another edge after this status, and clients can do
 // the same.
@@ -38,23 +32,23 @@ func Full() handshake.Refusal {
 	return handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is full, try another one"}
 }
 
-// enter counts an accepted connection. If it returns an error, the connection is not
+// enter counts an accepted connection. If it returns false, the connection is not
 // counted and must be closed.
-func (s *Server) enter(g *acceptedConn) (refused, error) {
+func (s *Server) enter(g *acceptedConn) (refused, bool) {
 	budget := s.opts.Budget()
 	over := s.load.connections.Add(1) - int64(budget.Connections)
 	if over > int64(budget.Rejections) {
 		s.load.connections.Add(-1)
-		return refusedFull, errFull
+		return refusedFull, false
 	}
 	if s.load.handshakes.Add(1) > int64(s.opts.Limits.Handshakes) {
 		s.load.handshakes.Add(-1)
 		s.load.connections.Add(-1)
-		return refusedBusy, errBusy
+		return refusedBusy, false
 	}
 	g.handshake.Store(true)
 	g.surplus = over > 0 || s.opts.Overload()
-	return 0, nil
+	return 0, true
 }
 
 // served records the end of the handshake of a connection. Only the first call has an
@@ -75,11 +69,11 @@ func (s *Server) Connections() (now, limit int) {
 // write does not block, because the response fits into the empty send buffer of a new
 // connection. With TLS, the connection is closed without a response, because a response
 // needs a handshake first.
-func (s *Server) reject(g *acceptedConn, why refused, err error) {
+func (s *Server) reject(g *acceptedConn, why refused) {
 	if g.tls == nil && g.isTCP() && g.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
 		_, _ = g.Write(fullResponse) // errors are ignored: the client has disconnected
 	}
-	s.rejectConn(g.Conn, why, err)
+	s.rejectConn(g.Conn, why, "")
 }
 
 // fullResponse is [Full] as an HTTP/1.1 response.

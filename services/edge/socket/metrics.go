@@ -9,30 +9,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
-// refused is the reason why a request or a connection got no socket. It is the
-// attribute "reason" of skein.socket.refusals.
-type refused uint8
-
-const (
-	refusedMalformed   refused = iota // not a valid WebSocket handshake
-	refusedDraining                   // the edge is draining or stopping
-	refusedVersion                    // unsupported serializer version
-	refusedSubprotocol                // no subprotocol that the mount supports
-	refusedAddress                    // too many sockets from one address
-	refusedAdmission                  // rejected by [Mount.Admit]: origin, token or handler
-	refusedPeer                       // not a load balancer from [Options.Balancers]
-	refusedProxy                      // the PROXY protocol header is missing, late, too long or malformed
-	refusedFull                       // the process is at its limit of connections or memory
-	refusedBusy                       // too many handshakes are in progress
-	refusedHeader                     // the request is above [Limits.MaxHeader]
-	refusals                          // number of reasons
-)
-
-// String returns the value of the metric attribute.
-func (r refused) String() string {
-	return [...]string{"malformed", "draining", "version", "subprotocol", "address", "admission", "peer", "proxy_header", "full", "busy", "header_size"}[r]
-}
-
 // Stats are the counters of a server since its start.
 type Stats struct {
 	Open        int64 // current sockets, including those that are closing

@@ -84,7 +84,7 @@ type Options struct {
 	Slow      func(transport.Conn) // called when the outbox of a client becomes long, see [backlog.Queue.Push]. It must not block. nil ignores it
 	Loops     int                  // number of epoll loops, each with a flusher; 0 starts one for every two CPUs
 	Abort     <-chan struct{}      // if closed, a drain ends without waiting for clients; may be nil
-	Rejected  *recent.Recent       // logs the rejections that only an operator can prevent; may be nil
+	Rejected  *recent.Recent       // logs why clients got no socket; nil writes to Log
 	Watchdog  *watchdog.Loops      // watches the loops and flushers; may be nil
 	Log       *slog.Logger
 	Meter     metric.Meter
@@ -134,6 +134,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Rejected == nil {
+		o.Rejected = recent.NewRecent(o.Log)
 	}
 	if o.Meter == nil {
 		o.Meter = noop.Meter{}

@@ -10,6 +10,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
+	"time"
 
 	"github.com/pires/go-proxyproto"
 )
@@ -23,7 +25,6 @@ const (
 )
 
 var (
-	errNotTrusted   = errors.New("PROXY protocol: connection from an untrusted network; add the network of the load balancer to proxy-protocol-from")
 	errNoProxy      = errors.New("PROXY protocol: header is missing; configure the load balancer to send it (HAProxy: send-proxy-v2)")
 	errProxyTooLong = errors.New("PROXY protocol: header is too long")
 )
@@ -35,14 +36,44 @@ func (o Options) trusted(peer net.Addr) bool {
 }
 
 // rejectConn closes a connection before its first request.
-func (s *Server) rejectConn(conn net.Conn, why refused, err error) {
+func (s *Server) rejectConn(conn net.Conn, why refused, detail string) {
 	if s.draining.Load() {
 		why = refusedDraining
 	}
-	s.count.refused[why].Add(1)
-	s.opts.Log.Debug("connection rejected", "peer", conn.RemoteAddr().String(), "reason", why.String(), "error", err)
+	s.record(why, conn.RemoteAddr(), detail)
 	_ = conn.Close() // fails if it is already closed
 }
+
+// Limits for connections from untrusted addresses, which count toward no budget.
+const (
+	untrustedTime = 250 * time.Millisecond
+	maxUntrusted  = 8
+)
+
+// rejectUntrusted closes a connection that does not come from a load balancer. It first waits
+// briefly for a byte, because a health check that only connects is no client.
+func (s *Server) rejectUntrusted(conn net.Conn) {
+	if s.untrusted.Add(1) > maxUntrusted {
+		s.untrusted.Add(-1)
+		s.rejectConn(conn, refusedPeer, "")
+		return
+	}
+	s.serving.Go(func() {
+		defer s.untrusted.Add(-1)
+		err := conn.SetReadDeadline(time.Now().Add(untrustedTime))
+		if err == nil {
+			_, err = conn.Read(make([]byte, 1))
+		}
+		if hungUp(err) {
+			_ = conn.Close() // the peer has closed it
+			return
+		}
+		s.rejectConn(conn, refusedPeer, "")
+	})
+}
+
+// hungUp reports whether the peer has closed the connection. HAProxy resets those of its health checks.
+func hungUp(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) }
 
 // checkProxyHeader reads the PROXY protocol header within [Limits.Handshake]. It
 // reports whether the connection is still open.
@@ -59,7 +90,7 @@ func (s *Server) checkProxyHeader(g *acceptedConn) bool {
 		return false
 	}
 	if err != nil {
-		s.rejectConn(g, refusedProxy, err)
+		s.rejectConn(g, refusedProxy, err.Error())
 	}
 	return err == nil
 }
@@ -109,7 +140,7 @@ func readProxyHeader(r io.Reader) (header *proxyproto.Header, rest []byte, err e
 		buf = buf[:len(buf)+n]
 		switch {
 		case n > 0 || err == nil:
-		case len(buf) == 0 && errors.Is(err, io.EOF):
+		case len(buf) == 0 && hungUp(err):
 			return nil, nil, io.EOF
 		default:
 			return nil, nil, fmt.Errorf("PROXY protocol: connection ended after %d bytes of the header: %w", len(buf), noEOF(err))

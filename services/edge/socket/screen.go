@@ -40,15 +40,16 @@ func (u *upgrade) conn(d driver) Conn {
 type refusal struct {
 	handshake.Refusal
 
-	why refused
+	why    refused
+	detail string // for operators
 }
 
 func badRequest(reason string) *refusal {
-	return &refusal{handshake.Refusal{Status: http.StatusBadRequest, Body: reason}, refusedMalformed}
+	return &refusal{handshake.Refusal{Status: http.StatusBadRequest, Body: reason}, refusedMalformed, reason}
 }
 
 func refuse(status int, why refused) *refusal {
-	return &refusal{handshake.Refusal{Status: status}, why}
+	return &refusal{Refusal: handshake.Refusal{Status: status}, why: why}
 }
 
 // screen returns the handler that checks upgrades and rejects invalid ones with the
@@ -57,31 +58,13 @@ func (s *Server) screen(m *mount) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		up, protocol, no := s.checkUpgrade(c, m)
 		if no != nil {
-			s.countRefusal(c, no.why)
+			s.record(no.why, c.Context().RemoteAddr(), no.detail)
 			s.delay(no.After)
 			return c.Status(no.Status).SendString(no.Body)
 		}
 		up.normalise(c, protocol)
 		return c.Next()
 	}
-}
-
-// countRefusal also logs a rejection that an option causes, because browsers do not show
-// the response to a handshake.
-func (s *Server) countRefusal(c *fiber.Ctx, why refused) {
-	s.count.refused[why].Add(1)
-	var detail string
-	switch why {
-	case refusedHeader:
-		detail = fmt.Sprintf("the URL, cookies and other headers have more than %d bytes; raise max-header-size", s.opts.Limits.HeadBytes)
-	case refusedSubprotocol:
-		detail = "the client offers none of the subprotocols of the mount"
-	case refusedAddress:
-		detail = "the address has reached sockets-per-ip"
-	default:
-		return
-	}
-	s.opts.Rejected.Add(s.runCtx, why.String(), "socket refused", "remote", c.Context().RemoteAddr().String(), "detail", detail)
 }
 
 // maxDelayed is the maximum number of rejections that wait for their delay. Each needs
@@ -110,16 +93,18 @@ func (s *Server) delay(after time.Duration) {
 // refusal.
 func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusal) {
 	if c.Method() != http.MethodGet {
-		return nil, "", badRequest("")
+		return nil, "", &refusal{handshake.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method()}
 	}
 	if s.leaving() {
-		return nil, "", &refusal{handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"}, refusedDraining}
+		return nil, "", &refusal{handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"}, refusedDraining, ""}
 	}
 	if acceptedConnOf(c).surplus {
-		return nil, "", &refusal{Full(), refusedFull}
+		return nil, "", &refusal{Full(), refusedFull, ""}
 	}
 	if reason := upgradeProblem(c); reason != "" {
-		return nil, "", badRequest(reason)
+		no := badRequest(reason)
+		no.detail = "a proxy must use HTTP/1.1 and pass the headers Upgrade and Connection: " + reason
+		return nil, "", no
 	}
 	r, err := s.request(c)
 	if err != nil {
@@ -139,7 +124,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 		return nil, "", refuse(http.StatusForbidden, refusedSubprotocol)
 	}
 	if !s.opts.Addresses.below(r.Remote.Addr()) {
-		return nil, "", &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress}
+		return nil, "", &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress, ""}
 	}
 	up := &upgrade{request: r, mount: m}
 	if m.Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
@@ -159,7 +144,7 @@ func (s *Server) admit(up *upgrade) *refusal {
 	open, no := up.mount.Admit(ctx, up.request)
 	switch {
 	case no.Status != 0:
-		return &refusal{no, refusedAdmission}
+		return &refusal{no, refusedAdmission, ""}
 	case open == nil:
 		return refuse(http.StatusInternalServerError, refusedAdmission)
 	}

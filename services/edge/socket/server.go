@@ -37,6 +37,7 @@ type Server struct {
 	listenerClosed atomic.Bool  // the listener is closed; open connections stay open
 	draining       atomic.Bool  // permanent: Run is ending
 	delayed        atomic.Int64 // rejections that wait for their delay
+	untrusted      atomic.Int64 // connections that wait for their rejection
 	behind         atomic.Int32 // flushers that cannot keep up
 	load           load
 
@@ -292,6 +293,7 @@ func (s *Server) handlerFor(c *Conn, open func(transport.Conn) transport.Handler
 // end undoes begin after the connection is closed.
 func (s *Server) end(c *Conn) {
 	s.opts.Addresses.Leave(c.addr)
+	s.recordEnding(c)
 	s.count.closed[c.cause].Add(1)
 	s.count.open.Add(-1)
 	s.count.closing.Add(-1)

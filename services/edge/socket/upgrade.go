@@ -39,7 +39,11 @@ func (s *Server) routes() *fasthttp.Server {
 	for _, m := range s.mounts {
 		app.All(m.Path+suffix, s.screen(m), upgrade)
 	}
-	app.Use(s.fallback())
+	fallback := s.fallback()
+	app.Use(func(c *fiber.Ctx) error {
+		defer s.recordStray(c)
+		return fallback(c)
+	})
 	app.Handler() // builds the routes
 	server := app.Server()
 	// The server gets its buffers back after an upgrade. Otherwise each handshake
@@ -56,6 +60,7 @@ func (s *Server) handleRequest(c *fiber.Ctx) (err error) {
 		return fiber.ErrInternalServerError
 	}
 	g.busy.Store(true)
+	g.requested = true
 	defer func() {
 		if p := recover(); p != nil {
 			s.opts.Log.Error("request panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
@@ -138,8 +143,9 @@ func (s *Server) respondWithError(c *fiber.Ctx, err error) error {
 		status = e.Code
 	}
 	if status == http.StatusRequestHeaderFieldsTooLarge {
-		s.countRefusal(c, refusedHeader)
-		acceptedConnOf(c).lingers = true
+		g := acceptedConnOf(c)
+		s.record(refusedHeader, g.RemoteAddr(), fmt.Sprintf("more than %d bytes", s.opts.Limits.HeadBytes))
+		g.requested, g.lingers = true, true
 	}
 	return c.SendStatus(status)
 }

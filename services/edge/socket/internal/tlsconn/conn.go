@@ -37,6 +37,9 @@ func Server(conn net.Conn, config *tls.Config) *Conn {
 // Unread returns bytes that the caller has read from the socket before the handshake.
 func (c *Conn) Unread(records []byte) { c.wire.in = records }
 
+// Received reports whether the client has sent anything. No read may be in progress.
+func (c *Conn) Received() bool { return c.wire.received }
+
 // Detach ends the use of the socket, without closing it. The handshake must be complete,
 // and no other call may be in progress.
 func (c *Conn) Detach() { c.wire.Conn = detached{} }

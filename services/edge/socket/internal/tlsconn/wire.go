@@ -11,7 +11,9 @@ import (
 type wire struct {
 	net.Conn
 
-	in []byte // received records; owned by the reader
+	// Owned by the reader.
+	in       []byte // received records
+	received bool   // any byte
 
 	// mu guards out. The reader writes too: alerts, and responses to key updates.
 	mu  sync.Mutex
@@ -19,13 +21,15 @@ type wire struct {
 }
 
 // Read implements [net.Conn].
-func (w *wire) Read(p []byte) (int, error) {
+func (w *wire) Read(p []byte) (n int, err error) {
 	if len(w.in) == 0 {
-		return w.Conn.Read(p)
+		n, err = w.Conn.Read(p)
+	} else {
+		n = copy(p, w.in)
+		w.in = w.in[n:]
 	}
-	n := copy(p, w.in)
-	w.in = w.in[n:]
-	return n, nil
+	w.received = w.received || n > 0
+	return n, err
 }
 
 // Write accepts everything without a socket, because crypto/tls cannot repeat a write.

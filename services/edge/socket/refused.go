@@ -1,0 +1,122 @@
+package socket
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/gofiber/fiber/v2"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+)
+
+// refused is the reason why a request or a connection got no socket.
+type refused uint8
+
+const (
+	refusedMalformed     refused = iota // not a valid WebSocket handshake
+	refusedDraining                     // the edge is draining or stopping
+	refusedVersion                      // unsupported serializer version
+	refusedSubprotocol                  // no subprotocol that the mount supports
+	refusedAddress                      // too many sockets from one address
+	refusedAdmission                    // rejected by [Mount.Admit]: origin, token or handler
+	refusedPeer                         // not a load balancer from [Options.Balancers]
+	refusedProxy                        // the PROXY protocol header is missing, unexpected, late, too long or malformed
+	refusedFull                         // the process is at its limit of connections or memory
+	refusedBusy                         // too many handshakes are in progress
+	refusedHeader                       // the request is above [Limits.MaxHeader]
+	refusedPath                         // a request for a socket outside the mounts
+	refusedCertificate                  // the client ended the TLS handshake after it had the certificate
+	refusedTLS                          // any other error of the TLS handshake
+	refusedPlaintext                    // no TLS at a port with TLS
+	refusedUnexpectedTLS                // TLS at a port without it
+	refusedProtocol                     // not HTTP/1.1
+	refusedTimeout                      // the first request began, but did not end within [Limits.Handshake]
+	refusals                            // number of reasons
+)
+
+// What the log calls a refusal. Only the first kind counts as rejected clients in the overview,
+// because port scanners cause the second, and a full edge has its own finding.
+const (
+	ofSocket     = "socket refused"
+	ofConnection = "connection refused"
+)
+
+// reasons describes the refusals. A reason without what is only counted.
+var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknoglobals // a constant table
+	refusedMalformed:     {"malformed", ofSocket, "the request is no valid WebSocket handshake"},
+	refusedDraining:      {name: "draining"},  // a part of each deployment
+	refusedAdmission:     {name: "admission"}, // Admit logs it with its own reason
+	refusedVersion:       {"version", ofSocket, "the parameter vsn is neither 1.0.0 nor 2.0.0; check the client library"},
+	refusedSubprotocol:   {"subprotocol", ofSocket, "the client offers none of the subprotocols of the mount"},
+	refusedAddress:       {"address", ofSocket, "the address has reached sockets-per-ip"},
+	refusedPeer:          {"peer", ofConnection, "PROXY protocol: the address is not in proxy-protocol-from; add the network of the load balancer"},
+	refusedProxy:         {"proxy_header", ofSocket, "edge and load balancer do not agree about the PROXY protocol"},
+	refusedFull:          {"full", ofConnection, "the edge is at its limit of connections or memory; add edges"},
+	refusedBusy:          {"busy", ofConnection, "too many handshakes are in progress; add edges or CPUs"},
+	refusedHeader:        {"header_size", ofSocket, "the URL, cookies and other headers are too large; raise max-header-size"},
+	refusedPath:          {"path", ofSocket, "no mount serves this path; check the URL of the client, and whether a proxy changes it"},
+	refusedCertificate:   {"tls_certificate", ofSocket, "the client probably rejects the certificate; check the names, the expiry and the intermediate certificates in public-tls-cert"},
+	refusedTLS:           {"tls_handshake", ofConnection, "the TLS handshake failed; the client may be too old, or offer only HTTP/2"},
+	refusedPlaintext:     {"plaintext", ofConnection, "this port requires TLS; use wss:// or https://, also from a proxy"},
+	refusedUnexpectedTLS: {"unexpected_tls", ofConnection, "this port has no TLS; use ws:// or http://, or set public-tls-cert"},
+	refusedProtocol:      {"not_http", ofConnection, "the client sent no valid HTTP/1.1 request; a proxy must not use HTTP/2 toward edges"},
+	refusedTimeout:       {"handshake_timeout", ofConnection, "the request was incomplete after handshake-timeout; check the network of the client, and the load of the edge"},
+}
+
+// String returns the attribute "reason" of skein.socket.refusals.
+func (r refused) String() string { return reasons[r].name }
+
+// record counts a refusal, and reports it to operators with its likely cause, because browsers
+// do not show why a connection failed. detail may be empty, and must contain no token.
+func (s *Server) record(why refused, remote net.Addr, detail string) {
+	s.count.refused[why].Add(1)
+	r := reasons[why]
+	if r.what == "" {
+		return
+	}
+	if detail != "" {
+		r.cause += fmt.Sprintf(" (%.300s)", detail)
+	}
+	s.opts.Rejected.Add(s.runCtx, r.name, r.what, "remote", remote.String(), "detail", r.cause)
+}
+
+// recordStray records a request for a socket that the fallback handler has answered. Other
+// requests are no clients, whatever their status.
+func (s *Server) recordStray(c *fiber.Ctx) {
+	path := strings.TrimSuffix(c.Path(), "/")
+	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll")
+	switch status := c.Response().StatusCode(); {
+	case transport && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed):
+	case c.Get(fiber.HeaderSecWebSocketKey) != "":
+	default:
+		return
+	}
+	var served []string
+	for _, m := range s.mounts {
+		served = append(served, m.Path+suffix)
+	}
+	s.record(refusedPath, c.Context().RemoteAddr(), fmt.Sprintf("got %.100q, sockets are at %s", c.Path(), strings.Join(served, ", ")))
+}
+
+// recordEnding reports a socket that was closed for what its client sent. Such a client
+// reconnects and fails again. skein.socket.closes counts it.
+func (s *Server) recordEnding(c *Conn) {
+	var cause string
+	switch c.cause { //nolint:exhaustive // the others are no mistakes of a client
+	case phx.EndedProtocol:
+		cause = "the client sent an invalid WebSocket frame; check its library, and the proxies on the way"
+	case phx.EndedPayload:
+		if cause = "the client sent text that is not UTF-8"; c.deflate {
+			cause += ", or keeps its compression context although it must not; turn compress off for such clients"
+		}
+	case phx.EndedTooBig:
+		cause = "the client sent more than max-frame-size or max-message-size"
+	case phx.EndedInternal:
+		cause = "the client sent an invalid Phoenix message, or the log has an internal error; check that vsn in its URL matches its serializer"
+	default:
+		return
+	}
+	s.opts.Rejected.Add(s.runCtx, "closed_"+c.cause.String(), "socket closed", "remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
+}
