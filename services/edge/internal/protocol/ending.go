@@ -48,8 +48,8 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 // emptyMailbox removes the messages that wait for the handler. As in Phoenix, the end of the
 // channel is their only reply.
 func (c *Channel) emptyMailbox(s *step) {
-	for len(c.waiting()) > 0 && eventOf(c.waiting()[0]) != channel.EventJoin {
-		if s.do(unreplied); eventOf(s.dequeue(c)) != channel.EventLeave {
+	for len(c.waiting()) > 0 && !isJoin(c.waiting()[0]) {
+		if s.do(unreplied); isPush(s.dequeue(c)) {
 			s.report(wsframe.Frame{}, errUnmatched)
 		}
 	}

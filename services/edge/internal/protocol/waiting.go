@@ -65,6 +65,10 @@ func eventOf(m phx.Message) string {
 	return event
 }
 
+func isJoin(m phx.Message) bool { return eventOf(m) == channel.EventJoin }
+
+func isPush(m phx.Message) bool { return !isJoin(m) && eventOf(m) != channel.EventLeave }
+
 func (e Frame) apply(s *step) {
 	if s.gone() || s.broken {
 		return
@@ -102,6 +106,11 @@ func (s *step) receive(topic string, m phx.Message) {
 		c = s.channels[i]
 		c.watchRights(s) // the tick may be late
 	}
+	if c != nil && c.phase > joined && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
+		s.unmatched(m, unmatchedTopic) // the client could not receive the result
+		s.advance(c)
+		return
+	}
 	if len(c.waiting()) == 0 {
 		if next, done := s.handle(c, m); done {
 			s.advance(next)
@@ -127,7 +136,7 @@ func (s *step) enqueue(c *Channel, m phx.Message) {
 	m.Payload = bytes.Clone(m.Payload)
 	w.queue = append(w.queue, m)
 	s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m)
-	if w.push != nil && w.replaceBy.IsZero() && eventOf(m) == channel.EventJoin {
+	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
 }
