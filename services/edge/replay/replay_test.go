@@ -40,7 +40,11 @@ func (o *owner) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.Re
 			return
 		}
 		resp := &meshv1.ReadHistoryResponse{Epoch: 1, Offset: o.last, Complete: req.GetOffset()+1 >= o.oldest}
-		for at := max(req.GetOffset()+1, o.oldest); at <= o.last && len(resp.GetMessages()) < o.page; at++ {
+		after := req.GetOffset()
+		if n := min(uint64(req.GetLatest()), uint64(o.page)); n > 0 {
+			after = o.last - min(n, o.last)
+		}
+		for at := max(after+1, o.oldest); at <= o.last && len(resp.GetMessages()) < o.page; at++ {
 			resp.Messages = append(resp.Messages, &meshv1.Broadcast{Topic: req.GetTopic(), Epoch: 1, Offset: at})
 		}
 		done(resp, nil)
@@ -148,7 +152,7 @@ func TestReadIsRepeatedWhileThereIsNoOwner(t *testing.T) {
 		}
 		o.fails = nil
 		o.respond()
-		if len(got) != 1 || got[0] != "1-2/2" {
+		if len(got) != 1 || got[0] != "2-2/2" {
 			t.Errorf("%v", got)
 		}
 
@@ -183,4 +187,30 @@ func TestRefusedReadReturnsBeforeDone(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestLatestMessagesThatExceedOneResponse(t *testing.T) {
+	for _, c := range []struct{ oldest, first uint64 }{{1, 11}, {15, 15}, {19, 19}} {
+		o := &owner{last: 20, oldest: c.oldest, page: 3}
+		var page *hub.Page
+		replay.New(o, decode).ReadLatest("t", 10, func(p *hub.Page, _ error) { page = p })
+		o.respond()
+		if got := page.Broadcasts; got[0].Position.Offset != c.first || uint64(len(got)) != 21-c.first {
+			t.Errorf("history from %d: %d messages from %d", c.oldest, len(got), got[0].Position.Offset)
+		}
+	}
+}
+
+func TestFewPagesGrowAtTheSameTime(t *testing.T) {
+	o := &owner{last: 4, oldest: 1, page: 2}
+	r := replay.New(o, decode)
+	for range 2 {
+		complete := 0
+		for i := range 10 {
+			r.Read(fmt.Sprint(i), channel.Position{Epoch: 1}, func(p *hub.Page, _ error) { complete += len(p.Broadcasts) / 4 })
+		}
+		if o.respond(); complete != 4 {
+			t.Errorf("%d pages consist of two responses", complete)
+		}
+	}
 }
