@@ -27,8 +27,9 @@ var layers = []struct {
 	{"services/edge/internal/protocol/", []string{"services/edge/internal/gate/", "services/edge/internal/listing/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
 	{"services/edge/session/", []string{"services/edge/internal/", "services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/socket/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
-	{"services/edge/longpoll/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
+	{"services/edge/internal/duplex/", []string{"services/edge/transport/", "pkg/backlog/", "pkg/phx/", "pkg/wsframe/"}},
+	{"services/edge/socket/", []string{"services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
+	{"services/edge/longpoll/", []string{"services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/edge/admit/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/"}},
 	{"services/edge/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},
 	{"services/edge/presence/", []string{"services/edge/session/", "pkg/", "proto/gen/skein/mesh/", "proto/gen/skein/presence/"}},

@@ -31,7 +31,7 @@ func TestPostTimesOutDuringAPause(t *testing.T) {
 		token, c := e.open()
 		c.does(func(c *client, _ wsframe.Opcode, _ []byte) { c.conn.Pause() })
 		e.post(token, "[1]", "[2]").want(t, 10*time.Second, `{"status":408}`)
-		if got := c.received(); len(got) != 1 {
+		if got := c.received(); len(got) != 2 { // the edge has read both
 			t.Errorf("got %q", got)
 		}
 		c.does(nil)
@@ -46,8 +46,8 @@ func TestPauseAppliesToTheNextPost(t *testing.T) {
 		token, c := e.open()
 		c.does(func(c *client, _ wsframe.Opcode, _ []byte) { c.conn.Pause() })
 		e.post(token, "[1]").want(t, 10*time.Second, `{"status":408}`)
-		e.post(token, "[2]").want(t, 5*time.Second, `{"status":410}`) // no GET kept the session
-		if got := c.received(); len(got) != 1 {
+		e.post(token, "[2]").want(t, 5*time.Second, `{"status":200}`) // no GET kept the session, and its end ends the pause
+		if got := c.received(); len(got) != 2 {
 			t.Errorf("got %q", got)
 		}
 	})
@@ -60,8 +60,8 @@ func TestAPausedPostEndsWithItsSession(t *testing.T) {
 		time.AfterFunc(time.Second, func() { c.conn.Close(wsframe.CodeGoingAway, "") })
 		e.post(token, "[1]", "[2]").want(t, time.Second, `{"status":410}`)
 		synctest.Wait()
-		if c.closed() != 1 {
-			t.Errorf("closed %d times", c.closed())
+		if got := c.received(); c.closed() != 1 || len(got) != 1 {
+			t.Errorf("closed %d times after %q", c.closed(), got)
 		}
 	})
 }

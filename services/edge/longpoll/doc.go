@@ -13,7 +13,7 @@
 //	200  the response contains messages, or the messages of a POST were handled
 //	204  no messages within the window, or another GET replaced this one
 //	403  rejected
-//	408  a POST was not completed within the window; its remaining messages are dropped
+//	408  a POST was not completed within the window; some of its messages may be dropped
 //	410  the session does not exist; a GET has opened a new one
 //	413  the POST is too large; none of its messages was handled
 //	429  too many concurrent POSTs of one session; none of its messages was handled
@@ -41,9 +41,14 @@
 // again. Only the first such response of a session is not repeated; if it is lost, the joins
 // in it time out.
 //
+// # Moves
+//
+// A client that moves to another edge receives phx_error for its channels, and status 500
+// when it has sent its remaining pushes. See move.go.
+//
 // # Goroutines
 //
 // The package starts no goroutines. Each request runs in the goroutine of its HTTP request.
-// The handler of a session is called by the goroutine that has its turn: a POST, or
+// The handler of a session is called by the POST that has its turn, or by
 // [Server.Run] when the session ends.
 package longpoll

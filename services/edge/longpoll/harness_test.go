@@ -54,7 +54,9 @@ type script func(c *client, op wsframe.Opcode, data []byte)
 
 func (c *client) Message(op wsframe.Opcode, data []byte) {
 	c.mu.Lock()
-	c.got = append(c.got, string(data))
+	if c.ends == 0 { // a message after Closed is as good as lost
+		c.got = append(c.got, string(data))
+	}
 	do := c.message
 	c.mu.Unlock()
 	if do != nil {

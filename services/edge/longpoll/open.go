@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -38,7 +37,7 @@ func (q request) open() {
 		}
 		return
 	}
-	c := newConn(s, q.mount, hello.Connection, hello.Remote.Addr())
+	c := newConn(s, q.mount, hello)
 	if !s.opts.Addresses.Enter(c.addr) {
 		s.opts.Addresses.Leave(c.addr)
 		q.report("address", "the address has reached sockets-per-ip")
@@ -64,19 +63,12 @@ func (q request) report(reason, detail string) {
 // begin registers the session and creates its handler. It returns false if the server
 // accepts no sessions.
 func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) bool {
-	c.turn <- struct{}{}
-	c.setHandler(transport.NoHandler{})
+	c.posts = 1
 	if !s.add(c) {
 		return false
 	}
-	defer c.releaseTurn()
-	c.guard(func() {
-		if h := open(c); h != nil {
-			c.setHandler(h)
-		} else {
-			c.close(phx.EndedInternal)
-		}
-	})
+	defer c.endPost()
+	c.core.Open(&s.settings, func() transport.Handler { return open(c) })
 	return true
 }
 

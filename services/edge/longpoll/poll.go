@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
 
 // batchBytes is the approximate maximum size of the messages in one response. A larger
@@ -32,13 +33,13 @@ type batch struct {
 // ends or when a later poll replaces it.
 func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollResponse {
 	p := &poller{wake: make(chan struct{}, 1), secret: key, renews: renews}
-	c.mu.Lock()
+	c.core.Mu.Lock()
 	c.wake()
-	c.poller = p
+	c.poller.Store(p)
 	if c.unconfirmed != nil && c.unconfirmed.secret != key {
 		c.unconfirmed = nil
 	}
-	c.mu.Unlock()
+	c.core.Mu.Unlock()
 	defer c.leave(p)
 	window := time.NewTimer(c.server.opts.Limits.Window)
 	defer window.Stop()
@@ -58,24 +59,25 @@ func (c *Conn) poll(ctx context.Context, key secret, renews bool) *meshv1.PollRe
 
 // tryRespond returns the response to p, or nil if p must continue to wait.
 func (c *Conn) tryRespond(p *poller) *meshv1.PollResponse {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
 	switch {
-	case c.poller != p:
+	case c.poller.Load() != p:
 		return status(http.StatusNoContent)
 	case c.unconfirmed != nil:
 		return c.respond(p, c.unconfirmed.messages)
-	case c.outbox.Len() > 0:
+	case c.core.Out.Len() > 0:
 		return c.respond(p, c.take())
-	case c.ended:
-		return status(cmp.Or(phx.Endings[c.cause].Status, http.StatusGone))
+	case c.core.Phase() != duplex.Open && !c.delaysEnd():
+		return status(cmp.Or(phx.Endings[c.core.Cause()].Status, http.StatusGone))
 	}
+	c.core.Drained()
 	return nil
 }
 
 // respond returns messages, and keeps them for a repetition of the request. A request without
 // a receipt is never a repetition, because some clients keep their first token. The caller
-// holds mu.
+// holds core.Mu.
 func (c *Conn) respond(p *poller, messages []*meshv1.PollMessage) *meshv1.PollResponse {
 	response := &meshv1.PollResponse{Status: http.StatusOK, Messages: messages}
 	c.unconfirmed = nil
@@ -89,9 +91,9 @@ func (c *Conn) respond(p *poller, messages []*meshv1.PollMessage) *meshv1.PollRe
 }
 
 // take removes messages from the outbox, up to the size of one response. The caller
-// holds mu.
+// holds core.Mu.
 func (c *Conn) take() (messages []*meshv1.PollMessage) {
-	frames, _ := c.outbox.Take(nil)
+	frames, _ := c.core.Out.Take(nil)
 	size, read := 0, 0
 	for _, f := range frames {
 		if size += len(f.Payload()); read > 0 && size > batchBytes {
@@ -100,16 +102,17 @@ func (c *Conn) take() (messages []*meshv1.PollMessage) {
 		read += f.Len()
 		messages = append(messages, &meshv1.PollMessage{Data: f.Payload(), Binary: f.Op() == wsframe.Binary})
 	}
-	c.outbox.Progress(read)
-	c.outbox.Written(read)
-	c.outbox.Trim()
+	c.core.Out.Progress(read)
+	c.core.Out.Written(read)
+	c.core.Out.Trim()
 	return messages
 }
 
 func (c *Conn) leave(p *poller) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.poller == p {
-		c.poller, c.seen = nil, time.Now()
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	if c.poller.Load() == p {
+		c.poller.Store(nil)
+		c.seen = time.Now()
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -20,9 +21,9 @@ import (
 type Server struct {
 	// Static after construction.
 	opts     Options
-	backlog  backlog.Limits // limits of every outbox
-	ending   chan struct{}  // capacity one; signals that ended or forwards has changed
-	draining chan struct{}  // closed when the server begins to drain
+	settings duplex.Settings
+	ending   chan struct{} // capacity one; signals that ended or forwards has changed
+	draining chan struct{} // closed when the server begins to drain
 
 	count counters
 
@@ -41,9 +42,9 @@ func New(opts Options) *Server {
 	start := time.Now() // measures elapsed time, because the wall clock can jump
 	return &Server{
 		opts: opts,
-		backlog: backlog.Limits{
+		settings: duplex.Settings{Log: opts.Log, Backlog: backlog.Limits{
 			Bytes: opts.Limits.OutboxBytes, Now: func() int64 { return int64(time.Since(start)) + 1 }, Scarce: opts.Scarce,
-		},
+		}},
 		ending:   make(chan struct{}, 1),
 		draining: make(chan struct{}),
 		sessions: map[secret]*Conn{},
@@ -166,7 +167,7 @@ func (s *Server) drain() {
 	s.mu.Unlock()
 	close(s.draining)
 	for _, c := range s.snapshot() {
-		c.close(phx.EndedRestart)
+		c.core.Close(phx.EndedRestart, "")
 	}
 	late := time.NewTimer(passTime)
 	defer late.Stop()
@@ -201,21 +202,9 @@ func (s *Server) add(c *Conn) bool {
 	return true
 }
 
-// end makes [Server.Run] call Handler.Closed for an ended session. The caller cannot do
+// settle makes [Server.Run] call Handler.Closed for an ended session. The caller cannot do
 // it, because it may hold locks that the handler needs.
-func (s *Server) end(c *Conn) {
-	s.count.ends[c.cause].Add(1)
-	s.count.ended.Add(1)
-	if c.cause == phx.EndedRestart {
-		time.AfterFunc(lateTime, func() { s.close(c) })
-	} else {
-		s.close(c)
-	}
-}
-
-// close ends the POSTs of a session and schedules the call of Handler.Closed.
-func (s *Server) close(c *Conn) {
-	close(c.done)
+func (s *Server) settle(c *Conn) {
 	s.mu.Lock()
 	s.ended = append(s.ended, c)
 	s.mu.Unlock()

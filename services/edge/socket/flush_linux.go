@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/socket/uring"
 )
 
@@ -64,7 +65,7 @@ func newFlusher(s *Server) *flusher {
 	}
 }
 
-// mark adds a connection to the dirty list. [Conn.scheduled] prevents duplicates.
+// mark adds a connection to the dirty list. [duplex.Conn.Schedule] prevents duplicates.
 func (f *flusher) mark(c *nativeConn) {
 	f.mu.Lock()
 	f.dirty = append(f.dirty, c)
@@ -186,16 +187,16 @@ func (f *flusher) next(c *nativeConn, buf []byte) (write, bool) {
 // prepare copies the queued frames to f.frames and reserves the file descriptor. It
 // returns false if there is nothing to write.
 func (f *flusher) prepare(c *nativeConn) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.phase == gone || c.broken {
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	if c.core.Phase() == duplex.Gone || c.broken {
 		return false
 	}
 	if !c.pending() {
 		c.drained()
 		return false
 	}
-	f.frames, f.offset = c.out.Take(f.frames)
+	f.frames, f.offset = c.core.Out.Take(f.frames)
 	c.writing, c.writable = true, false
 	return true
 }
@@ -207,18 +208,18 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 		c.tls.Unsent(w.data[n:])
 		done = w.encrypted
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
 	c.writing = false
-	if c.phase == gone {
+	if c.core.Phase() == duplex.Gone {
 		c.closeNotify()
 		_ = unix.Close(int(c.fd)) // the loop did not close it, because writing was set
 		return
 	}
-	before := c.out.Len()
-	c.out.Progress(n)
-	c.out.Written(done)
-	f.tally.frames += int64(before - c.out.Len())
+	before := c.core.Out.Len()
+	c.core.Out.Progress(n)
+	c.core.Out.Written(done)
+	f.tally.frames += int64(before - c.core.Out.Len())
 	f.tally.bytes += int64(done)
 	f.tally.writes++
 	full := errors.Is(err, unix.EAGAIN)
@@ -232,8 +233,8 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 		}
 	case err != nil && !full && !errors.Is(err, unix.EINTR):
 		c.broken = true
-		c.nudge()
-	case c.pending() && !c.out.HasRoom(f.server.backlog):
+		c.Nudge()
+	case c.pending() && !c.core.Out.HasRoom(f.server.settings.Backlog):
 		f.long = append(f.long, c)
 	case c.pending(): // other connections are first
 		f.mark(c)
@@ -242,10 +243,10 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	}
 }
 
-// drained is called when the outbox is empty; mu is held.
+// drained is called when the outbox is empty; core.Mu is held.
 func (c *nativeConn) drained() {
-	c.scheduled = false
-	if c.phase != closing {
+	c.core.Drained()
+	if c.core.Phase() != duplex.Closing {
 		return
 	}
 	if c.shutdownWrite {
@@ -253,6 +254,6 @@ func (c *nativeConn) drained() {
 		_ = unix.Shutdown(int(c.fd), unix.SHUT_WR) // if the connection is broken, the loop handles it
 	}
 	if c.peerDone {
-		c.nudge()
+		c.Nudge()
 	}
 }

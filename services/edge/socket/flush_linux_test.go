@@ -29,7 +29,8 @@ func TestSocketThatReceivesMoreThanOthersCatchesUp(t *testing.T) {
 		conns := make([]nativeConn, 8)
 		for i := range conns {
 			c := &conns[i]
-			c.loop, c.fd, c.driver, c.mount = l, int32(fastClient.Fd()), c, &mount{server: s}
+			c.loop, c.fd, c.mount = l, int32(fastClient.Fd()), &mount{server: s}
+			c.core.Init(c)
 			for range map[bool]int{true: 1000, false: 1}[i < long] {
 				c.Send(wsframe.New(wsframe.Binary, make([]byte, 1000)))
 			}
@@ -37,7 +38,7 @@ func TestSocketThatReceivesMoreThanOthersCatchesUp(t *testing.T) {
 		l.flusher.take()
 		l.flusher.round()
 		if s.Behind() != behind || conns[0].HasRoom() == behind {
-			t.Errorf("%d long outboxes: behind is %t, and the first has %d bytes", long, s.Behind(), conns[0].out.Cost())
+			t.Errorf("%d long outboxes: behind is %t, and the first has %d bytes", long, s.Behind(), conns[0].core.Out.Cost())
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/socket/internal/accept"
 )
 
@@ -139,16 +140,16 @@ func (l *loop) scanInterval() time.Duration {
 // event handles the epoll events of a connection.
 func (l *loop) event(c *nativeConn, mask uint32) {
 	const ends = accept.Ends
-	c.mu.Lock()
+	c.core.Mu.Lock()
 	room := false
 	if mask&(unix.EPOLLOUT|ends) != 0 {
 		room, c.blocked = c.blocked, false
 		c.writable = c.writable || c.writing
 	}
-	readable := c.ready && !c.parked && c.phase != gone
-	c.mu.Unlock()
+	readable := c.ready && !c.core.Parked && c.core.Phase() != duplex.Gone
+	c.core.Mu.Unlock()
 	if room {
-		c.flush()
+		c.Flush()
 	}
 	c.hangup = c.hangup || mask&ends != 0
 	if readable && mask&(unix.EPOLLIN|ends) != 0 {
@@ -170,21 +171,20 @@ func (l *loop) attendPosts() {
 
 // attend handles a state change by another goroutine or by the handler.
 func (l *loop) attend(c *nativeConn) {
-	c.mu.Lock()
-	if !c.ready || c.phase == gone {
-		c.mu.Unlock()
+	c.core.Mu.Lock()
+	if !c.ready || c.core.Phase() == duplex.Gone {
+		c.core.Mu.Unlock()
 		return
 	}
-	over := !c.receives()
-	c.parked = c.parked && c.paused && !over
-	parked, finished := c.parked, c.broken || c.flushed()
-	c.mu.Unlock()
-	if over {
-		c.notifyClosed()
-	}
+	parked := c.core.Parked && c.core.Park()
+	over, finished := c.core.Intake() >= duplex.Remainder, c.broken || c.flushed()
+	c.core.Mu.Unlock()
 	if finished {
 		l.finish(c)
 		return
+	}
+	if over {
+		l.readRemainder(c)
 	}
 	if parked {
 		return
@@ -201,28 +201,28 @@ func (l *loop) attend(c *nativeConn) {
 // reads from a descriptor that the kernel has reused. If the flusher is writing, the
 // flusher closes the descriptor instead.
 func (l *loop) finish(c *nativeConn) {
-	c.mu.Lock()
-	if c.phase == gone {
-		c.mu.Unlock()
+	l.readRemainder(c)
+	c.core.Mu.Lock()
+	if c.core.Phase() == duplex.Gone {
+		c.core.Mu.Unlock()
 		return
 	}
-	if c.phase == closing && !c.peerDone {
+	if c.core.Phase() == duplex.Closing && !c.peerDone {
 		// The client did not respond: drop the data that it has not read.
 		_ = unix.SetsockoptLinger(int(c.fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	}
-	c.enter(gone)
-	c.out = backlog.Queue{}
+	c.lose()
+	c.core.Out = backlog.Queue{}
 	l.table.remove(c) // before the flusher can close the descriptor
 	writing := c.writing
 	if !writing {
 		c.closeNotify()
 	}
-	c.mu.Unlock()
+	c.core.Mu.Unlock()
 	if !writing {
 		_ = unix.Close(int(c.fd)) // the descriptor is closed even after an error
 	}
 	c.unparsed, c.decoder = nil, wsframe.Decoder{}
-	c.notifyClosed()
 	l.server.end(&c.Conn)
 }
 
@@ -233,17 +233,17 @@ func (l *loop) scan() {
 	for from, more := 0, true; more; from += scanChunk {
 		l.spare, more = l.table.chunk(l.spare[:0], from)
 		for _, c := range l.spare {
-			c.mu.Lock()
-			c.out.Trim()
+			c.core.Mu.Lock()
+			c.core.Out.Trim()
 			if c.ready {
-				c.closeIfStuck()
+				c.core.CloseIfStuck(c.settings())
 			}
-			late := c.ready && c.phase == closing && l.now > c.deadline
-			if c.phase == open && c.ready && l.now-c.lastFrame.Load() > int64(c.mount.IdleTimeout) {
+			late := c.ready && c.core.Phase() == duplex.Closing && l.now > c.deadline
+			if c.core.Phase() == duplex.Open && c.ready && l.now-c.lastFrame.Load() > int64(c.mount.IdleTimeout) {
 				c.shutdownWrite = true // an idle client probably does not respond to the close frame
-				c.beginClose(phx.EndedIdle, "")
+				c.core.BeginClose(phx.EndedIdle, "")
 			}
-			c.mu.Unlock()
+			c.core.Mu.Unlock()
 			if late {
 				l.finish(c)
 			}

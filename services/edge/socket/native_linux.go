@@ -12,10 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/internal/rawio"
+	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/socket/internal/accept"
 	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
-	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
 // native is the epoll engine: loops read, flushers write. A connection stays with the
@@ -42,7 +43,7 @@ type nativeConn struct {
 	decoder   wsframe.Decoder
 	unparsed  []byte // received, but not parsed yet because of a pause or the handshake
 
-	// Guarded by Conn.mu.
+	// Guarded by core.Mu.
 	ready         bool // the handler exists
 	writing       bool // the flusher uses fd without the lock, so only the flusher may close it
 	stalled       bool // the send buffer has been full, so epoll also reports EPOLLOUT
@@ -106,27 +107,28 @@ func (n *native) adopt(g *acceptedConn) error {
 		c.tls.Detach()
 		c.unparsed = append(c.unparsed, c.tls.Decrypt(nil, nil)...)
 	}
-	c.Conn = up.conn(c)
+	up.init(&c.Conn, c)
 	within := n.server.begin(g, &c.Conn)
 	c.loop.table.add(c)
-	c.open(n.server.handlerFor(&c.Conn, up.open, within))
+	n.server.createHandler(&c.Conn, up.open, within)
+	c.open()
 	return nil
 }
 
-// open lets the loop read the connection. mu prevents the loop from closing it meanwhile.
-func (c *nativeConn) open(h transport.Handler) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.handler, c.ready = h, true
-	c.parked = len(c.unparsed) > 0 || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
+// open lets the loop read the connection. core.Mu prevents the loop from closing it meanwhile.
+func (c *nativeConn) open() {
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	c.ready = true
+	c.core.Parked = len(c.unparsed) > 0 || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
 	c.watch()
-	if c.parked || c.broken || c.phase != open {
-		c.nudge()
+	if c.core.Parked || c.broken || c.core.Phase() != duplex.Open {
+		c.Nudge()
 	}
 }
 
 // watch sets the events of the connection. epoll then reports those that already apply, such as
-// data that arrived before the handler existed. mu is held.
+// data that arrived before the handler existed. core.Mu is held.
 func (c *nativeConn) watch() {
 	var events uint32 = accept.Reads
 	if c.stalled {
@@ -135,7 +137,7 @@ func (c *nativeConn) watch() {
 	if err := rawio.Watch(c.loop.epoll.fd, unix.EPOLL_CTL_MOD, int(c.fd), events); err != nil {
 		c.mount.server.opts.Log.Warn("watching a socket failed", "error", err)
 		c.broken = true
-		c.nudge()
+		c.Nudge()
 	}
 }
 
@@ -163,10 +165,10 @@ func (n *native) each(yield func(*Conn) bool) {
 func (n *native) abort() {
 	for _, l := range n.loops {
 		for _, c := range l.table.all() {
-			c.mu.Lock()
+			c.core.Mu.Lock()
 			c.broken = true
-			c.mu.Unlock()
-			c.nudge()
+			c.core.Mu.Unlock()
+			c.Nudge()
 		}
 	}
 }
@@ -179,22 +181,21 @@ func (n *native) stop() {
 	n.running.Wait()
 }
 
-// flush implements driver.
-func (c *nativeConn) flush() { c.loop.flusher.mark(c) }
+// Flush implements [duplex.Driver].
+func (c *nativeConn) Flush() { c.loop.flusher.mark(c) }
 
-// nudge implements driver.
-func (c *nativeConn) nudge() { c.loop.post(c) }
+// Nudge implements [duplex.Driver].
+func (c *nativeConn) Nudge() { c.loop.post(c) }
 
-// limit implements driver. No call blocks in this engine, and [loop.scan] checks the
-// deadline.
-func (c *nativeConn) limit(time.Duration) {}
+// Closing implements [duplex.Driver]. [loop.scan] checks the deadline.
+func (c *nativeConn) Closing(why phx.Ending, reason string) { c.queueClose(why, reason) }
 
-// flushed reports whether the closing handshake is complete. mu is held.
+// flushed reports whether the closing handshake is complete. core.Mu is held.
 func (c *nativeConn) flushed() bool {
-	return c.phase == closing && c.peerDone && !c.pending() && !c.writing
+	return c.core.Phase() == duplex.Closing && c.peerDone && !c.pending() && !c.writing
 }
 
-// pending reports whether frames or TLS records wait for a write. mu is held.
+// pending reports whether frames or TLS records wait for a write. core.Mu is held.
 func (c *nativeConn) pending() bool {
-	return c.out.Len() > 0 || c.tls != nil && c.tls.Pending() > 0
+	return c.core.Out.Len() > 0 || c.tls != nil && c.tls.Pending() > 0
 }

@@ -3,8 +3,10 @@ package socket
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
@@ -37,9 +39,8 @@ type portableConn struct {
 	resume   chan struct{} // for a paused reader, capacity one
 	ended    chan struct{} // closed when the writer returns
 
-	// turn is held while the handler runs. The reader runs the handler, except for
-	// Closed: the writer may call it, because the reader may be waiting for the client.
-	turn sync.Mutex
+	ending      atomic.Bool // the connection is no longer open
+	interrupted atomic.Bool // a timeout of the reader may come from [portableConn.Nudge]
 }
 
 func (p *portable) adopt(g *acceptedConn) {
@@ -50,18 +51,13 @@ func (p *portable) adopt(g *acceptedConn) {
 		resume:   make(chan struct{}, 1),
 		ended:    make(chan struct{}),
 	}
-	c.Conn = g.upgrade.conn(c)
+	g.upgrade.init(&c.Conn, c)
 	tune(g.raw, int(p.server.opts.Limits.SendBuffer))
 	within := p.server.begin(g, &c.Conn)
 	p.mu.Lock()
 	p.conns[c] = struct{}{}
 	p.mu.Unlock()
-	c.turn.Lock()
-	h := p.server.handlerFor(&c.Conn, g.upgrade.open, within)
-	c.mu.Lock()
-	c.handler = h
-	c.mu.Unlock()
-	c.turn.Unlock()
+	p.server.createHandler(&c.Conn, g.upgrade.open, within)
 	go c.write()
 	go c.read()
 }
@@ -103,18 +99,25 @@ func (p *portable) abort() {
 
 func (p *portable) stop() {}
 
-// flush implements driver.
-func (c *portableConn) flush() { signal(c.wake) }
+// Flush implements [duplex.Driver].
+func (c *portableConn) Flush() { signal(c.wake) }
 
-// nudge implements driver.
-func (c *portableConn) nudge() {
+// Nudge implements [duplex.Driver]. It also interrupts the read of a connection that is no
+// longer open, because the reader may have to call Handler.Closed.
+func (c *portableConn) Nudge() {
 	signal(c.resume)
 	signal(c.wake)
+	if c.ending.Load() {
+		c.interrupted.Store(true)
+		_ = c.accepted.SetReadDeadline(time.Unix(1, 0)) // fails only if the connection is closed
+	}
 }
 
-// limit implements driver.
-func (c *portableConn) limit(d time.Duration) {
-	_ = c.accepted.SetDeadline(time.Now().Add(d)) // fails only if the connection is closed
+// Closing implements [duplex.Driver].
+func (c *portableConn) Closing(why phx.Ending, reason string) {
+	c.queueClose(why, reason)
+	c.ending.Store(true)
+	_ = c.accepted.SetWriteDeadline(time.Now().Add(c.mount.server.opts.Limits.CloseWait)) // fails only if the connection is closed
 }
 
 func signal(ch chan struct{}) {

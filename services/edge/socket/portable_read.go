@@ -2,11 +2,11 @@ package socket
 
 import (
 	"errors"
-	"io"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
 
 // portableBuffer is the size of the read buffer of each connection, in bytes.
@@ -15,8 +15,12 @@ const portableBuffer = 1 << 10
 // errClosed ends reading after the client's close frame.
 var errClosed = errors.New("socket: the client closed the connection")
 
+// lastRead is the time without data after which all messages of an ended connection count as
+// read. A net.Conn has no read that does not wait.
+const lastRead = 20 * time.Millisecond
+
 // read delivers messages until the connection ends, and then removes the connection.
-// The writer has returned before.
+// Only this goroutine calls the handler.
 func (c *portableConn) read() {
 	defer c.finish()
 	c.fail(c.readFrames())
@@ -28,40 +32,66 @@ func (c *portableConn) readFrames() error {
 	var decoder wsframe.Decoder
 	buf := make([]byte, portableBuffer)
 	var data []byte // received, but not parsed; part of buf
-	for c.arm() {
-		for {
-			rest, complete, err := c.frame(&decoder, data)
-			if err != nil {
-				return err
-			}
-			if data = rest; complete {
-				break
-			}
-			n, err := c.accepted.Read(buf)
-			if n == 0 && err != nil {
-				return err
-			}
-			c.mount.server.count.bytesIn.Add(int64(n))
-			data = buf[:n]
+	for idle := time.Now().Add(c.mount.IdleTimeout); ; {
+		rest, complete, err := c.frame(&decoder, data)
+		if err != nil {
+			return err
 		}
-		c.waitResume()
+		if data = rest; complete {
+			c.waitResume()
+			idle = time.Now().Add(c.mount.IdleTimeout)
+		} else if data, err = c.receive(buf, idle); err != nil {
+			return err
+		}
 	}
-	return nil
 }
 
-// arm sets the deadline of the next read and reports whether to continue reading. While
-// the connection is closing, the deadline of [portableConn.limit] remains.
-func (c *portableConn) arm() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch c.phase {
-	case open:
-		return c.accepted.SetReadDeadline(time.Now().Add(c.mount.IdleTimeout)) == nil
-	case closing:
-		return !c.peerDone
-	default:
-		return false
+// receive reads once. It calls Handler.Closed when an ended connection has no more data.
+func (c *portableConn) receive(buf []byte, idle time.Time) ([]byte, error) {
+	for {
+		deadline, last := c.readDeadline(idle)
+		_ = c.accepted.SetReadDeadline(deadline) // if the connection is closed, TLS may still have data
+		if c.interrupted.Swap(false) {
+			continue
+		}
+		n, err := c.accepted.Read(buf)
+		switch {
+		case n > 0 || err == nil:
+			c.mount.server.count.bytesIn.Add(int64(n))
+			return buf[:n], nil
+		case !isTimeout(err):
+			return nil, err
+		case c.interrupted.Load() || time.Now().Before(deadline):
+		case last:
+			c.notifyClosed()
+		default:
+			return nil, err
+		}
 	}
+}
+
+func isTimeout(err error) bool {
+	var timeout interface{ Timeout() bool }
+	return errors.As(err, &timeout) && timeout.Timeout()
+}
+
+// readDeadline returns the deadline of the next read. last reports that Handler.Closed is due
+// if this read finds nothing.
+func (c *portableConn) readDeadline(idle time.Time) (deadline time.Time, last bool) {
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	now, end := time.Now(), c.mount.server.start.Add(time.Duration(c.deadline))
+	switch intake := c.core.Intake(); {
+	case intake == duplex.Paced:
+		return idle, false
+	case intake == duplex.Remainder && now.Before(end.Add(lastRead)):
+		return now.Add(lastRead), true
+	case intake == duplex.Refused:
+		return now, true
+	case c.core.Phase() == duplex.Gone:
+		return now, false
+	}
+	return end, false
 }
 
 // frame handles the next frame of data. ok is false if the frame is incomplete; the
@@ -81,7 +111,7 @@ func (c *portableConn) frame(d *wsframe.Decoder, data []byte) (rest []byte, ok b
 		c.peerClose(m.Payload)
 		return nil, false, errClosed
 	}
-	c.hand(m)
+	c.deliver(m)
 	return rest, true, nil
 }
 
@@ -90,69 +120,50 @@ func (c *portableConn) received() {
 	server := c.mount.server
 	c.lastFrame.Store(server.now())
 	server.count.framesIn.Add(1)
-	c.mu.Lock()
-	c.closeIfStuck()
-	c.mu.Unlock()
+	c.core.Mu.Lock()
+	c.core.CloseIfStuck(c.settings())
+	c.core.Mu.Unlock()
 }
 
-// hand delivers a message, unless Handler.Closed was called.
-func (c *portableConn) hand(m wsframe.Message) {
-	c.turn.Lock()
-	defer c.turn.Unlock()
-	if !c.closedCalled {
-		c.deliver(m)
-	}
-}
-
-// waitResume waits while the handler has paused. The idle timeout continues.
+// waitResume waits while the handler has paused. The idle timeout continues, and so does the
+// deadline of a move.
 func (c *portableConn) waitResume() {
-	if !c.mustWait() {
-		return
-	}
-	idle := time.NewTimer(c.mount.IdleTimeout)
-	defer idle.Stop()
-	for c.mustWait() {
+	for idle := time.Now().Add(c.mount.IdleTimeout); c.mustWait(); {
+		deadline, _ := c.readDeadline(idle)
+		timer := time.NewTimer(time.Until(deadline))
 		select {
 		case <-c.resume:
-		case <-idle.C:
-			c.closeFor(phx.EndedIdle)
+		case <-timer.C:
+			c.core.Mu.Lock()
+			c.core.BeginClose(phx.EndedIdle, "")
+			c.core.EndInput()
+			c.core.Mu.Unlock()
 		}
+		timer.Stop()
 	}
 }
 
-// mustWait reports whether the reader has to wait, and sets parked so that
-// [Conn.Resume] wakes the reader.
 func (c *portableConn) mustWait() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.parked = c.paused && c.phase == open
-	return c.parked
-}
-
-func (c *portableConn) closeFor(why phx.Ending) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.phase == open {
-		c.beginClose(why, "")
-	}
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	return c.core.Park()
 }
 
 // fail ends the connection after an error of the reader.
 func (c *portableConn) fail(err error) {
 	var violation *wsframe.Error
-	var timeout interface{ Timeout() bool }
 	switch {
-	case err == nil:
 	case errors.Is(err, errClosed):
 		return // [Conn.peerClose] has begun the closing
 	case errors.As(err, &violation):
-		c.closeFor(phx.EndingOf(violation.Code))
-	case errors.As(err, &timeout) && timeout.Timeout():
-		c.closeFor(phx.EndedIdle)
+		c.core.Close(phx.EndingOf(violation.Code), "")
+	case isTimeout(err):
+		c.core.Close(phx.EndedIdle, "")
 	default:
 		c.abort()
 		return
 	}
+	c.notifyClosed()
 	c.discardInput()
 }
 
@@ -164,31 +175,34 @@ func (c *portableConn) discardInput() {
 		<-c.ended
 		_ = half.CloseWrite() // best effort
 	}
-	_, _ = io.Copy(io.Discard, c.accepted.Conn) // an error also ends the connection
+	buf := make([]byte, portableBuffer)
+	for {
+		if _, err := c.receive(buf, time.Time{}); err != nil {
+			return
+		}
+	}
+}
+
+// breakOff ends the connection after a failed write. The reader still delivers what has arrived.
+func (c *portableConn) breakOff() {
+	c.core.Mu.Lock()
+	c.lose()
+	c.core.Mu.Unlock()
+	c.ending.Store(true)
+	c.Nudge()
 }
 
 // abort closes the connection without a closing handshake.
 func (c *portableConn) abort() {
-	c.mu.Lock()
-	c.enter(gone)
-	c.mu.Unlock()
+	c.breakOff()
 	_ = c.accepted.Conn.Close() // fails if it is already closed
-	c.nudge()
 }
 
-// finish waits for the writer and removes the connection.
+// finish waits for the writer and removes the connection, which is no longer open.
 func (c *portableConn) finish() {
-	c.mu.Lock()
-	if c.phase == open { // a connection cannot exist without its reader
-		c.enter(gone)
-	}
-	c.mu.Unlock()
-	c.nudge()
+	c.notifyClosed()
 	<-c.ended
 	_ = c.accepted.Conn.Close() // fails if it is already closed
-	c.turn.Lock()
-	c.notifyClosed()
-	c.turn.Unlock()
 	c.engine.mu.Lock()
 	delete(c.engine.conns, c)
 	c.engine.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
 
 // write writes the outbox until the close frame is sent or the connection breaks.
@@ -12,18 +13,13 @@ func (c *portableConn) write() {
 	var frames []wsframe.Frame
 	for range c.wake {
 		for {
-			var state phase
+			var state duplex.Phase
 			frames, state = c.pending(frames)
-			if state != open && !c.isReceiving() {
-				c.turn.Lock()
-				c.notifyClosed()
-				c.turn.Unlock()
-			}
-			if state == gone {
+			if state == duplex.Gone {
 				return
 			}
 			if len(frames) == 0 {
-				if state == closing {
+				if state == duplex.Closing {
 					return
 				}
 				break
@@ -35,19 +31,19 @@ func (c *portableConn) write() {
 }
 
 // pending returns the queued frames. If there are none, the next Send wakes the writer.
-func (c *portableConn) pending(buf []wsframe.Frame) ([]wsframe.Frame, phase) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	buf, _ = c.out.Take(buf)
+func (c *portableConn) pending(buf []wsframe.Frame) ([]wsframe.Frame, duplex.Phase) {
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	buf, _ = c.core.Out.Take(buf)
 	if len(buf) == 0 {
-		c.scheduled = false
-		c.out.Trim()
+		c.core.Drained()
+		c.core.Out.Trim()
 	}
-	return buf, c.phase
+	return buf, c.core.Phase()
 }
 
 // writeAll writes the frames, with several frames in one write. After an error, it
-// closes the connection.
+// ends the connection.
 func (c *portableConn) writeAll(frames []wsframe.Frame) {
 	buf, _ := c.engine.gathers.Get().(*[]byte)
 	defer c.engine.gathers.Put(buf)
@@ -58,7 +54,7 @@ func (c *portableConn) writeAll(frames []wsframe.Frame) {
 			n, err := c.accepted.Write(part)
 			c.mount.server.count.writeCalls.Add(1)
 			if err != nil {
-				c.abort()
+				c.breakOff()
 				return
 			}
 			c.progress(n)
@@ -68,14 +64,14 @@ func (c *portableConn) writeAll(frames []wsframe.Frame) {
 	}
 	c.mount.server.count.framesOut.Add(int64(len(frames)))
 	c.mount.server.count.bytesOut.Add(int64(total))
-	c.mu.Lock()
-	c.out.Written(total)
-	c.mu.Unlock()
+	c.core.Mu.Lock()
+	c.core.Out.Written(total)
+	c.core.Mu.Unlock()
 }
 
 // progress records that the client received n bytes.
 func (c *portableConn) progress(n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.out.Progress(n)
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	c.core.Out.Progress(n)
 }

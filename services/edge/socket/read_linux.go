@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
 
 func (l *loop) readAgain() {
@@ -19,9 +20,9 @@ func (l *loop) readAgain() {
 	list := l.again
 	l.again, l.spare = l.spare[:0], nil
 	for _, c := range list {
-		c.mu.Lock()
-		readable := !c.parked && c.phase != gone
-		c.mu.Unlock()
+		c.core.Mu.Lock()
+		readable := !c.core.Parked && c.core.Phase() != duplex.Gone
+		c.core.Mu.Unlock()
 		if readable {
 			l.read(c)
 		}
@@ -56,6 +57,33 @@ func (l *loop) read(c *nativeConn) {
 		if !c.hangup { // everything is read, and new data causes an event
 			return
 		}
+	}
+}
+
+// lastReads limits the reads of [loop.readRemainder], because the client may still be sending.
+const lastReads = 64
+
+// readRemainder delivers the messages that have arrived, and then calls Handler.Closed. Linux
+// keeps the received data of a socket also after a reset.
+func (l *loop) readRemainder(c *nativeConn) {
+	defer c.notifyClosed()
+	c.core.Mu.Lock()
+	c.core.EndInput()
+	wanted := c.core.Intake() == duplex.Remainder
+	c.core.Mu.Unlock()
+	if !wanted {
+		return
+	}
+	unparsed := c.unparsed
+	c.unparsed = nil
+	l.input(c, unparsed, true)
+	for i := 0; i < lastReads && !c.inputDone; i++ {
+		data, _, err := l.receive(c)
+		if err != nil {
+			return
+		}
+		l.bytes += int64(len(data))
+		l.input(c, data, false)
 	}
 }
 
@@ -101,9 +129,7 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 		case m.Op == wsframe.Close:
 			c.inputDone = true
 			c.peerClose(m.Payload)
-			l.attend(c)
-			return false // attend has already read the remaining data
-		case c.closedCalled:
+			c.Nudge() // the closing handshake may be complete
 		case !c.deliver(m):
 			if !owned {
 				rest = bytes.Clone(rest)
@@ -124,23 +150,24 @@ func (l *loop) refuse(c *nativeConn, err error) {
 	if e, ok := errors.AsType[*wsframe.Error](err); ok {
 		code = e.Code
 	}
-	c.mu.Lock()
+	c.core.Mu.Lock()
 	c.shutdownWrite = true
-	if c.phase == open {
-		c.beginClose(phx.EndingOf(code), "")
-	}
-	c.mu.Unlock()
+	c.core.BeginClose(phx.EndingOf(code), "")
+	c.core.Mu.Unlock()
 	c.notifyClosed()
 }
 
 // end handles the end of the client's stream. If a close frame is still queued, it is
 // sent first.
 func (l *loop) end(c *nativeConn) {
-	c.mu.Lock()
+	c.inputDone = true
+	c.core.Mu.Lock()
 	c.peerDone = true
-	wait := c.phase == closing && !c.flushed() && !c.broken
-	c.mu.Unlock()
-	if !wait {
+	wait := c.core.Phase() == duplex.Closing && !c.flushed() && !c.broken
+	c.core.Mu.Unlock()
+	if wait {
+		c.notifyClosed()
+	} else {
 		l.finish(c)
 	}
 }

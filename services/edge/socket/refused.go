@@ -104,7 +104,7 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 // reconnects and fails again. skein.socket.closes counts it.
 func (s *Server) recordEnding(c *Conn) {
 	var cause string
-	switch c.cause { //nolint:exhaustive // the others are no mistakes of a client
+	switch c.core.Cause() { //nolint:exhaustive // the others are no mistakes of a client
 	case phx.EndedProtocol:
 		cause = "the client sent an invalid WebSocket frame; check its library, and the proxies on the way"
 	case phx.EndedPayload:
@@ -118,5 +118,5 @@ func (s *Server) recordEnding(c *Conn) {
 	default:
 		return
 	}
-	s.opts.Rejected.Add(s.runCtx, "closed_"+c.cause.String(), "socket closed", "remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
+	s.opts.Rejected.Add(s.runCtx, "closed_"+c.core.Cause().String(), "socket closed", "remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
 }

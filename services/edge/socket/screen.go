@@ -17,6 +17,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -28,12 +29,10 @@ type upgrade struct {
 	deflate string // the response to the offer of compression; empty without compression
 }
 
-// conn creates the connection of an upgrade.
-func (u *upgrade) conn(d driver) Conn {
-	r := u.request
-	return Conn{
-		id: r.Connection, mount: u.mount, driver: d, addr: r.Remote.Addr(), deflate: u.deflate != "", handler: transport.NoHandler{},
-	}
+// init sets up the connection of an upgrade.
+func (u *upgrade) init(c *Conn, d duplex.Driver) {
+	c.id, c.mount, c.addr, c.deflate = u.request.Connection, u.mount, u.request.Remote.Addr(), u.deflate != ""
+	c.core.Init(d)
 }
 
 // refusal is the response to a rejected upgrade.

@@ -16,6 +16,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -23,10 +24,10 @@ import (
 // [Server.Run] once.
 type Server struct {
 	// Static after construction.
-	opts    Options
-	mounts  []*mount
-	start   time.Time
-	backlog backlog.Limits // limits of every outbox
+	opts     Options
+	mounts   []*mount
+	start    time.Time
+	settings duplex.Settings
 
 	// Static after the start of Run.
 	http   *fasthttp.Server
@@ -74,7 +75,7 @@ func New(opts Options) *Server {
 		listener: opts.Listener,
 		accepted: map[*acceptedConn]struct{}{},
 	}
-	s.backlog = backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}
+	s.settings = duplex.Settings{Backlog: backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}, Log: opts.Log}
 	for _, m := range opts.Mounts {
 		m.MountConfig = m.withDefaults()
 		s.mounts = append(s.mounts, &mount{Mount: m, server: s})
@@ -270,31 +271,25 @@ func (s *Server) begin(g *acceptedConn, c *Conn) (within bool) {
 	return s.opts.Addresses.Enter(c.addr)
 }
 
-// handlerFor creates the handler of a connection. The engine must already list the
+// createHandler creates the handler of a connection. The engine must already list the
 // connection, so that either this method or [Server.drain] closes it when the server
 // drains.
-func (s *Server) handlerFor(c *Conn, open func(transport.Conn) transport.Handler, within bool) transport.Handler {
+func (s *Server) createHandler(c *Conn, open func(transport.Conn) transport.Handler, within bool) {
 	switch {
 	case s.leaving():
 		c.Close(wsframe.CodeRestart, "")
 	case !within:
 		c.Close(wsframe.CodePolicy, "too many sockets from this address")
 	default:
-		var h transport.Handler
-		c.guard(func() { h = open(c) })
-		if h != nil {
-			return h
-		}
-		c.Close(wsframe.CodeInternal, "")
+		c.core.Open(&s.settings, func() transport.Handler { return open(c) })
 	}
-	return transport.NoHandler{}
 }
 
 // end undoes begin after the connection is closed.
 func (s *Server) end(c *Conn) {
 	s.opts.Addresses.Leave(c.addr)
 	s.recordEnding(c)
-	s.count.closed[c.cause].Add(1)
+	s.count.closed[c.core.Cause()].Add(1)
 	s.count.open.Add(-1)
 	s.count.closing.Add(-1)
 	s.load.connections.Add(-1)

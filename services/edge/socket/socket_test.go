@@ -122,15 +122,15 @@ func TestPausesLoseNothing(t *testing.T) {
 	})
 }
 
-func TestCloseWhilePaused(t *testing.T) {
+func TestDisconnectWhilePaused(t *testing.T) {
 	onConns(t, func(t *testing.T, e mode, dial dialer) {
 		s, opened := record(t, socket.Options{Engine: e.engine, Writer: e.writer, TLS: e.tls})
 		c := dial(t, s)
 		r := opened()
 		c.write(append(frame(1, true, "pause"), frame(1, true, "never")...))
 		eventually(t, "the pause", func() bool { return r.String() == "pause" })
-		r.conn.Close(wsframe.CodeRestart, "")
-		c.expect("close 1012")
+		r.conn.Close(wsframe.CodeGoingAway, "")
+		c.expect("close 1001")
 		eventually(t, "the end", func() bool { return r.String() == "pause closed" })
 		c.write(frame(wsframe.Close, true, "\x03\xf4"))
 		c.expect("end")

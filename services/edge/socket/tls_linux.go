@@ -15,9 +15,9 @@ func (l *loop) decrypt(c *nativeConn, records []byte) []byte {
 	case c.tls.Err() != nil:
 		c.hangup = true
 	case c.tls.Pending() > 0:
-		c.mu.Lock()
-		c.schedule()
-		c.mu.Unlock()
+		c.core.Mu.Lock()
+		c.core.Schedule()
+		c.core.Mu.Unlock()
 	}
 	return l.plaintext
 }
@@ -35,7 +35,7 @@ func (f *flusher) encrypt(c *nativeConn, buf []byte) (write, error) {
 }
 
 // closeNotify ends the TLS stream, if there is one. It does not wait for a full send buffer,
-// because the close frame already shows that no message is missing. mu is held, and no
+// because the close frame already shows that no message is missing. core.Mu is held, and no
 // write is in progress.
 func (c *nativeConn) closeNotify() {
 	if c.tls == nil || c.broken {

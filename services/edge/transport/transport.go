@@ -1,5 +1,5 @@
 // Package transport defines the interface that WebSocket and long-poll connections
-// share.
+// share. Package internal/duplex implements most of it.
 package transport
 
 import (
@@ -34,9 +34,32 @@ type Conn interface {
 	// has an effect and returns true.
 	Close(code wsframe.Code, reason string) bool
 	// Pause stops the delivery of messages after the current one, until Resume. Calls
-	// do not nest: one Resume ends any number of Pauses.
+	// do not nest: one Resume ends any number of Pauses. A pause never loses messages:
+	// when the transport cannot keep them any longer, the handler receives up to 2 MiB of
+	// them during the pause.
 	Pause()
 	Resume()
+}
+
+// Outbox is the part of a [Conn] for senders that can wait, such as replays.
+type Outbox interface {
+	// HasRoom reports whether the outbox can take a frame that could also wait elsewhere.
+	HasRoom() bool
+}
+
+// Attacher is the part of a [Conn] for the function that [Admit] returns.
+type Attacher interface {
+	// Attach makes [Conn.Handler] return h before that function has returned it. The
+	// server already lists the connection, so every later search finds h.
+	Attach(h Handler)
+}
+
+// Suspender is a [Conn] whose client discards its unsent messages when the connection ends.
+type Suspender interface {
+	// SuspendOnMove names the joined topics. If the connection then closes with
+	// [wsframe.CodeRestart], the client first receives phx_error for each of them, and gets
+	// time to send its messages. It keeps later pushes until it has joined again.
+	SuspendOnMove(topics []string)
 }
 
 // Info is the state of a connection.
@@ -61,8 +84,9 @@ type Handler interface {
 	// Frame handles a ping, a pong or a fragment of a message over WebSocket. A frame
 	// costs the server nearly as much as a message, so rate limits should count both.
 	Frame()
-	// Closed is called exactly once, when closing begins or the connection is lost. No
-	// Message follows.
+	// Closed is called exactly once, when closing begins or the connection is lost. The
+	// messages that have arrived precede it, unless the connection was closed with
+	// [wsframe.CodeGoingAway] or [wsframe.CodeInternal]. No Message follows.
 	Closed()
 }
 
