@@ -33,7 +33,7 @@ func (x *Exchange) PublishFromSite(m *meshv1.Publish) {
 // a publish of another site is a gap, even if a peer forwarded it and will try again: its key
 // now counts as a repetition.
 func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
-	if sites, ok := x.opts.Bridge.(interface{ Refused(group int) }); ok && r.GetSite() != "" && o.Error != publish.Accepted {
+	if sites, ok := x.opts.Bridge.(publish.RefusalWatcher); ok && r.GetSite() != "" && o.Error != publish.Accepted {
 		sites.Refused(r.Group)
 	}
 	x.acknowledge(r, o)

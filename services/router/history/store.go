@@ -34,3 +34,9 @@ type Appended struct {
 	// the first publish.
 	Repeated bool
 }
+
+// Identified is a [Store] that routers of several sites can share.
+type Identified interface {
+	// Identity is equal for two stores if they contain the same histories, and empty while it is unknown.
+	Identity() string
+}

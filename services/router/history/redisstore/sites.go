@@ -11,6 +11,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
 )
 
 // Identity is equal for stores with the same histories. It is "" until Run has connected.
@@ -71,3 +72,5 @@ func (s *Store) skipOffsets(ctx context.Context, keys []string, match func(topic
 	}
 	return nil
 }
+
+var _ history.Identified = (*Store)(nil)

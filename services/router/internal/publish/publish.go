@@ -74,3 +74,7 @@ func (b *Budget) Used() int { return int(b.used.Load()) }
 
 // Refused returns the number of requests that found no room.
 func (b *Budget) Refused() uint64 { return b.refused.Load() }
+
+// RefusalWatcher is a bridge that must learn when a publish of another site is refused,
+// because the histories of its group of topics then have a gap.
+type RefusalWatcher interface{ Refused(group int) }

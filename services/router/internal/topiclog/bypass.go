@@ -5,6 +5,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/peers"
 )
 
@@ -81,7 +82,7 @@ func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
 }
 
 func (b *bypass) identity() string {
-	if s, ok := b.c.Store.(interface{ Identity() string }); ok {
+	if s, ok := b.c.Store.(history.Identified); ok {
 		return s.Identity()
 	}
 	return ""
