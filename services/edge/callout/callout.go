@@ -43,13 +43,6 @@ const (
 	DefaultWaitBytes = 16 << 20
 )
 
-// Limits for the leave events of one namespace: concurrent calls, and the size of the
-// queue in bytes.
-const (
-	leaveCalls     = 16
-	leaveWaitBytes = 1 << 20
-)
-
 // Validate reports all errors in c.
 func (c Config) Validate() error {
 	var p conf.Problems
@@ -98,6 +91,7 @@ type Callout struct {
 	histories *workerPool
 
 	warned atomic.Pointer[time.Time] // time of the last warning, or nil
+	lost   losses
 
 	mu     sync.Mutex // guards the fields below
 	pools  map[string]*namespacePools
@@ -136,11 +130,14 @@ const (
 func (c *Callout) Run(ctx context.Context) error {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
-	for ctx.Err() == nil {
+	for logged := (time.Time{}); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
-		case <-tick.C:
+		case now := <-tick.C:
 			c.routers.sweep()
+			if now.Sub(logged) >= warnInterval && c.logLosses() {
+				logged = now
+			}
 		}
 	}
 	c.close()
@@ -149,7 +146,19 @@ func (c *Callout) Run(ctx context.Context) error {
 	late.Stop()
 	c.end()
 	c.routers.close()
+	c.logLosses()
 	return nil
+}
+
+// Pending returns the number of joins, pushes and leave events that are queued or in progress.
+// A planned stop waits for them before it ends Run.
+func (c *Callout) Pending() (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.pools {
+		n += s.calls.jobs() + s.leaves.jobs()
+	}
+	return n
 }
 
 // close rejects new calls.
@@ -172,7 +181,7 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 	if s == nil {
 		s = &namespacePools{
 			calls:  &workerPool{limit: c.cfg.Calls, room: c.cfg.WaitBytes, workers: &c.workers, closed: c.closed},
-			leaves: &workerPool{limit: leaveCalls, room: leaveWaitBytes, workers: &c.workers, closed: c.closed},
+			leaves: c.newLeavePool(),
 		}
 		c.pools[ns.Topics] = s
 	}
@@ -197,15 +206,6 @@ func converted[Resp, Result any](convert func(*Resp) Result, done func(Result, e
 	}
 }
 
-// Leave implements [session.Backend]. If the queue is full, the event is dropped and
-// counted as overloaded.
-func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
-	o := c.spec("leave", ns, who, session.Payload{})
-	o.pool = c.poolsOf(ns).leaves
-	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
-	send(c, o, req, client.Leave, func(*handlerv1.LeaveResponse, error) {})
-}
-
 // callSpec describes a call without its content.
 type callSpec struct {
 	method    string
@@ -214,8 +214,9 @@ type callSpec struct {
 	pool      *workerPool
 	ctx       context.Context // of the waiting caller; nil if the call must complete without it
 	deadline  time.Time
-	cost      int    // in bytes
-	trace     []byte // trace context; may be nil
+	timeout   time.Duration // of the call without its time in the queue; 0 for none
+	cost      int           // in bytes
+	trace     []byte        // trace context; may be nil
 }
 
 // overhead is the approximate size of a queued call without its payload, in bytes.
@@ -265,6 +266,9 @@ func (c *Callout) warnMisconfigured(ctx context.Context, o callSpec, err error) 
 // within returns the context of a call. It ends at the deadline, with the context of the
 // caller, or when the callout stops.
 func (c *Callout) within(o callSpec) (context.Context, context.CancelFunc) {
+	if o.timeout > 0 && time.Until(o.deadline) > o.timeout {
+		o.deadline = time.Now().Add(o.timeout)
+	}
 	if o.ctx == nil {
 		return context.WithDeadline(telemetry.Context(c.runCtx, o.trace), o.deadline)
 	}

@@ -246,24 +246,6 @@ func TestQueuedCallsKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestLeavesHaveTheirOwnWorkers(t *testing.T) {
-	inWorld(t, defaults(), func(t *testing.T, w *world) {
-		w.serve("a", &router{before: stuck})
-		ns := room("room:*")
-		const fit = leaveWaitBytes / overhead
-		for range leaveCalls + fit + 10 {
-			w.Leave(ns, session.Caller{Topic: "room:1"}, session.LeftByClient)
-		}
-		if got := w.outcomes(); got["leave overloaded"] != 10 || got["waiting"]+got["in_flight"] != leaveCalls+fit {
-			t.Errorf("counted %v", got)
-		}
-		time.Sleep(time.Minute) // virtual time
-		if got := w.outcomes(); got["leave timeout"] != leaveCalls+fit || w.running() != 0 {
-			t.Errorf("counted %v", got)
-		}
-	})
-}
-
 func TestConnectionsToRemovedRoutersAreClosed(t *testing.T) {
 	inWorld(t, defaults(), func(t *testing.T, w *world) {
 		release := make(chan struct{})

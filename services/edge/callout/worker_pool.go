@@ -69,6 +69,13 @@ func (l *workerPool) next() func() {
 	return first.run
 }
 
+// jobs returns the number of running and queued jobs.
+func (l *workerPool) jobs() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.working + len(l.waiting)
+}
+
 // close rejects new jobs. Queued jobs still run.
 func (l *workerPool) close() {
 	l.mu.Lock()

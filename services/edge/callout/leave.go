@@ -1,0 +1,89 @@
+package callout
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+// Limits for the leave events of one namespace. They come in bursts, because clients lose
+// their network together, and no client waits for them. So their queue is longer than that
+// of joins and pushes, and they leave most of the backend to these.
+const (
+	leaveShare    = 4  // divides [Config.Calls], and multiplies [Config.WaitBytes]
+	minLeaveCalls = 16 // concurrent calls
+	maxLeaveWait  = 5 * time.Minute
+	leavePause    = 200 * time.Millisecond // before a call is repeated
+)
+
+func (c *Callout) newLeavePool() *workerPool {
+	return &workerPool{
+		limit: max(c.cfg.Calls/leaveShare, minLeaveCalls), room: c.cfg.WaitBytes * leaveShare, workers: &c.workers, closed: c.closed,
+	}
+}
+
+// Leave implements [session.Backend]. The timeout of the namespace begins when the event
+// leaves the queue. Events that may not have reached the handler are counted and logged.
+func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
+	o := c.spec("leave", ns, who, session.Payload{})
+	o.pool, o.deadline, o.timeout = c.poolsOf(ns).leaves, time.Now().Add(maxLeaveWait), ns.Timeout
+	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
+	send(c, o, req, leavePatiently, func(_ *handlerv1.LeaveResponse, err error) {
+		if err != nil {
+			c.lost.add(lostLeaves{ns.Topics, err.Error()})
+		}
+	})
+}
+
+// leavePatiently repeats a call that the router or the backend rejects as overloaded.
+func leavePatiently(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) { //nolint:revive // the order of [method]
+	for pause := leavePause; ; pause *= 2 {
+		resp, err := c.Leave(ctx, req, opts...)
+		if status.Code(err) != codes.ResourceExhausted {
+			return resp, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return resp, err
+		}
+	}
+}
+
+// lostLeaves is a group of leave events that failed.
+type lostLeaves struct{ namespace, reason string }
+
+// losses counts failed leave events until they are logged.
+type losses struct {
+	mu     sync.Mutex // guards counts
+	counts map[lostLeaves]int
+}
+
+func (l *losses) add(group lostLeaves) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counts == nil {
+		l.counts = map[lostLeaves]int{}
+	}
+	l.counts[group]++
+}
+
+// logLosses logs the events that failed since its last call, and reports whether there were any.
+func (c *Callout) logLosses() bool {
+	c.lost.mu.Lock()
+	counts := c.lost.counts
+	c.lost.counts = nil
+	c.lost.mu.Unlock()
+	for group, n := range counts {
+		c.log.Warn("leave events failed, and the handler may not have them", "namespace", group.namespace, "reason", group.reason, "events", n)
+	}
+	return len(counts) > 0
+}
