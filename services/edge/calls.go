@@ -42,8 +42,10 @@ func (c calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 // poll passes a request to the mount of its session.
 func (e *Edge) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollResponse {
 	for _, m := range e.mounts {
-		if m.polls != nil && m.Path == req.GetMount() {
-			return m.polls.Poll(ctx, req)
+		for _, s := range m.transports {
+			if polls, ok := s.(forwardee); ok && m.Path == req.GetMount() {
+				return polls.Poll(ctx, req)
+			}
 		}
 	}
 	return &meshv1.PollResponse{Status: sessionGone}
@@ -63,6 +65,9 @@ func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 		return result
 	case c != nil && (c.GetEdge() != e.cfg.ID && c.GetEdge() != cluster.OpaqueID(e.cfg.ID) || c.GetIncarnation() != 0 && c.GetIncarnation() != e.incarnation):
 		return result
+	}
+	if what.GetTopic() == "" && (c == nil || c.GetId() != 0) {
+		e.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
 	}
 	for conn := range e.conns {
 		s := conn.session()

@@ -91,6 +91,7 @@ type Draining struct {
 	Delay  time.Duration `conf:"drain-delay" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
 	Spread time.Duration `conf:"drain-spread" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s if requests are pending"`
 	Wait   time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
+	Calls  time.Duration `conf:"drain-calls" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
 }
 
 // maxCluster is the maximum size of the name of a cluster in bytes, which gossip sets.
@@ -135,7 +136,7 @@ func Default() Config {
 		},
 		Settings: namespace.DefaultSettings(),
 		Balance:  Balance{Capacity: 100},
-		Draining: Draining{Delay: 3 * time.Second, Spread: 20 * time.Second, Wait: socket.Defaults().CloseWait},
+		Draining: Draining{Delay: 3 * time.Second, Spread: 20 * time.Second, Wait: socket.Defaults().CloseWait, Calls: 20 * time.Second},
 		Config:   telemetry.Default(),
 	}
 }
@@ -267,7 +268,7 @@ func (c Config) limits() socket.Limits {
 
 // draining returns the configuration of package drain.
 func (c Config) draining() drain.Config {
-	return drain.Config{Delay: c.Delay, Spread: c.Spread, Wait: c.Wait, MaxLifetime: c.MaxLifetime}
+	return drain.Config{Delay: c.Delay, Spread: c.Spread, Wait: c.Wait, Calls: c.Calls, MaxLifetime: c.MaxLifetime}
 }
 
 // callouts returns the configuration of package callout.

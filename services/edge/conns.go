@@ -3,7 +3,6 @@ package edge
 import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/drain"
-	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -27,30 +26,12 @@ func (c conn) Info() transport.Info {
 // Move implements [drain.Conn].
 func (c conn) Move(reason string) bool {
 	if s := c.session(); s != nil {
+		if suspender, ok := c.Conn.(transport.Suspender); ok {
+			suspender.SuspendOnMove(s.Info().Topics)
+		}
 		return s.Move(reason)
 	}
 	return c.Close(wsframe.CodeRestart, reason)
-}
-
-// longpollServers yields the long-poll server of each mount that has one.
-func (e *Edge) longpollServers(yield func(*longpoll.Server) bool) {
-	for _, p := range e.mounts {
-		if p.polls != nil && !yield(p.polls) {
-			return
-		}
-	}
-}
-
-// servers yields what holds connections, over all transports.
-func (e *Edge) servers(yield func(transport.Server) bool) {
-	if !yield(e.sockets) {
-		return
-	}
-	for polls := range e.longpollServers {
-		if !yield(polls) {
-			return
-		}
-	}
 }
 
 // conns yields every connection.

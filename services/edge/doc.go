@@ -36,8 +36,9 @@
 //
 // When the context of [Edge.Run] ends, the edge is not ready any more, and reports a
 // drain to HAProxy. After Draining.Delay, load balancers have noticed this. Then the edge
-// rejects new clients, and closes its connections with 1012 one after the other. The
-// uplink stops last. An operator can also drain an edge that keeps running, with skein
+// rejects new clients, and closes its connections with 1012 one after the other. It
+// waits up to Draining.Calls for pushes and calls of handlers, and the uplink stops last.
+// An operator can also drain an edge that keeps running, with skein
 // drain or with /drain on the admin port. If the drain is cancelled, the edge accepts
 // clients again.
 package edge

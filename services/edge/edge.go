@@ -74,6 +74,7 @@ type Edge struct {
 	node        *node.Node
 	addresses   *socket.Addresses
 	refusals    *admit.Refusals
+	disconnects admit.Disconnects
 	rejected    *refusal.Recent // rejected connections and joins, for operators
 	slow        *slowClients
 	seeds       *seeds.Watcher
@@ -195,6 +196,7 @@ func (e *Edge) newParts() error {
 	}
 	e.drain, err = drain.New(cfg.draining(), drain.Deps{
 		Conns: e.movable, Open: e.open, Remaining: e.count, Refuse: e.refuse, StopListening: e.stopListening,
+		NeedsListener: e.needsListener, Work: e.work,
 		MoveTarget: e.moveTarget, Changed: e.reporter.Changed, Log: tel.Log, Meter: tel.Meter,
 	})
 	return err
@@ -285,14 +287,4 @@ func (e *Edge) Run(ctx context.Context) error {
 		return fmt.Errorf("edge: %w", err)
 	}
 	return nil
-}
-
-// serve runs the client connections. It is the first component that stops, and within it
-// the drain is the first, so all connections are closed before anything else stops.
-func (e *Edge) serve(ctx context.Context) error {
-	components := []lifecycle.Component{e.sockets} // stops last, because it serves the requests of the long-poll servers, too
-	for polls := range e.longpollServers {
-		components = append(components, polls)
-	}
-	return lifecycle.Run(ctx, append(components, e.drain)...)
 }

@@ -9,10 +9,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
-	"github.com/skein-mesh/skein/services/edge/longpoll"
-	"github.com/skein-mesh/skein/services/edge/report"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -25,7 +24,7 @@ type mountServer struct {
 	edge       *Edge
 	authorizer *admit.Authorizer
 	sessions   *session.Shared
-	polls      *longpoll.Server // nil if long-poll is off
+	transports map[string]httpTransport // by the suffix of their path
 }
 
 // newMounts creates the servers of all mounts. It returns the mounts for WebSockets, and the
@@ -55,7 +54,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 // newMountServer creates the server of a mount.
 func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, error) {
 	tel := e.deps.Telemetry
-	p := &mountServer{Mount: m, edge: e}
+	p := &mountServer{Mount: m, edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
 		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Log: tel.Log, Meter: tel.Meter,
@@ -80,29 +79,9 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	if err != nil {
 		return nil, err
 	}
-	if m.WebSocketOnly {
-		return p, nil
+	for _, kind := range m.httpTransports() {
+		p.transports[kind.suffix] = kind.create(p)
 	}
-	p.polls = longpoll.New(longpoll.Options{
-		Edge:      cluster.OpaqueID(e.cfg.ID), // part of tokens that clients can read
-		Admit:     p.admit,
-		NextID:    e.nextID,
-		Full:      func() bool { return !e.overload.hasRoom() },
-		Addresses: e.addresses,
-		Router:    e.callout.Router,
-		Limits: longpoll.Limits{
-			Window: m.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(m.MaxMessageSize),
-		},
-		Scarce: report.Scarce(p.edge.deps.Memory),
-		Slow:   e.slow.add,
-		Log:    tel.Log,
-		Meter:  tel.Meter,
-
-		BinaryFrames: m.LongPollBinary,
-		Rejected: func(reason, remote, detail string) {
-			e.rejected.Add(context.Background(), reason, "socket refused", "remote", remote, "detail", detail) //nolint:forbidigo // the request has no trace yet
-		},
-	})
 	return p, nil
 }
 
@@ -122,6 +101,7 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
+	mark := p.edge.disconnects.Mark()
 	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
 		return nil, refusal
@@ -131,24 +111,45 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 			return session.NewRejected(c, client)
 		}
 		client.Deflate = c.Deflates()
-		return session.New(c, p.sessions, client)
+		return p.open(c, client, mark)
 	}, refusal
 }
 
-// pages returns the handler for long-poll requests, the health checks of load balancers
+// open creates the session of a client whose admission began at mark. A disconnect either
+// precedes the second check, or finds the session. The first check only prevents that a banned
+// user is reported as online.
+func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.Mark) transport.Handler {
+	if p.closeIfDisconnected(c, client, mark) {
+		return transport.NoHandler{}
+	}
+	s := session.New(c, p.sessions, client)
+	if listed, ok := c.(transport.Attacher); ok {
+		listed.Attach(s)
+	}
+	p.closeIfDisconnected(c, client, mark)
+	return s
+}
+
+func (p *mountServer) closeIfDisconnected(c transport.Conn, client session.Client, mark admit.Mark) bool {
+	reason, applies := p.edge.disconnects.Since(mark, client, c.ID())
+	if applies {
+		c.Close(wsframe.CodeGoingAway, reason)
+	}
+	return applies
+}
+
+// pages returns the handler for the HTTP transports, the health checks of load balancers
 // and all other requests. Cloud load balancers can often check only the port that
 // receives the clients. No mount conflicts with /readyz, because the paths of all mounts
-// end with /websocket or /longpoll.
+// end with the name of a transport.
 func (e *Edge) pages(others http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", telemetry.Readiness(e.Ready))
 	for _, p := range e.mounts {
-		if p.polls == nil {
-			continue
+		for suffix, s := range p.transports {
+			mux.Handle(pattern(p.Path)+suffix, s.Handler(p.Path))
+			mux.Handle(pattern(p.Path)+suffix+"/{$}", s.Handler(p.Path))
 		}
-		at := pattern(p.Path) + "/longpoll"
-		mux.Handle(at, p.polls.Handler(p.Path))
-		mux.Handle(at+"/{$}", p.polls.Handler(p.Path))
 	}
 	mux.Handle("/", others)
 	return mux
@@ -164,8 +165,8 @@ func checkPatterns(mounts []Mount) (err error) {
 	}()
 	mux := http.NewServeMux()
 	for _, m = range mounts {
-		if !m.WebSocketOnly {
-			mux.Handle(pattern(m.Path)+"/longpoll", mux)
+		for _, kind := range m.httpTransports() {
+			mux.Handle(pattern(m.Path)+kind.suffix, mux)
 		}
 	}
 	return nil

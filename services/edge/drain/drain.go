@@ -13,8 +13,9 @@
 // request, or by a command of an operator. The edge immediately reports that it is not
 // ready. After [Config.Delay], load balancers have noticed this. Then the edge rejects
 // new clients, and closes all connections at a constant rate. Connections with pending
-// requests are last. A drain by HTTP or by an operator can be cancelled, and the edge
-// serves clients again.
+// requests are last. The drain is complete when the pushes that these connections have left
+// behind are handled, or after [Config.Calls]. A drain by HTTP or by an operator can be
+// cancelled, and the edge serves clients again.
 //
 // # Goroutines
 //
@@ -42,6 +43,7 @@ type Config struct {
 	Delay       time.Duration // time for load balancers to notice the drain
 	Spread      time.Duration // maximum time over which the disconnects are spread
 	Wait        time.Duration // maximum time for clients to respond to the close
+	Calls       time.Duration // maximum wait for [Deps.Work] after the last connection
 	MaxLifetime time.Duration // of a connection, with a variation of 10 %; 0 for no limit
 }
 
@@ -51,7 +53,7 @@ func (c Config) Validate() error {
 	for _, v := range []struct {
 		name  string
 		value time.Duration
-	}{{"drain-delay", c.Delay}, {"drain-spread", c.Spread}, {"drain-wait", c.Wait}} {
+	}{{"drain-delay", c.Delay}, {"drain-spread", c.Spread}, {"drain-wait", c.Wait}, {"drain-calls", c.Calls}} {
 		if v.value < 0 {
 			errs = append(errs, fmt.Errorf("%s: must not be negative, got %s", v.name, v.value))
 		}
@@ -72,6 +74,8 @@ type Deps struct {
 	Remaining     func() int                                            // returns the number of connections, including closing ones
 	Refuse        func(on bool)                                         // rejects new clients
 	StopListening func()                                                // closes the listener, so that load balancers notice that the edge has stopped
+	NeedsListener func() bool                                           // reports whether connected clients still send HTTP requests; may be nil
+	Work          func() int                                            // returns the number of calls and closed sessions that are not complete; may be nil
 	MoveTarget    func(now time.Time) (movedUntil uint64, rate float64) // returns how many connections hints want to move in total, and the rate; rate 0 stops moves
 	Changed       func()                                                // called after a drain has started or was cancelled
 	Log           *slog.Logger
@@ -116,6 +120,7 @@ type Drain struct {
 	sweep    *sweep    // nil while no drain closes connections
 	drain    uint64    // number of the drain that the sweep belongs to
 	swept    time.Time // start of the first sweep of this drain
+	emptied  time.Time // since when the drain waits for work; zero before
 	empty    bool      // the drain is complete
 	closed   bool      // the listener is closed
 	noted    time.Time // last time when the progress was logged
@@ -204,6 +209,9 @@ func (d *Drain) Run(ctx context.Context) error {
 		case <-stop:
 			d.Set(Stop, true)
 			stop = nil
+			if d.empty {
+				d.emptied = time.Time{} // the time of an earlier drain does not count
+			}
 		case <-d.wake:
 		case <-next.C:
 		}
@@ -221,7 +229,7 @@ func (d *Drain) step(now time.Time) time.Duration {
 	draining, since, drain, stops := d.draining(), d.since, d.drains, d.causes[Stop]
 	d.mu.Unlock()
 	if d.sweep != nil && (!draining || d.drain != drain) { // the drain was cancelled
-		d.sweep, d.empty = nil, false
+		d.sweep, d.empty, d.emptied = nil, false, time.Time{}
 		d.deps.Refuse(false)
 	}
 	if draining {
@@ -281,20 +289,19 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 	case d.sweep.over() && d.deps.Open() > 0: // they were opened while the drain started
 		d.sweep = d.sweepAll(now, max(d.swept.Add(d.cfg.Spread).Sub(now), 0))
 	}
-	if stops && !d.closed {
-		d.closed = true
-		d.deps.StopListening()
+	if stops {
+		d.stopListening(now)
 	}
 	d.sweep.step(now, func(c Conn) { d.end(c, drained) })
 	left := d.deps.Remaining()
 	late := now.Sub(d.swept) > d.cfg.Spread+d.cfg.Wait+lastRequests
-	if d.sweep.over() && left == 0 || late {
+	if (d.sweep.over() && left == 0 || late) && d.workIsOver(now) {
 		d.finish(left)
 		return forever
 	}
 	if now.Sub(d.noted) >= time.Second {
 		d.noted = now
-		d.deps.Log.Info("draining", "connections", left)
+		d.deps.Log.Info("draining", "connections", left, "calls", d.work())
 	}
 	return tick
 }
@@ -324,5 +331,5 @@ const lastRequests = 2 * time.Second
 
 // budget returns the maximum duration of a drain.
 func (d *Drain) budget() time.Duration {
-	return d.cfg.Delay + d.cfg.Spread + d.cfg.Wait + lastRequests + time.Second
+	return d.cfg.Delay + d.cfg.Spread + d.cfg.Wait + lastRequests + d.cfg.Calls + time.Second
 }

@@ -125,7 +125,7 @@ func (d driver) Closing(why phx.Ending, _ string) {
 		d.beginMove()
 	} else {
 		d.move = nil
-		d.server.settle(d.Conn)
+		d.server.scheduleClosed(d.Conn)
 	}
 	d.wake()
 }

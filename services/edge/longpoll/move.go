@@ -61,13 +61,13 @@ func (c *Conn) delaysEnd() bool {
 	m := c.move
 	if m != nil && m.silence == 0 {
 		m.silence = min(max(2*time.Since(c.seen), minSilence), maxSilence)
-		m.heard()
+		m.restartTimer()
 	}
 	return m != nil
 }
 
-// heard begins the wait for silence again.
-func (m *move) heard() {
+// restartTimer begins the wait for silence again.
+func (m *move) restartTimer() {
 	if m.timer != nil && m.silence > 0 {
 		m.timer.Reset(min(m.silence, time.Until(m.latest)))
 	}
@@ -94,5 +94,5 @@ func (c *Conn) endPosts() {
 	c.core.EndInput()
 	c.core.Mu.Unlock()
 	signal(c.nudged)
-	c.server.settle(c)
+	c.server.scheduleClosed(c)
 }

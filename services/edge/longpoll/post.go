@@ -57,7 +57,7 @@ func (c *Conn) endPost() {
 	c.core.Mu.Lock()
 	c.posts--
 	if c.move != nil {
-		c.move.heard()
+		c.move.restartTimer()
 	}
 	c.core.Mu.Unlock()
 	c.notifyClosed()

@@ -202,9 +202,9 @@ func (s *Server) add(c *Conn) bool {
 	return true
 }
 
-// settle makes [Server.Run] call Handler.Closed for an ended session. The caller cannot do
+// scheduleClosed makes [Server.Run] call Handler.Closed for an ended session. The caller cannot do
 // it, because it may hold locks that the handler needs.
-func (s *Server) settle(c *Conn) {
+func (s *Server) scheduleClosed(c *Conn) {
 	s.mu.Lock()
 	s.ended = append(s.ended, c)
 	s.mu.Unlock()

@@ -115,10 +115,10 @@ func TestClientThatCannotConnectLeavesATrace(t *testing.T) {
 				opts := c.opts
 				opts.Engine = engine
 				log, response, listed, counted := traceOf(t, opts, c.visit)
-				if len(listed) != 1 || listed[0].Reason != c.reason || counted != 1 || !strings.Contains(listed[0].Example, c.core.Cause()) {
+				if len(listed) != 1 || listed[0].Reason != c.reason || counted != 1 || !strings.Contains(listed[0].Example, c.cause) {
 					t.Errorf("counted %d and listed %+v", counted, listed)
 				}
-				if strings.Count(log, "\n") != 1 || !strings.Contains(log, c.core.Cause()) || strings.Contains(log, "hunter2") || !strings.Contains(response, c.response) {
+				if strings.Count(log, "\n") != 1 || !strings.Contains(log, c.cause) || strings.Contains(log, "hunter2") || !strings.Contains(response, c.response) {
 					t.Errorf("got the response %q and the log %s", response, log)
 				}
 			})
@@ -163,7 +163,7 @@ func TestSocketThatIsClosedForItsFramesLeavesATrace(t *testing.T) {
 			client.in.ReadByte()
 			client.Close()
 			eventually(t, "the socket has ended", func() bool { return s.Stats().Closed == 1 })
-			if listed := rejected.List(); len(listed) != 1 || listed[0].Reason != reason || !strings.Contains(listed[0].Example, c.core.Cause()) {
+			if listed := rejected.List(); len(listed) != 1 || listed[0].Reason != reason || !strings.Contains(listed[0].Example, c.cause) {
 				t.Errorf("want %s, got %+v", reason, listed)
 			}
 		})

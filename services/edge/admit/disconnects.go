@@ -1,0 +1,83 @@
+package admit
+
+import (
+	"hash/maphash"
+	"sync"
+
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+// keptDisconnects is the number of disconnects that may happen during one handshake. Each
+// needs about 40 bytes and its reason.
+const keptDisconnects = 1 << 14
+
+// Disconnects remembers the latest disconnects for clients that are still connecting. A
+// handler may have accepted such a client just before the backend banned the user, and the
+// client has no session yet that a disconnect could find.
+//
+// Take a [Disconnects.Mark] before the decision about a client begins, and call
+// [Disconnects.Since] once a disconnect can find its session. A handshake that is abandoned
+// needs no further call. The zero value is ready. All methods may be called concurrently.
+type Disconnects struct {
+	mu    sync.Mutex // guards the fields below
+	seed  maphash.Seed
+	count Mark
+	ring  []disconnect // number n is at n % keptDisconnects
+}
+
+// Mark is a point in the sequence of disconnects.
+type Mark uint64
+
+type disconnect struct {
+	user       uint64 // hash, or 0 for any; a collision only makes a client connect again
+	connection uint64 // 0 for any
+	reason     string
+}
+
+// Add records the disconnect of a user, of a connection, or of a user's connection. Call it
+// before the search for sessions.
+func (d *Disconnects) Add(user string, connection uint64, reason string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.count == 0 {
+		d.seed = maphash.MakeSeed()
+	}
+	if len(d.ring) < keptDisconnects {
+		d.ring = append(d.ring, disconnect{})
+	}
+	d.ring[d.count%keptDisconnects] = disconnect{d.hash(user), connection, reason}
+	d.count++
+}
+
+func (d *Disconnects) hash(user string) uint64 {
+	if user == "" {
+		return 0
+	}
+	return maphash.String(d.seed, user) | 1
+}
+
+// Mark returns the current point in the sequence.
+func (d *Disconnects) Mark() Mark {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.count
+}
+
+// Since reports whether a disconnect after the mark applies to a client, and returns its reason.
+// If some of these disconnects are forgotten, every client has to connect again.
+func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (reason string, applies bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case m == d.count:
+		return "", false
+	case d.count-m > keptDisconnects:
+		return "", true
+	}
+	for user := d.hash(userOf(client)); m < d.count; m++ {
+		if e := d.ring[m%keptDisconnects]; (e.user == 0 || e.user == user) && (e.connection == 0 || e.connection == connection) {
+			return e.reason, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,54 @@
+package admit
+
+import (
+	"testing"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+func TestDisconnectsApplyToClientsThatWereConnecting(t *testing.T) {
+	var d Disconnects
+	d.Add("eve", 0, "earlier")
+	mark := d.Mark()
+	d.Add("ada", 0, "banned")
+	d.Add("", 7, "by id")
+	d.Add("bob", 8, "both")
+	for _, c := range []struct {
+		client     session.Client
+		connection uint64
+		want       string
+	}{
+		{session.Client{User: "ada"}, 1, "banned"},
+		{session.Client{Grant: &grant.Grant{User: "ada"}}, 1, "banned"},
+		{session.Client{User: "eve"}, 1, ""},
+		{session.Client{}, 1, ""},
+		{session.Client{}, 7, "by id"},
+		{session.Client{User: "bob"}, 8, "both"},
+		{session.Client{User: "bob"}, 9, ""},
+		{session.Client{User: "eve"}, 8, ""},
+	} {
+		if reason, v := d.Since(mark, c.client, c.connection); reason != c.want || v != (c.want != "") {
+			t.Errorf("%+v: applies: %t with %q", c, v, reason)
+		}
+	}
+}
+
+func TestForgottenDisconnectsAdmitNobody(t *testing.T) {
+	var d Disconnects
+	mark, ada := d.Mark(), session.Client{User: "ada"}
+	d.Add("ada", 0, "")
+	for range keptDisconnects - 1 {
+		d.Add("bob", 0, "")
+	}
+	if _, v := d.Since(mark, ada, 1); !v {
+		t.Errorf("applies: %t at the limit", v)
+	}
+	d.Add("bob", 0, "")
+	if _, v := d.Since(mark, ada, 1); !v || len(d.ring) != keptDisconnects {
+		t.Errorf("applies: %t above the limit, %d kept", v, len(d.ring))
+	}
+	if _, v := d.Since(mark+1, ada, 1); v {
+		t.Errorf("applies: %t after the disconnect", v)
+	}
+}

@@ -1,0 +1,100 @@
+package edge
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/longpoll"
+	"github.com/skein-mesh/skein/services/edge/report"
+	"github.com/skein-mesh/skein/services/edge/transport"
+)
+
+// httpTransport serves the clients of one mount with plain HTTP requests. Package socket
+// owns the listener, and passes these requests on.
+type httpTransport interface {
+	transport.Server
+	lifecycle.Component
+	// Handler returns the handler of the requests.
+	Handler(mount string) http.Handler
+}
+
+// forwardee is an [httpTransport] whose requests can also arrive through other edges.
+type forwardee interface {
+	Poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollResponse
+}
+
+var _ forwardee = (*longpoll.Server)(nil)
+
+// transportKind describes an [httpTransport].
+type transportKind struct {
+	suffix string // follows the path of the mount
+	create func(*mountServer) httpTransport
+}
+
+// httpTransports returns the transports of a mount, except WebSocket.
+func (m Mount) httpTransports() []transportKind {
+	if m.WebSocketOnly {
+		return nil
+	}
+	return []transportKind{{"/longpoll", (*mountServer).newLongPoll}}
+}
+
+func (p *mountServer) newLongPoll() httpTransport {
+	e := p.edge
+	return longpoll.New(longpoll.Options{
+		Edge:      cluster.OpaqueID(e.cfg.ID), // part of tokens that clients can read
+		Admit:     p.admit,
+		NextID:    e.nextID,
+		Full:      func() bool { return !e.overload.hasRoom() },
+		Addresses: e.addresses,
+		Router:    e.callout.Router,
+		Limits: longpoll.Limits{
+			Window: p.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(p.MaxMessageSize),
+		},
+		Scarce: report.Scarce(e.deps.Memory),
+		Slow:   e.slow.add,
+		Log:    e.deps.Telemetry.Log,
+		Meter:  e.deps.Telemetry.Meter,
+
+		BinaryFrames: p.LongPollBinary,
+		Rejected: func(reason, remote, detail string) {
+			e.rejected.Add(context.Background(), reason, "socket refused", "remote", remote, "detail", detail) //nolint:forbidigo // the request has no trace yet
+		},
+	})
+}
+
+// httpServers yields the HTTP transports of all mounts.
+func (e *Edge) httpServers(yield func(httpTransport) bool) {
+	for _, p := range e.mounts {
+		for _, s := range p.transports {
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// servers yields what holds connections, over all transports.
+func (e *Edge) servers(yield func(transport.Server) bool) {
+	if !yield(e.sockets) {
+		return
+	}
+	for s := range e.httpServers {
+		if !yield(s) {
+			return
+		}
+	}
+}
+
+// needsListener reports whether clients with a session may open further HTTP connections.
+func (e *Edge) needsListener() bool {
+	for s := range e.httpServers {
+		if s.Count() > 0 {
+			return true
+		}
+	}
+	return false
+}
