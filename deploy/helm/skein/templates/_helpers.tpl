@@ -27,7 +27,7 @@ volumes:
 
 {{- define "skein.podDefaults" -}}
 {{- $root := first . }}{{ $name := last . -}}
-terminationGracePeriodSeconds: {{ eq $name "edge" | ternary (include "skein.drain" $root | add 32) 60 }}
+terminationGracePeriodSeconds: {{ eq $name "edge" | ternary (include "skein.stop" $root | int) 60 }}
 serviceAccountName: skein-{{ $name }}
 automountServiceAccountToken: {{ or (eq $name "presence") (eq $root.Values.discovery "kubernetes") }}
 enableServiceLinks: false

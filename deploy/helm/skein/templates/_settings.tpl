@@ -63,9 +63,20 @@
 
 {{/* The longest drain of an edge in seconds, rounded up. The argument is the root context. */}}
 {{- define "skein.drain" -}}
+{{- include "skein.seconds" (list . (dict "drain-delay" .Values.edge.drainDelay "drain-spread" .Values.edge.drainSpread "drain-wait" 5)) }}
+{{- end }}
+
+{{/* The longest stop of an edge in seconds: the drain, the last calls of handlers, and a reserve. The argument is the root context. */}}
+{{- define "skein.stop" -}}
+{{- add (include "skein.drain" .) (include "skein.seconds" (list . (dict "drain-calls" 20))) 12 }}
+{{- end }}
+
+{{/* The sum of options of edges in seconds, rounded up. The arguments are the root context, and the options with their defaults. */}}
+{{- define "skein.seconds" -}}
+{{- $root := first . }}
 {{- $end := toDate "2006-01-02Z07" "1970-01-01Z" | dateModify "999ms" }}
-{{- range $option, $default := dict "drain-delay" .Values.edge.drainDelay "drain-spread" .Values.edge.drainSpread "drain-wait" 5 }}
-  {{- $time := include "skein.option" (list $ "edge" $option) | default (print $default "s") }}
+{{- range $option, $default := last . }}
+  {{- $time := include "skein.option" (list $root "edge" $option) | default (print $default "s") }}
   {{- if not (regexMatch "^(0|([0-9.]+(h|m|s|ms))+)$" $time) }}
     {{- fail (printf "the option %s is %q; write it like 45s or 1m30s, because the chart calculates with it" $option $time) }}
   {{- end }}
