@@ -18,8 +18,8 @@
 // With epoll, an idle socket has no goroutine. In addition to the goroutines of package
 // socket, there are two for each router, four for each presence instance, one for each
 // handler call in progress, one each in hub, uplink and drain, and those of the
-// listeners. A session is processed by the goroutine that reads its socket. Other
-// goroutines only add frames to its outbox.
+// listeners. A session has no goroutine either: it continues on the one that has its
+// next event, such as the reader of its socket. Deliveries only add frames to its outbox.
 //
 // # Overload
 //
