@@ -37,7 +37,7 @@ var (
 	_ hub.Follower = (*Channel)(nil)
 )
 
-func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //nolint:forcetypeassert // subscribe sets it
+func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //nolint:errcheck // subscribe sets it
 
 func (s *Session) subscribe(e protocol.Subscribe) {
 	c := &Channel{
@@ -232,10 +232,13 @@ func (s *Shared) isAmong(c channel.Connection, ids []string) bool {
 // outbox is a channel as a [gate.Outbox].
 type outbox Channel
 
+// Send implements [gate.Outbox].
 func (o *outbox) Send(f wsframe.Frame) { o.session.conn.Send(f) }
 
+// SendCursor implements [gate.Outbox].
 func (o *outbox) SendCursor(at channel.Position) { o.Send(o.core.Cursor(at, o.format.Cursor)) }
 
+// HasRoom implements [gate.Outbox].
 func (o *outbox) HasRoom() bool {
 	conn, paced := o.session.conn.(PacedConn)
 	return !paced || conn.HasRoom()

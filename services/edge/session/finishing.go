@@ -103,12 +103,20 @@ func (r *request) end(err error) {
 	}
 }
 
+// Close implements [Conn].
 func (r *request) Close(wsframe.Code, string) bool {
 	r.end(channel.ErrUnavailable)
 	return true
 }
 
-func (r *request) ID() uint64       { return r.id }
+// ID implements [Conn].
+func (r *request) ID() uint64 { return r.id }
+
+// Send implements [Conn].
 func (*request) Send(wsframe.Frame) {}
-func (*request) Pause()             {}
-func (*request) Resume()            {}
+
+// Pause implements [Conn].
+func (*request) Pause() {}
+
+// Resume implements [Conn].
+func (*request) Resume() {}

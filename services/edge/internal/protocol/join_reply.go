@@ -211,7 +211,7 @@ func (j *join) reply(s *step) {
 	s.do(r.counted)
 	s.report(frames[0], r.err)
 	s.send(frames[1:]...)
-	switch r.counted { //nolint:exhaustive // the outcomes of rejected joins
+	switch r.counted {
 	case JoinFailed:
 		j.finish(s, r.err)
 		c.end(s, LeftLost)
