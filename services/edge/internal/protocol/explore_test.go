@@ -55,6 +55,7 @@ func setups() map[string]setup {
 		"handler":                {namespace: handled, socketToken: adminToken},
 		"handler names the user": {namespace: handled},
 		"token in the join":      {namespace: handled, joinsWithToken: adminToken},
+		"resume":                 {namespace: namespace.Namespace{History: history}, params: `"_skein":{"since":"s:1:1"}`},
 		"snapshot and cursor":    {namespace: recorded, params: `"_skein":{}`},
 		"snapshot and resume":    {namespace: recorded, params: `"_skein":{"since":"s:1:1"}`},
 		"snapshot and replay":    {namespace: latest, keyed: true},
