@@ -49,9 +49,9 @@ test("half an emoji in a claim counts as U+FFFD", async (t) => {
   const text = [{ alg: "HS256" }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   const token = `${text}.${createHmac("sha256", secret).update(text).digest("base64url")}`;
   const member = await open(t).join("team:red", ["presence_state", "presence_diff"], { token });
-  const [[, state]] = await member.sees(1);
-  const users = Object.keys(state).length > 0 ? state : (await member.sees(2))[1][1].joins;
-  assert.deepEqual(Object.keys(users), ["Rocket team \ufffd"]);
+  const users = () => member.seen.flatMap(([event, payload]) => Object.keys(event === "presence_diff" ? payload.joins : payload));
+  await eventually("the user is listed", () => users().length > 0);
+  assert.equal(users()[0], "Rocket team \ufffd");
 });
 
 test("clients receive all JSON that the API accepts, live and from the history", async (t) => {
