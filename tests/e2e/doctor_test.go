@@ -5,7 +5,9 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,4 +57,22 @@ func TestDoctorReportsFailures(t *testing.T) {
 	f.names(t, "router-1", "single-router")
 	f.edges[0].Kill(t)
 	f.names(t, "edge-a", "vanished-edge")
+}
+
+func TestDoctorListsClientsThatCannotConnect(t *testing.T) {
+	t.Parallel()
+	f := plan{routers: 1, edges: 1}.start(t)
+	e := f.edges[0]
+	for _, url := range []string{"https://%s/", "http://%s/socket/websocket", "http://%s/live/longpoll", "http://%s/socket/longpoll?vsn=9.0.0"} {
+		if resp, err := http.Get(fmt.Sprintf(url, e.listen)); err == nil {
+			resp.Body.Close()
+		}
+	}
+	for _, cause := range []string{"this port has no TLS", "pass the headers Upgrade", "no mount serves this path", "the parameter vsn"} {
+		logged(t, e.Process, `"msg":"refused"`, cause)
+		process.Eventually(t, time.Minute, "doctor shows: "+cause, func() bool {
+			stdout, _, _ := run(t, "skein", f.at("doctor", "--for", "0s")...)
+			return strings.Contains(stdout, cause)
+		})
+	}
 }

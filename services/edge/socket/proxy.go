@@ -46,7 +46,7 @@ func (s *Server) rejectConn(conn net.Conn, why refused, detail string) {
 
 // Limits for connections from untrusted addresses, which count toward no budget.
 const (
-	untrustedTime = 250 * time.Millisecond
+	untrustedTime = time.Second
 	maxUntrusted  = 8
 )
 

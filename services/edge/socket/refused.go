@@ -104,7 +104,7 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 // reconnects and fails again. skein.socket.closes counts it.
 func (s *Server) recordEnding(c *Conn) {
 	var cause string
-	switch c.core.Cause() { //nolint:exhaustive // the others are no mistakes of a client
+	switch c.core.Cause() {
 	case phx.EndedProtocol:
 		cause = "the client sent an invalid WebSocket frame; check its library, and the proxies on the way"
 	case phx.EndedPayload:

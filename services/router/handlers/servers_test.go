@@ -222,7 +222,7 @@ func TestFixedHeadersAndFinalSlash(t *testing.T) {
 	if shown := fmt.Sprint(resp, err, w.events("a"), w.Findings(), w.log.String()); strings.Contains(shown, "hunter") || !strings.Contains(shown, "/events/ returned status 500 with *** and ***") {
 		t.Errorf("got %s", shown)
 	}
-	w = proxyFor(t, serveWeb(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, r.URL.Path+"/", 308) }), Config{}, Deps{})
+	w = proxyFor(t, serveWeb(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, r.URL.Path+"/", http.StatusPermanentRedirect) }), Config{}, Deps{})
 	if err := w.call(t.Context(), "join", "room:1"); !strings.Contains(fmt.Sprint(err), "set handler-final-slash") {
 		t.Error(err)
 	}
