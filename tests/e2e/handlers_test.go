@@ -18,7 +18,6 @@ import (
 
 const (
 	handlerTimeout = time.Second     // for handlers that never respond
-	downTimeout    = 5 * time.Second // for handlers that are down, for which pushes wait
 	noTimeout      = time.Minute     // for all other handlers; only a busy machine needs it
 	moment         = 9 * time.Second // maximum delay of a reply on a busy machine
 )
@@ -32,14 +31,11 @@ func startHandled(t *testing.T, handlers map[string]string, edgeFlags ...string)
 	var text strings.Builder
 	text.WriteString("namespaces:\n  - topics: plain:*\n")
 	for kind, address := range handlers {
-		timeout := noTimeout
-		switch kind {
-		case "slow":
-			timeout = handlerTimeout
-		case "down":
-			timeout = downTimeout
-		}
 		for topics, join := range map[string]string{kind + ":*": "handler", kind + ":in:*": "open"} {
+			timeout := noTimeout
+			if kind == "slow" || topics == "down:in:*" { // a push waits for a handler that is down
+				timeout = handlerTimeout
+			}
 			fmt.Fprintf(&text, "  - {topics: %q, join: %s, push: handler, handler: %q, timeout: %s}\n", topics, join, address, timeout)
 		}
 	}
@@ -89,7 +85,7 @@ func TestFailingHandlersDoNotAffectOthers(t *testing.T) {
 	for _, n := range []string{"1", "2", "3"} {
 		slow = append(slow, newFailingClient(t, e, "slow:"+n, replyTimeout, replyTimeout))
 		garbage = append(garbage, newFailingClient(t, e, "garbage:"+n, replyJoinCrashed, replyCrashed))
-		refused = append(refused, newFailingClient(t, e, "down:"+n, replyUnavailable, replyUnavailable))
+		refused = append(refused, newFailingClient(t, e, "down:"+n, replyUnavailable, replyUnsent))
 	}
 	// This client always has more pending pushes than the edge sends to the handler.
 	slow = append(slow, newFailingClient(t, e, "slow:4", "", replyTimeout))

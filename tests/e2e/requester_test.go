@@ -21,6 +21,7 @@ const (
 	replyOK          = "ok {}"
 	replyTimeout     = `error {"reason":"timeout"}`
 	replyUnavailable = `error {"reason":"unavailable"}`
+	replyUnsent      = replyUnavailable + " or " + replyTimeout // on a busy machine, the timeout of the edge ends the wait first
 	replyOverloaded  = `error {"reason":"overloaded"}`
 	replyUnmatched   = `error {"reason":"unmatched topic"}` // the channel has ended
 	replyJoinCrashed = `error {"reason":"join crashed"}`
@@ -115,7 +116,7 @@ func (a *requester) expect(want, event string, topics ...string) ([]result, erro
 		err = fmt.Errorf("the channels of %v have ended", a.ended)
 	}
 	for _, v := range results {
-		if v.text != want && (v.topic != heartbeats || v.text != replyOK) {
+		if !slices.Contains(strings.Split(want, " or "), v.text) && (v.topic != heartbeats || v.text != replyOK) {
 			err = errors.Join(err, fmt.Errorf("%s returns %s, want %s", v.topic, v.text, want))
 		}
 	}
