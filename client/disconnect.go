@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -74,7 +75,8 @@ type ClosedChannels struct {
 }
 
 // CloseChannels closes channels of a topic; their sockets stay open, and phoenix.js
-// does not join the topic again. Retries are those of [Client.Disconnect].
+// does not join the topic again. A topic that ends with * is a prefix. Retries are those of
+// [Client.Disconnect].
 func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (ClosedChannels, error) {
 	if err := t.validate(); err != nil {
 		return ClosedChannels{}, fmt.Errorf("close channels of %q: %w", topic, err)
@@ -96,6 +98,9 @@ func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (Clo
 		resp, err = r.CloseChannels(ctx, req)
 		return err
 	})
+	if err == nil && strings.HasSuffix(topic, "*") && !resp.GetPrefix() {
+		err = errors.New("the router is too old to close channels by prefix; name each topic, or update it")
+	}
 	if err != nil {
 		return ClosedChannels{}, fmt.Errorf("close channels of %q: %w", topic, err)
 	}

@@ -151,7 +151,12 @@ export class Client {
   }
 
   async closeChannels(topic, target) {
-    return this.#call(`close channels of "${topic}"`, "closeChannels", { topic, ...only(target, ["user", "connectionId", "allUsers"]) });
+    const operation = `close channels of "${topic}"`;
+    const { channels, edges, prefix } = await this.#call(operation, "closeChannels", { topic, ...only(target, ["user", "connectionId", "allUsers"]) });
+    if (topic.endsWith("*") && !prefix) {
+      throw new SkeinError("the router is too old to close channels by prefix; name each topic, or update it", { code: "FAILED_PRECONDITION" }).during(operation);
+    }
+    return { channels, edges };
   }
 
   /** #call makes a call that can be repeated. */

@@ -185,7 +185,7 @@ func Allow(scopes []string, s Scope) bool {
 func (k Key) covers(topic string) bool {
 	return slices.ContainsFunc(k.Topics, func(own string) bool {
 		prefix, many := strings.CutSuffix(own, "*")
-		return own == topic || many && strings.HasPrefix(topic, prefix)
+		return own == topic || many && strings.HasPrefix(strings.TrimSuffix(topic, "*"), prefix)
 	})
 }
 

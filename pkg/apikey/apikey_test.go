@@ -103,7 +103,7 @@ func TestScopes(t *testing.T) {
 func TestTopicsProperty(t *testing.T) {
 	word := rapid.StringMatching(`[ab:]{0,4}`)
 	rapid.Check(t, func(t *rapid.T) {
-		k := Key{Topics: rapid.SliceOfN(rapid.Map(rapid.StringMatching(`[ab:]{0,3}\*?`), func(s string) string {
+		k := Key{Topics: rapid.SliceOfN(rapid.Map(rapid.StringMatching(`[ab:]{0,3}\*{0,2}`), func(s string) string {
 			if s == "" {
 				return "a"
 			}

@@ -58,7 +58,7 @@ const sessionGone = 410
 // checks all sessions: an index of users would cost memory for every socket, and
 // disconnects are rare.
 func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
-	result := &meshv1.Disconnected{}
+	result := &meshv1.Disconnected{Prefixes: true}
 	c := what.GetConnection()
 	switch {
 	case c == nil && what.GetUser() == "" && what.GetTopic() == "": // an empty request must not disconnect all clients
@@ -79,6 +79,11 @@ func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 			result.Connections++
 		}
 		result.Channels += uint64(max(channels, 0))
+	}
+	if c == nil { // sessions do not reveal the id of their connection
+		for _, s := range e.finishing() {
+			s.Disconnect(what.GetUser(), what.GetTopic(), what.GetReason())
+		}
 	}
 	return result
 }

@@ -7,6 +7,9 @@ import (
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
+// Sessions look for this method of a connection at run time.
+var _ session.PacedConn = transport.Outbox(nil)
+
 // conn is the connection of a client, for operators, backends and drains.
 type conn struct{ transport.Conn }
 
@@ -43,6 +46,16 @@ func (e *Edge) conns(yield func(conn) bool) {
 			}
 		}
 	}
+}
+
+// finishing returns the sessions that handle messages without a connection: those of closed
+// connections, and those of HTTP requests. A session enters this list before its connection
+// leaves [Edge.conns].
+func (e *Edge) finishing() (all []*session.Session) {
+	for _, shared := range e.sessions {
+		all = append(all, shared.Finishing()...)
+	}
+	return all
 }
 
 // movable yields every connection for package drain.

@@ -86,6 +86,7 @@ type Edge struct {
 	tokens      *token.Verifier
 	presence    *presence.Tracker
 	mounts      []*mountServer
+	sessions    []*session.Shared // of the mounts, and of their broadcasts over HTTP
 	sockets     *socket.Server
 	reporter    *report.Reporter
 	hints       *hints.Hints

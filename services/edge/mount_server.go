@@ -41,7 +41,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		e.mounts = append(e.mounts, p)
+		e.mounts, e.sessions = append(e.mounts, p), append(e.sessions, p.sessions)
 		mounts = append(mounts, p.sockets())
 	}
 	others := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts

@@ -16,15 +16,15 @@ func (e *Edge) serve(ctx context.Context) error {
 	}
 	err := lifecycle.Run(ctx, append(components, e.drain)...)
 	if e.drain.AwaitWork() > 0 {
-		e.abandon()
+		e.deps.Telemetry.Log.Warn("stopping before all pushes and calls of handlers are complete; raise drain-calls",
+			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}
 	return err
 }
 
-// work returns the number of calls of handlers in progress.
-func (e *Edge) work() int { return e.callout.Pending() }
-
-// abandon gives up the work that a stopping edge has no more time for.
-func (e *Edge) abandon() {
-	e.deps.Telemetry.Log.Warn("stopping before all calls of handlers are complete; raise drain-calls", "calls", e.callout.Pending())
+// work returns the number of closed sessions and of calls of handlers that are not complete.
+// The sessions come first, because their last step is a call.
+func (e *Edge) work() int {
+	sessions := len(e.finishing())
+	return sessions + e.callout.Pending()
 }

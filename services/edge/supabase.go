@@ -44,7 +44,10 @@ func (e *Edge) supabasePages(pages *http.ServeMux, names *namespace.Set) error {
 		if err != nil {
 			return err
 		}
-		api := supabase.Broadcasts{Mount: p.Path, MaxBytes: int(p.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Sessions: sessions}
+		e.sessions = append(e.sessions, sessions)
+		api := supabase.Broadcasts{
+			Mount: p.Path, MaxBytes: int(p.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Disconnects: &e.disconnects, Sessions: sessions,
+		}
 		api.Handle(pages)
 	}
 	return nil

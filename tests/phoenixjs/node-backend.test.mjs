@@ -83,6 +83,7 @@ test("backends and browsers receive JSON and bytes", async () => {
   assert.deepEqual(empty.payload, {});
 
   assert.deepEqual(await backend.closeChannels("chat:1", { allUsers: true }), { channels: 1, edges: 1 });
+  assert.deepEqual(await backend.closeChannels("none:*", { allUsers: true }), { channels: 0, edges: 1 });
   assert.deepEqual(await backend.disconnect({ user: "nobody" }), { connections: 0, edges: 1 });
   browser.close();
   stop.abort();

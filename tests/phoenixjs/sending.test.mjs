@@ -22,7 +22,6 @@ const calls = new Map();
 const gates = new Map();
 const banned = new Set();
 const callsOf = (key) => calls.get(key) ?? calls.set(key, []).get(key);
-const pushesOf = (topic) => callsOf(topic).filter((call) => call !== "leave");
 
 function gate(key) {
   let open;
@@ -40,7 +39,6 @@ const methods = {
   async "/push"({ caller: { topic }, payload }) {
     callsOf(topic).push(payload.n);
     await gates.get(topic);
-    await sleep(payload.ms ?? 0);
     return { reply: {}, broadcasts: [{ event: { name: "stored", payload } }] };
   },
   async "/leave"({ caller: { topic } }) {
@@ -110,6 +108,75 @@ describe("a user who is banned while the connect handler responds", () => {
       });
     }
   }
+
+  test("publishes no broadcast over HTTP", async () => {
+    const respond = gate("poster");
+    const body = JSON.stringify({ messages: [{ topic: "lobby", event: "say", payload: {} }] });
+    const post = (user) => fetch(`${fleet.edges[1].url}/realtime/v1/api/broadcast?user=${user}`, { method: "POST", headers: { "content-type": "application/json" }, body });
+    const responses = [post("poster"), post("other")];
+    await eventually("the call", () => callsOf("poster").length === 1);
+    await kick("--user", "poster");
+    respond();
+    assert.deepEqual((await Promise.all(responses)).map(({ status }) => status), [403, 202]);
+  });
+});
+
+test("a prefix closes the channels of a user in its topics", async (t) => {
+  const as = (user) => connect(t, `ws://${fleet.edges[1].host}/private`, { params: { user } });
+  const [bob, ada] = [as("bob"), as("ada")];
+  const members = await Promise.all([bob.join("ai:main:1"), bob.join("ai:main:2"), bob.join("ai:other"), ada.join("ai:main:1")]);
+  assert.match(await kick("--topic", "ai:main:*", "--user", "bob"), /Closed 2 channels/);
+  await Promise.all(members.slice(2).map((member) => member.push("say", {})));
+  assert.deepEqual(members.map(({ closed }) => closed), [1, 1, 0, 0]);
+});
+
+// More pushes than --max-pending-pushes, so that the edge has stopped reading.
+const pushes = range(20);
+const push = (socket, topic, n) => socket.send(JSON.stringify(["1", `${n}`, topic, "say", { n }]));
+
+describe("a handler receives all pushes and then the leave", () => {
+  const endings = {
+    "a close frame": (socket) => socket.close(),
+    "the end of TCP": (socket) => socket._socket.end(),
+    "a reset": (socket) => socket._socket.resetAndDestroy(),
+    "a stop of the edge": async (socket) => {
+      fleet.edges[0].stop();
+      await once(socket, "close");
+      await sleep(1500); // longer than an edge without calls needs to stop
+    },
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    test(`after ${name}`, async (t) => {
+      const topic = `room:${name}`;
+      const reader = await connect(t, fleet.edges[1].socket).join(topic, ["stored"]);
+      const socket = await joined(t, fleet.edges[0], [topic]);
+      const respond = gate(topic);
+      for (const n of pushes) push(socket, topic, n);
+      await eventually("the first push", () => callsOf(topic).length > 0);
+      await end(socket);
+      respond();
+      await eventually("the leave", () => callsOf(topic).includes("leave"));
+      assert.deepEqual(callsOf(topic), [...pushes, "leave"]);
+      assert.deepEqual((await reader.sees(pushes.length)).map(([, { n }]) => n), pushes);
+    });
+  }
+  after(() => fleet.edges[0].restart());
+});
+
+test("a ban ends the pushes that a closed socket has left behind", async (t) => {
+  const topic = "room:spam";
+  const client = connect(t, `ws://${fleet.edges[1].host}/private`, { params: { user: "spammer" } });
+  const member = await client.join(topic);
+  const respond = gate(topic);
+  for (const n of range(3)) member.channel.push("say", { n }).cancelTimeout();
+  await eventually("the first push", () => callsOf(topic).length > 0);
+  const closed = once(client.socket.conn, "close");
+  client.close();
+  await closed;
+  await kick("--user", "spammer");
+  respond();
+  await eventually("the leave", () => callsOf(topic).includes("leave"));
+  assert.deepEqual(callsOf(topic), [0, "leave"]);
 });
 
 test("a handler receives every leave of a mass disconnect, also if the edge stops", async (t) => {

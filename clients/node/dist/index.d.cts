@@ -168,7 +168,7 @@ export class Client {
   /** Closes the sockets of a user, or one socket. Their clients reconnect, unless the next connection is rejected. */
   disconnect(target: Target): Promise<{ connections: number; edges: number }>;
 
-  /** Closes channels of a topic. Their sockets stay open, and phoenix.js does not join the topic again. */
+  /** Closes channels of a topic, or of a prefix that ends with `*`. Their sockets stay open, and phoenix.js does not join the topic again. */
   closeChannels(topic: string, target: Target | { allUsers: true; reason?: string }): Promise<{ channels: number; edges: number }>;
 
   /** Ends all subscriptions, and closes the connections after the calls in flight. */

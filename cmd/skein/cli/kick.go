@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,6 +28,7 @@ func (a *app) kickCommand() *cobra.Command {
 		Example: "  skein kick --user 42\n" +
 			"  skein kick --connection edge-1/mjd1q2k8/1009\n" +
 			"  skein kick --topic room:lobby --user 42\n" +
+			"  skein kick --topic 'room:7:*' --user 42\n" +
 			"  skein kick --topic room:lobby --all-users",
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -38,7 +40,7 @@ func (a *app) kickCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&t.user, "user", "", "user, named as in the token or by the connect handler")
 	cmd.Flags().StringVar(&t.connection, "connection", "", "id of a connection from skein conns")
-	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic instead of connections")
+	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic, or of a prefix such as room:*, instead of connections")
 	cmd.Flags().StringVar(&t.reason, "reason", "", "reason that the clients receive, at most 123 bytes")
 	cmd.Flags().BoolVar(&t.allUsers, "all-users", false, "close the channels of all clients in --topic")
 	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeTopics) // the flag exists
@@ -108,6 +110,9 @@ func (a *app) closeChannels(ctx context.Context, client routerv1.RouterServiceCl
 	resp, err := client.CloseChannels(ctx, req)
 	if err != nil {
 		return fmt.Errorf("close channels: %w", plain(err))
+	}
+	if strings.HasSuffix(t.topic, "*") && !resp.GetPrefix() {
+		return errors.New("close channels: the router is too old to close channels by prefix; name each topic, or update it")
 	}
 	return a.printClosed("channel", resp.GetChannels(), resp.GetEdges())
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -38,6 +39,8 @@ type Broadcasts struct {
 	NextID   func() uint64
 	Admit    func(context.Context, *handshake.Request) (session.Client, handshake.Refusal)
 	Sessions *session.Shared // without Occupants, because the sender is not online
+
+	Disconnects *admit.Disconnects // a request has no session before and between its broadcasts
 }
 
 // Path returns the path of broadcasts that clients derive from the path of a mount.
@@ -110,12 +113,16 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), timeout)
 	defer cancel()
 	token := cmp.Or(hello.Bearer(), hello.AllHeaders.Get("Apikey"))
+	mark := b.Disconnects.Mark()
 	client, f := b.admit(ctx, hello)
 	if f != nil {
 		return f
 	}
 	messages, f := read(r, b.MaxBytes, b.Sessions.Namespaces)
 	for i, m := range messages {
+		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
+			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
+		}
 		if err := b.Sessions.Request(ctx, hello.Connection, client, m.messages(strconv.Itoa(i+1), token)...); err != nil {
 			return &failure{status: statusOf(err), Message: protocol.Reason(err), Published: i}
 		}

@@ -2250,7 +2250,7 @@ type Disconnect struct {
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// Connection to close, or whose channels are closed.
 	Connection *Connection `protobuf:"bytes,2,opt,name=connection,proto3" json:"connection,omitempty"`
-	// Topic whose channels are closed.
+	// Topic whose channels are closed, or a prefix that ends with "*".
 	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Reason for the clients; empty for none.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -2322,7 +2322,9 @@ type Disconnected struct {
 	// Connections that were closed.
 	Connections uint64 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
 	// Channels that were closed on connections that stay open.
-	Channels      uint64 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
+	Channels uint64 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
+	// Prefixes is true if the edge reads a final "*" as a prefix. Earlier versions do not.
+	Prefixes      bool `protobuf:"varint,3,opt,name=prefixes,proto3" json:"prefixes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2369,6 +2371,13 @@ func (x *Disconnected) GetChannels() uint64 {
 		return x.Channels
 	}
 	return 0
+}
+
+func (x *Disconnected) GetPrefixes() bool {
+	if x != nil {
+		return x.Prefixes
+	}
+	return false
 }
 
 // PollRequest is one HTTP request of a long-poll session.
@@ -2749,10 +2758,11 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"connection\x18\x02 \x01(\v2\x19.skein.mesh.v1.ConnectionR\n" +
 	"connection\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"L\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"h\n" +
 	"\fDisconnected\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
-	"\bchannels\x18\x02 \x01(\x04R\bchannels\"\xbb\x01\n" +
+	"\bchannels\x18\x02 \x01(\x04R\bchannels\x12\x1a\n" +
+	"\bprefixes\x18\x03 \x01(\bR\bprefixes\"\xbb\x01\n" +
 	"\vPollRequest\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x18\n" +

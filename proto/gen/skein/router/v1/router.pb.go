@@ -1123,10 +1123,10 @@ func (x *DisconnectResponse) GetEdges() uint32 {
 	return 0
 }
 
-// CloseChannelsRequest selects channels of one topic.
+// CloseChannelsRequest selects channels of a topic or a prefix.
 type CloseChannelsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Topic of the channels.
+	// Topic of the channels, or a prefix that ends with "*", such as "room:7:*".
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Target selects the clients whose channels are closed; it is required.
 	//
@@ -1251,7 +1251,10 @@ type CloseChannelsResponse struct {
 	// Channels is the number of channels that were closed.
 	Channels uint32 `protobuf:"varint,1,opt,name=channels,proto3" json:"channels,omitempty"`
 	// Edges is the number of edges that responded.
-	Edges         uint32 `protobuf:"varint,2,opt,name=edges,proto3" json:"edges,omitempty"`
+	Edges uint32 `protobuf:"varint,2,opt,name=edges,proto3" json:"edges,omitempty"`
+	// Prefix is true if the topic was read as a prefix. It is missing if the router is too
+	// old to check that: channels may still be open then.
+	Prefix        *bool `protobuf:"varint,3,opt,name=prefix,proto3,oneof" json:"prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1298,6 +1301,13 @@ func (x *CloseChannelsResponse) GetEdges() uint32 {
 		return x.Edges
 	}
 	return 0
+}
+
+func (x *CloseChannelsResponse) GetPrefix() bool {
+	if x != nil && x.Prefix != nil {
+		return *x.Prefix
+	}
+	return false
 }
 
 var File_skein_router_v1_router_proto protoreflect.FileDescriptor
@@ -1383,10 +1393,12 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\rconnection_id\x18\x03 \x01(\tH\x00R\fconnectionId\x12\x1d\n" +
 	"\tall_users\x18\x04 \x01(\bH\x00R\ballUsers\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reasonB\b\n" +
-	"\x06target\"I\n" +
+	"\x06target\"q\n" +
 	"\x15CloseChannelsResponse\x12\x1a\n" +
 	"\bchannels\x18\x01 \x01(\rR\bchannels\x12\x14\n" +
-	"\x05edges\x18\x02 \x01(\rR\x05edges2\x95\x04\n" +
+	"\x05edges\x18\x02 \x01(\rR\x05edges\x12\x1b\n" +
+	"\x06prefix\x18\x03 \x01(\bH\x00R\x06prefix\x88\x01\x01B\t\n" +
+	"\a_prefix2\x95\x04\n" +
 	"\rRouterService\x12L\n" +
 	"\aPublish\x12\x1f.skein.router.v1.PublishRequest\x1a .skein.router.v1.PublishResponse\x12[\n" +
 	"\fPublishBatch\x12$.skein.router.v1.PublishBatchRequest\x1a%.skein.router.v1.PublishBatchResponse\x12T\n" +
@@ -1486,6 +1498,7 @@ func file_skein_router_v1_router_proto_init() {
 		(*CloseChannelsRequest_ConnectionId)(nil),
 		(*CloseChannelsRequest_AllUsers)(nil),
 	}
+	file_skein_router_v1_router_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -75,9 +75,10 @@ type RouterServiceClient interface {
 	// attached to the router; UNAVAILABLE when an edge did not respond within the
 	// deadline of the call, or 5 seconds: some sockets may be closed then.
 	Disconnect(ctx context.Context, in *DisconnectRequest, opts ...grpc.CallOption) (*DisconnectResponse, error)
-	// CloseChannels closes channels of one topic with phx_close; their sockets stay
-	// open. phoenix.js does not join a closed channel again. Errors are those of
-	// Disconnect.
+	// CloseChannels closes channels of a topic or a prefix with phx_close; their
+	// sockets stay open. phoenix.js does not join a closed channel again. Errors are
+	// those of Disconnect, and FAILED_PRECONDITION when an edge is too old for a
+	// prefix: the other edges have closed their channels then.
 	CloseChannels(ctx context.Context, in *CloseChannelsRequest, opts ...grpc.CallOption) (*CloseChannelsResponse, error)
 }
 
@@ -204,9 +205,10 @@ type RouterServiceServer interface {
 	// attached to the router; UNAVAILABLE when an edge did not respond within the
 	// deadline of the call, or 5 seconds: some sockets may be closed then.
 	Disconnect(context.Context, *DisconnectRequest) (*DisconnectResponse, error)
-	// CloseChannels closes channels of one topic with phx_close; their sockets stay
-	// open. phoenix.js does not join a closed channel again. Errors are those of
-	// Disconnect.
+	// CloseChannels closes channels of a topic or a prefix with phx_close; their
+	// sockets stay open. phoenix.js does not join a closed channel again. Errors are
+	// those of Disconnect, and FAILED_PRECONDITION when an edge is too old for a
+	// prefix: the other edges have closed their channels then.
 	CloseChannels(context.Context, *CloseChannelsRequest) (*CloseChannelsResponse, error)
 	mustEmbedUnimplementedRouterServiceServer()
 }
