@@ -85,7 +85,9 @@ func NewClient(h Hello) Client {
 // Step changes the state for one event, and adds its effects to fx.
 func (c *Client) Step(env Env, e Input, fx *Effects) {
 	paused := c.paused()
-	s := &step{Client: c, Env: env, fx: fx}
+	s := &fx.step
+	*s = step{Client: c, Env: env, fx: fx}
+	defer func() { *s = step{} }()
 	e.apply(s)
 	s.throttle()
 	fx.Pause, fx.Resume = !paused && c.paused(), paused && !c.paused()
@@ -239,6 +241,8 @@ func (s *step) each(do func(c *Channel)) {
 		s.advance(c)
 	}
 }
+
+func (s *step) advanceAll() { s.each(func(*Channel) {}) }
 
 func (Tick) apply(s *step) {
 	if s.until != 0 && s.reached(s.Start.Add(s.until)) {

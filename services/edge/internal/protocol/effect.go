@@ -19,6 +19,8 @@ type Effects struct {
 	WakeAt time.Time
 	// Pause and Resume stop and continue the reading of the connection, before the next step.
 	Pause, Resume bool
+
+	step step // here it needs no allocation
 }
 
 // Effect is an [Outcome], or one of the types in this file.

@@ -164,7 +164,7 @@ func (e TopicLost) apply(s *step) {
 func (e Move) apply(s *step) {
 	if !s.closed {
 		s.moving = !e.Undo
-		s.each(func(*Channel) {})
+		s.advanceAll()
 	}
 }
 

@@ -137,6 +137,7 @@ func (j *join) admit(s *step, p phase) {
 		c.lose(s)
 	}
 	c.watchRights(s)
+	c.watchCursor(s)
 }
 
 // setAdmitted makes the handler receive the end, also if it was not called for the join.

@@ -101,15 +101,16 @@ func (e Verified) apply(s *step) {
 	c := e.Channel
 	if j := c.joining(); j != nil {
 		j.verified(s, e)
-	} else {
-		p, t, err := c.work.push, rights.NewToken(e.Grant), e.Err
-		if err == nil && t.Expired(s.Now) {
-			t, err = nil, grant.ErrExpired
-		}
-		p.finish(s)
-		p.renewal.verified(s, t, err)
+		s.advance(c)
+		return
 	}
-	s.advance(c)
+	p, t, err := c.work.push, rights.NewToken(e.Grant), e.Err
+	if err == nil && t.Expired(s.Now) {
+		t, err = nil, grant.ErrExpired
+	}
+	p.finish(s)
+	p.renewal.verified(s, t, err)
+	s.advanceAll() // the token can end other channels
 }
 
 // verified applies the result of verifying the token. Both are nil after a sign-out.

@@ -235,5 +235,5 @@ func (s *step) dropBacklog(why error) {
 
 func (Overloaded) apply(s *step) {
 	s.dropBacklog(channel.ErrOverloaded)
-	s.each(func(*Channel) {})
+	s.advanceAll()
 }

@@ -153,8 +153,14 @@ func (w *world) call(effect protocol.Effect) {
 			}
 		}, nil)
 	case protocol.Read:
-		w.later("read", func() { w.step(protocol.Page{Channel: e.Channel, Page: w.read(e)}) },
-			func(err error) { w.step(protocol.Page{Channel: e.Channel, Err: err}) })
+		early := w.read(e)
+		w.later("read", func() {
+			page := w.read(e)
+			if page.Last != early.Last && w.choose(2) == 0 { // the owner has read before the latest publish
+				page = early
+			}
+			w.step(protocol.Page{Channel: e.Channel, Page: page})
+		}, func(err error) { w.step(protocol.Page{Channel: e.Channel, Err: err}) })
 	case protocol.CallJoin:
 		w.callJoin(e)
 	case protocol.CallPush:
