@@ -21,9 +21,9 @@ type entry struct {
 
 	// Owned by the queue.
 	pending  []Event
-	queued   *list.Element // in its lane
+	queued   *list.Element // in its stage
 	due      int64         // of the next attempt, in milliseconds since 1970
-	lane     uint8
+	stage    uint8
 	limit    int16 // of the size of its next request; 0 for none
 	failures uint8 // of the oldest event in requests of its own
 }

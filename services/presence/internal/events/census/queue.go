@@ -13,13 +13,13 @@ import (
 const (
 	maxBatch      = 250
 	maxBatchNames = 8 << 10 // bytes
-	minFreshBatch = 16      // failures do not shrink the requests of the first lane below this
+	minFreshBatch = 16      // failures do not shrink the requests of the first stage below this
 )
 
 // Limits of the requests in flight.
 const (
-	slowTime    = time.Second // after which a request no longer delays the next one of its lane
-	maxRequests = 4           // of one lane
+	slowTime    = time.Second // after which a request no longer delays the next one of its stage
+	maxRequests = 4           // of one stage
 )
 
 // Pauses after failures.
@@ -44,7 +44,7 @@ type Event struct {
 type Request struct {
 	Events []Event
 
-	lane  int
+	stage int
 	began time.Time
 }
 
@@ -55,16 +55,16 @@ type Result struct {
 	RetryAfter   time.Duration // the pause that the backend has requested
 }
 
-// The lanes of a queue.
+// The stages of a queue.
 const (
 	fresh   = iota // the event has not failed
 	suspect        // it was in a request that failed
 	failing        // it has failed in a request of its own
-	lanes
+	stages
 )
 
-// lane has keys that are sent together.
-type lane struct {
+// stage has keys that are sent together.
+type stage struct {
 	keys     list.List   // of *entry with pending events
 	batch    int         // maximum number of events in the next request
 	resumes  time.Time   // end of the pause after a failure
@@ -72,19 +72,19 @@ type lane struct {
 }
 
 // queue has the events that the backend has not acknowledged. A failed request does not show which
-// event caused it. So its keys move to the next lane, whose requests shrink until they have found
-// that event. Each lane has its own requests and pauses, so an event that the backend cannot process
+// event caused it. So its keys move to the next stage, whose requests shrink until they have found
+// that event. Each stage has its own requests and pauses, so an event that the backend cannot process
 // blocks only its own key. A key is in one request at a time, which keeps its events in order.
 type queue struct {
-	lanes   [lanes]lane
+	stages  [stages]stage
 	sending map[occupancy.Key]struct{}
 	events  int
-	streak  int  // failures since the last acknowledgement, outside the last lane
+	streak  int  // failures since the last acknowledgement, outside the last stage
 	slow    bool // the last acknowledgement was slow, so concurrent requests would only add load
 }
 
 func newQueue() queue {
-	return queue{lanes: [lanes]lane{fresh: {batch: maxBatch}, suspect: {batch: 1}, failing: {batch: 1}}, sending: map[occupancy.Key]struct{}{}}
+	return queue{stages: [stages]stage{fresh: {batch: maxBatch}, suspect: {batch: 1}, failing: {batch: 1}}, sending: map[occupancy.Key]struct{}{}}
 }
 
 // add queues the last event of a key.
@@ -96,39 +96,39 @@ func (q *queue) add(k *entry) {
 	}
 }
 
-// move puts a key at the end of a lane.
+// move puts a key at the end of a stage.
 func (q *queue) move(k *entry, to uint8) {
 	if k.queued != nil {
-		q.lanes[k.lane].keys.Remove(k.queued)
+		q.stages[k.stage].keys.Remove(k.queued)
 	}
 	if to == fresh {
 		k.failures, k.due, k.limit = 0, 0, 0
 	}
-	k.lane, k.queued = to, q.lanes[to].keys.PushBack(k)
+	k.stage, k.queued = to, q.stages[to].keys.PushBack(k)
 }
 
 // remove removes all events of a key.
 func (q *queue) remove(k *entry) {
 	if k.queued != nil {
-		q.lanes[k.lane].keys.Remove(k.queued)
+		q.stages[k.stage].keys.Remove(k.queued)
 		q.events -= len(k.pending)
 		k.pending, k.queued = nil, nil
 	}
 }
 
 // failed returns the number of keys whose oldest event has failed.
-func (q *queue) failed() int { return q.lanes[suspect].keys.Len() + q.lanes[failing].keys.Len() }
+func (q *queue) failed() int { return q.stages[suspect].keys.Len() + q.stages[failing].keys.Len() }
 
-// next begins a request for each lane that is due.
+// next begins a request for each stage that is due.
 func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []Request) {
-	for i := range q.lanes {
-		l := &q.lanes[i]
-		n := len(l.requests)
-		if now.Before(l.resumes) || n > 0 && (q.slow || n >= maxRequests || now.Sub(l.requests[n-1]) < slowTime) {
+	for i := range q.stages {
+		s := &q.stages[i]
+		n := len(s.requests)
+		if now.Before(s.resumes) || n > 0 && (q.slow || n >= maxRequests || now.Sub(s.requests[n-1]) < slowTime) {
 			continue
 		}
-		if events := q.take(l, owned, now); len(events) > 0 {
-			l.requests = append(l.requests, now)
+		if events := q.take(s, owned, now); len(events) > 0 {
+			s.requests = append(s.requests, now)
 			requests = append(requests, Request{events, i, now})
 		}
 	}
@@ -136,8 +136,8 @@ func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []
 }
 
 // take returns the oldest event of each key whose turn it is.
-func (q *queue) take(l *lane, owned func(occupancy.Key) bool, now time.Time) (events []Event) {
-	for e, size, limit := l.keys.Front(), 0, l.batch; e != nil && len(events) < limit && size < maxBatchNames; e = e.Next() {
+func (q *queue) take(s *stage, owned func(occupancy.Key) bool, now time.Time) (events []Event) {
+	for e, size, limit := s.keys.Front(), 0, s.batch; e != nil && len(events) < limit && size < maxBatchNames; e = e.Next() {
 		k := entryOf(e)
 		if _, busy := q.sending[k.key]; busy || k.due > now.UnixMilli() || !owned(k.key) {
 			continue
@@ -152,39 +152,39 @@ func (q *queue) take(l *lane, owned func(occupancy.Key) bool, now time.Time) (ev
 
 // finish ends a request, and sets the size and the time of the next ones.
 func (q *queue) finish(r Request, result Result, now time.Time) {
-	l := &q.lanes[r.lane]
-	i := slices.Index(l.requests, r.began)
-	l.requests = slices.Delete(l.requests, i, i+1)
+	s := &q.stages[r.stage]
+	i := slices.Index(s.requests, r.began)
+	s.requests = slices.Delete(s.requests, i, i+1)
 	for _, event := range r.Events {
 		delete(q.sending, event.Key)
 	}
 	if result.Acknowledged {
-		l.batch, q.streak, q.slow = min(2*l.batch, maxBatch), 0, now.Sub(r.began) >= slowTime
+		s.batch, q.streak, q.slow = min(2*s.batch, maxBatch), 0, now.Sub(r.began) >= slowTime
 		return
 	}
-	if l.batch = max(len(r.Events)/4, 1); r.lane == fresh {
-		l.batch = max(len(r.Events)/2, minFreshBatch)
+	if s.batch = max(len(r.Events)/4, 1); r.stage == fresh {
+		s.batch = max(len(r.Events)/2, minFreshBatch)
 	}
-	if next := &q.lanes[suspect]; next.keys.Len() == 0 {
+	if next := &q.stages[suspect]; next.keys.Len() == 0 {
 		next.batch = max(len(r.Events)/4, 1)
 	}
-	if r.lane != failing {
+	if r.stage != failing {
 		q.streak++
 	}
 	switch {
-	case result.Unavailable && (r.lane == failing || q.streak > quickOutages):
-		l.pause(now.Add(outagePause))
-	case r.lane == failing || q.streak > quickFailures:
-		l.pause(now.Add(shortPause))
+	case result.Unavailable && (r.stage == failing || q.streak > quickOutages):
+		s.pause(now.Add(outagePause))
+	case r.stage == failing || q.streak > quickFailures:
+		s.pause(now.Add(shortPause))
 	}
-	for i := range q.lanes {
-		q.lanes[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
+	for i := range q.stages {
+		q.stages[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
 	}
 }
 
-func (l *lane) pause(until time.Time) {
-	if until.After(l.resumes) {
-		l.resumes = until
+func (s *stage) pause(until time.Time) {
+	if until.After(s.resumes) {
+		s.resumes = until
 	}
 }
 
@@ -198,9 +198,9 @@ func (q *queue) reject(k *entry, r Request, now time.Time) {
 		q.move(k, failing)
 		k.due = now.Add(min(shortPause<<k.failures, maxKeyPause)).UnixMilli()
 		if k.failures = min(k.failures+1, hopefulTries); k.failures < hopefulTries {
-			q.lanes[failing].keys.MoveToFront(k.queued)
+			q.stages[failing].keys.MoveToFront(k.queued)
 		}
-	case k.lane == fresh:
+	case k.stage == fresh:
 		q.move(k, suspect)
 	}
 }
