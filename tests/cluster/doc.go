@@ -8,7 +8,7 @@
 // Tests of histories run in a world (world_test.go): one or two fleets, real Redis servers,
 // backends, and pages with the real phoenix.js and clients/js. Package internal/checker decides
 // whether they lost a message. losses_test.go has short scenarios, continuity_test.go combines
-// their faults at random, and resume_test.go adds load.
+// their faults at random, resume_test.go adds load, and sending_test.go follows what pages send.
 //
 // overload_test.go limits the capacity of links. A large fleet needs some GB of memory:
 //

@@ -75,6 +75,8 @@ func TestDecisions(t *testing.T) {
 		{"sent message without a reply", "load, send a, receive 0", "no reply"},
 		{"sent message that is rejected", "load, publish, reject 0", "rejected"},
 		{"sent message that overtakes", "load, send a, send a, receive 1, receive 0, ack 0, ack 1", "swapped"},
+		{"repetition from before a notice", "load, send a, send a, load, receive 1, receive 0, ack 0, ack 1", ""},
+		{"sent message that overtakes after a notice", "load, load, send a, send a, receive 1, receive 0, ack 0, ack 1", "swapped"},
 		{"swapped messages", "load, publish, ack 0, publish, receive 1, receive 0", "wrong order"},
 		{"overtaken by the first message of a prefix", "load, publish, ack 0, publish, prefix 1 s:1:2, prefix 0 s:1:1", ""},
 		{"overtaken by a later one", "load, publish, publish, ack 1, publish, prefix 0 s:1:1, prefix 2 s:1:3, prefix 1 s:1:2", "wrong order"},

@@ -117,8 +117,10 @@ func (s *Subscriber) followSource(m *message) {
 	}
 }
 
+// followSender skips the messages from before a notice. A lost history may have had them, and the
+// next one cannot recognize their repetition.
 func (s *Subscriber) followSender(m *message) {
-	if m.Sender == "" {
+	if m.Sender == "" || s.notices > 0 && m.published < s.loaded {
 		return
 	}
 	if last := s.lastSent[m.Sender]; last != nil && last.number > m.number {

@@ -1,0 +1,74 @@
+package cluster
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/tests/cluster/internal/checker"
+)
+
+// TestSendingUnderFaults runs the episodes of [TestContinuityUnderFaults] while pages call send of
+// clients/js. One room has a handler. The histories are long enough to know every key.
+func TestSendingUnderFaults(t *testing.T) {
+	p := startPrograms(t)
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		r := rand.New(rand.NewPCG(seed, 8))
+		l := layout{stores: pick(r, oneSite, withRedis), size: size{seed: seed, routers: 1 + r.IntN(3), edges: 2, history: 2000, ttl: time.Hour}}
+		handled := namespace.Namespace{Topics: rooms[2], Push: namespace.PushHandler, Handler: handlerAddress, History: namespace.History{Size: l.history, TTL: l.ttl}}
+		handled.SetDefaults()
+		l.more = []namespace.Namespace{handled}
+		t.Logf("stores %q, %d routers", l.stores, l.routers)
+		p.run(t, l, func(w *world) {
+			context.AfterFunc(w.ctx, w.network.serveHandler(relaying{}))
+			s := w.sites[0]
+			pages := []*page{s.openPage("websocket", rooms[1:]...), s.openPage("longpoll", rooms[1:]...)}
+			s.openStream(rooms...)
+			w.verify()
+			for range 2 {
+				stop := keepSending(r, pages)
+				(&episode{world: w, site: s}).run()
+				s.restartEdge(pick(w.random, s.edges...))
+				stop()
+				w.verify()
+			}
+		})
+	})
+}
+
+// keepSending lets the pages send bursts, so that several messages wait for their replies.
+func keepSending(r *rand.Rand, pages []*page) (stop func()) {
+	ctx, cancel := context.WithCancel(pages[0].browser.world.ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for bursts := 0; ctx.Err() == nil && bursts < 60; bursts++ {
+			p, topic := pick(r, pages...), pick(r, rooms[1:]...)
+			for range 3 {
+				p.submit(topic)
+			}
+			time.Sleep(time.Duration(r.IntN(600)) * time.Millisecond) // virtual time
+		}
+	})
+	return func() { cancel(); running.Wait() }
+}
+
+func (p *page) submit(topic string) {
+	n := p.browser.world.checker.Publish(checker.Message{Topic: topic, Source: p.name, Sender: p.name})
+	p.do(event{Kind: "submit", Topic: topic, N: n})
+}
+
+// relaying is a slow handler that broadcasts each push.
+type relaying struct {
+	handlerv1.UnimplementedChannelHandlerServer
+}
+
+func (relaying) Push(_ context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	time.Sleep(80 * time.Millisecond) // virtual time
+	return &handlerv1.PushResponse{
+		Reply: &handlerv1.Reply{}, Broadcasts: []*handlerv1.Broadcast{{Event: &handlerv1.Event{Name: req.GetEvent(), Payload: req.GetPayload()}}},
+	}, nil
+}
