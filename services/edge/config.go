@@ -89,7 +89,7 @@ const maxCapacity = 1000
 // Draining configures the drain when the edge stops, or when an operator drains it.
 type Draining struct {
 	Delay  time.Duration `conf:"drain-delay" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
-	Spread time.Duration `conf:"drain-spread" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s if requests are pending"`
+	Spread time.Duration `conf:"drain-spread" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s, or the timeout of push handlers, if requests are pending"`
 	Wait   time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
 	Calls  time.Duration `conf:"drain-calls" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
 }
@@ -268,7 +268,13 @@ func (c Config) limits() socket.Limits {
 
 // draining returns the configuration of package drain.
 func (c Config) draining() drain.Config {
-	return drain.Config{Delay: c.Delay, Spread: c.Spread, Wait: c.Wait, Calls: c.Calls, MaxLifetime: c.MaxLifetime}
+	d := drain.Config{Delay: c.Delay, Spread: c.Spread, Wait: c.Wait, Calls: c.Calls, MaxLifetime: c.MaxLifetime}
+	for _, n := range c.Namespaces {
+		if n.Push == namespace.PushHandler {
+			d.Timeout = max(d.Timeout, n.Timeout)
+		}
+	}
+	return d
 }
 
 // callouts returns the configuration of package callout.

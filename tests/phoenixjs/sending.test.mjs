@@ -65,7 +65,7 @@ namespaces:
   - {topics: "room:*", push: handler, handler: "${handler}", timeout: 60s}
   - {topics: "*"}
 `;
-  fleet = await new Fleet({ routers: 1, presence: 0, edges: 2, http: true, config, edge: ["--max-pending-pushes", "4", "--max-joins", "3000", "--drain-calls", "60s"] }).start();
+  fleet = await new Fleet({ routers: 1, presence: 0, edges: 2, http: true, config, edge: ["--max-pending-pushes", "4", "--max-joins", "3000", "--drain-spread", "2s", "--drain-calls", "60s"] }).start();
 });
 after(async () => {
   await fleet.stop();

@@ -43,6 +43,7 @@ type Config struct {
 	Delay       time.Duration // time for load balancers to notice the drain
 	Spread      time.Duration // maximum time over which the disconnects are spread
 	Wait        time.Duration // maximum time for clients to respond to the close
+	Timeout     time.Duration // longest timeout of handlers; busy connections stay open as long, within Spread
 	Calls       time.Duration // maximum wait for [Deps.Work] after the last connection
 	MaxLifetime time.Duration // of a connection, with a variation of 10 %; 0 for no limit
 }
@@ -311,7 +312,9 @@ func (d *Drain) sweepAll(now time.Time, spread time.Duration) *sweep {
 	for c := range d.deps.Conns {
 		all = append(all, c)
 	}
-	return newSweep(all, spread, now)
+	s := newSweep(all, spread, now)
+	s.awaitCalls(d.cfg.Timeout, spread)
+	return s
 }
 
 // finish ends a drain that is complete or has reached its timeout.

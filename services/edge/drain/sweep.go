@@ -36,6 +36,14 @@ func newSweep(conns []Conn, spread time.Duration, now time.Time) *sweep {
 	}
 }
 
+// awaitCalls lets busy connections wait for a call that has just begun, so that their clients
+// receive the reply. The sweep still takes at most spread.
+func (s *sweep) awaitCalls(timeout, spread time.Duration) {
+	closing := s.total - s.middle
+	s.middle = max(s.middle, min(timeout, spread-closing))
+	s.total = s.middle + closing
+}
+
 // step closes the connections that are due. It must be called every tick.
 func (s *sweep) step(now time.Time, end func(Conn)) {
 	spent := now.Sub(s.began) + tick

@@ -53,3 +53,24 @@ func TestStopKeepsTheListenerForLongPollClients(t *testing.T) {
 		<-done
 	})
 }
+
+func TestBusyConnectionGetsTheTimeoutOfItsHandler(t *testing.T) {
+	const spread = 20 * time.Second
+	for _, c := range []struct{ timeout, call, earliest, latest time.Duration }{
+		{5 * time.Second, 4500 * time.Millisecond, 4500 * time.Millisecond, 4600 * time.Millisecond},
+		{5 * time.Second, time.Hour, 5 * time.Second, 6 * time.Second},
+		{time.Minute, time.Hour, spread - time.Second, spread},
+	} {
+		inBubble(t, Config{Spread: spread, Timeout: c.timeout}, func(t *testing.T, e *edge) {
+			busy, began := e.add(1)[0], time.Now()
+			busy.set(func(c *conn) { c.busy = true })
+			e.Set(Request, true)
+			wait(c.call)
+			busy.set(func(c *conn) { c.busy = false })
+			wait(spread)
+			if after := busy.closed.Sub(began); after < c.earliest || after > c.latest {
+				t.Errorf("%+v: closed after %s", c, after)
+			}
+		})
+	}
+}
