@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/pkg/phx"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
@@ -29,6 +30,9 @@ const emptyArray = "[]"
 func readMessage(path string, text []byte, m protoreflect.Message) error {
 	if string(text) == emptyArray {
 		return nil
+	}
+	if hasTooManyMembers(text) {
+		return InvalidError{cmp.Or(path, "body"), fmt.Sprintf("has more than %d fields; use %s", maxMembers, names(m.Descriptor().Fields()))}
 	}
 	var members map[string]json.RawMessage
 	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, &members)); ok {
@@ -53,6 +57,19 @@ func readMessage(path string, text []byte, m protoreflect.Message) error {
 		}
 	}
 	return nil
+}
+
+// maxMembers is more than any object of a response has fields.
+const maxMembers = 100
+
+func hasTooManyMembers(object []byte) bool {
+	members := 0
+	for range phx.Each(object) {
+		if members++; members > maxMembers {
+			return true
+		}
+	}
+	return false
 }
 
 // fieldOf returns the field for a member in snake case or camel case, or nil.
@@ -81,10 +98,10 @@ func readField(path string, text []byte, m protoreflect.Message, f protoreflect.
 		}
 		return err
 	}
-	elements, err := parse[[]json.RawMessage](path, text, "a list")
-	if len(elements) > maxElements {
-		return InvalidError{path, fmt.Sprintf("has too many elements: %d", len(elements))}
+	if phx.LongerThan(text, maxElements) {
+		return InvalidError{path, fmt.Sprintf("has too many elements: more than %d", maxElements)}
 	}
+	elements, err := parse[[]json.RawMessage](path, text, "a list")
 	list := m.Mutable(f).List()
 	for i, element := range elements {
 		v, err := readValue(fmt.Sprintf("%s[%d]", path, i), element, f, list.NewElement())
