@@ -52,7 +52,7 @@ func compact(meta []byte) (string, bool) {
 	if len(meta) == 0 {
 		return "{}", true
 	}
-	if len(meta) > 2*MaxMetaLen || !phx.Valid(meta) || bytes.TrimLeft(meta, " \t\r\n")[0] != '{' {
+	if len(meta) > 2*MaxMetaLen || !phx.WellFormed(meta) || bytes.TrimLeft(meta, " \t\r\n")[0] != '{' {
 		return "", false
 	}
 	var b bytes.Buffer

@@ -20,6 +20,7 @@ func TestParse(t *testing.T) {
 		"an escaped ref": {"k", `{"\u0070hx_ref":"x","a":1}`, `{"a":1}`, ""},
 		"a nested ref":   {"k", `{"a":{"phx_ref":"x"}}`, `{"a":{"phx_ref":"x"}}`, ""},
 		"an escape":      {"k", `{"a":"\n"}`, `{"a":"\n"}`, ""},
+		"half an emoji":  {"k", `{"a":"\ud83d","b":1}`, `{"a":"\ud83d","b":1}`, ""},
 		"long key":       {strings.Repeat("k", 255), "{}", "{}", ""},
 		"longer key":     {strings.Repeat("k", 256), "{}", "", refusedKey},
 		"no key":         {"", "{}", "", refusedKey},
