@@ -324,3 +324,15 @@ func TestVersion1(t *testing.T) {
 		})
 	}
 }
+
+func TestEdgeAcceptsTheJSONThatRoutersAccept(t *testing.T) {
+	const odd = `{"a":"\ud83d","b":1e999}`
+	m, b := handled(t, session.DefaultLimits())
+	a := m.client(1)
+	a.text(`["1","1","room:lobby","phx_join",{}]`)
+	a.pump()
+	m.confirm()
+	c, _ := b.next()
+	c.join(session.JoinResponse{Reply: session.Reply{Payload: text(odd)}, Presence: &session.Presence{Key: "ada", Meta: []byte(odd)}}, nil)
+	a.got(t, `["1","1","room:lobby","phx_reply",{"response":`+odd+`,"status":"ok"}]`)
+}

@@ -38,7 +38,7 @@ func Validate(p *Presence) error {
 		return errNobody
 	case !fits(p.Meta):
 		return rights.Error(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxMeta))
-	case len(p.Meta) > 0 && (!phx.Valid(p.Meta) || !IsObject(p.Meta)):
+	case len(p.Meta) > 0 && (!phx.WellFormed(p.Meta) || !IsObject(p.Meta)):
 		return errors.New("presence metadata is not a JSON object")
 	}
 	return CheckKey(p.Key)

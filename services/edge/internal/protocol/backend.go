@@ -106,7 +106,7 @@ func (p Payload) checked() (Payload, error) {
 	case p.Binary:
 	case p.Data == nil:
 		p.Data = []byte("{}")
-	case !phx.Valid(p.Data):
+	case !phx.WellFormed(p.Data):
 		return p, errNotJSON
 	}
 	return p, nil
