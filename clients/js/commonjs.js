@@ -1,10 +1,16 @@
 // Writes the CommonJS form of the package to dist. npm runs this before it packs the
-// package. index.js imports nothing, so a checkout needs no installed tools for it.
+// package. The modules have only named imports and exports, so a checkout needs no installed tools for it.
 
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import * as exported from "./index.js";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 
-const body = readFileSync("index.js", "utf8").replace(/^export /gm, "");
+/** @type {(file: string) => string} */
+const read = (file) => readFileSync(file, "utf8").replaceAll('from "./index.js"', 'from "./index.cjs"');
+
 mkdirSync("dist", { recursive: true });
-writeFileSync("dist/index.cjs", `"use strict";\n${body}\nmodule.exports = { ${Object.keys(exported).join(", ")} };\n`);
-copyFileSync("index.d.ts", "dist/index.d.cts");
+for (const name of ["index", "react"]) {
+  const source = read(`${name}.js`);
+  const exported = Array.from(source.matchAll(/^export (?:async )?\w+ (\w+)/gm), (match) => match[1]);
+  const body = source.replace(/^export /gm, "").replace(/^import (\{.*\}) from (".*");$/gm, "const $1 = require($2);");
+  writeFileSync(`dist/${name}.cjs`, `"use strict";\n${body}\nmodule.exports = { ${exported.join(", ")} };\n`);
+  writeFileSync(`dist/${name}.d.cts`, read(`${name}.d.ts`));
+}

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { after, before, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -38,13 +38,50 @@ for (const [name, source] of Object.entries(sources)) {
   });
 }
 
+describe("with React", () => {
+  const added = ["react", "react-dom", "scheduler"].map((name) => path.join("node_modules", name));
+  before(() => added.forEach((name) => symlinkSync(path.join(root, "tests/phoenixjs", name), path.join(app, name))));
+  after(() => added.forEach((name) => rmSync(path.join(app, name))));
+
+  const page = `
+    const Room = () => useChannel(null, "room:1").status + " " + usePresence(null, "room:1").length;
+    console.log(renderToString(createElement(Room)));`;
+  const imports = { "useChannel, usePresence": "@skein-mesh/client/react", createElement: "react", renderToString: "react-dom/server" };
+  const forms = { "page.mjs": (names, from) => `import { ${names} } from "${from}";`, "page.cjs": (names, from) => `const { ${names} } = require("${from}");` };
+
+  for (const [name, form] of Object.entries(forms)) {
+    test(`${name} renders as it is, and bundled`, () => {
+      write(name, Object.entries(imports).map((entry) => form(...entry)).join("") + page);
+      assert.equal(run("node", "--no-experimental-require-module", name), "joining 0");
+      tool("rolldown", name, "--platform", "node", "--format", "cjs", "--file", "bundle.cjs");
+      assert.equal(run("node", "bundle.cjs"), "joining 0");
+    });
+  }
+});
+
+test("CommonJS exports the names of the ES module", () => {
+  const names = (expression) => run("node", "-e", `Promise.resolve(${expression}("@skein-mesh/client")).then((m) => console.log(Object.keys(m).sort()))`);
+  assert.equal(names("require"), names("import"));
+});
+
 test("TypeScript finds the types from both kinds of modules", () => {
   const source = `import { resume, send, SendError, type ResumableChannel } from "@skein-mesh/client";
     declare const room: ResumableChannel;
     export const cursor: string | null = resume(room, { onLoad() {} }).cursor;
     export const id: Promise<number | string> = send<{ id: number }>(room, "m", {}, { key: "k" }).then(({ id }) => id, (e) => (e instanceof SendError ? e.reason : ""));
     // @ts-expect-error a cursor is a string
-    resume(room, { since: 1 });`;
+    resume(room, { since: 1 });
+
+    import { useChannel, usePresence } from "@skein-mesh/client/react";
+    interface Events { message: { text: string }; cursor: { x: number } }
+    const chat = useChannel<Events, Events>(null, "room:1", { on: { message: ({ text }) => text.length } });
+    export const reply: Promise<{ id: number }> = chat.send<{ id: number }>("message", { text: "a" }, { key: "k" });
+    export const status: string = usePresence<{ status: string }>(null, "room:1")[0].metas[0].status;
+    useChannel(null, null).push("any", { thing: 1 });
+    // @ts-expect-error the payload is that of another event
+    chat.send("message", { x: 1 });
+    // @ts-expect-error there is no such event
+    useChannel<Events>(null, "room:1", { on: { massage() {} } });`;
   for (const module of ["node16", "preserve"]) {
     assert.equal(tool("tsc", "--strict", "--noEmit", "--module", module, write("a.mts", source), write("b.cts", source)), "");
   }

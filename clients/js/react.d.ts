@@ -1,0 +1,76 @@
+import type { SendOptions } from "./index.js";
+
+/** ChannelSocket is the part of a Socket of phoenix.js that the hooks need. */
+export interface ChannelSocket {
+  channel(topic: string, params?: object): unknown;
+}
+
+export interface PresenceOptions {
+  /**
+   * The parameters of the join. Each join uses the latest values of all hooks of the topic. A change
+   * causes no join.
+   */
+  params?: object;
+}
+
+/** `Incoming` maps the names of events to their payloads. */
+export interface ChannelOptions<Incoming = Record<string, unknown>> extends PresenceOptions {
+  /** The handlers of events. They can change with each render. `cursor` is the position to pass as `since` later. */
+  on?: { [Event in keyof Incoming]?: (payload: Incoming[Event], cursor: string | null) => void };
+  /** The position of the state that the component already has. It is read when the socket or the topic changes. */
+  since?: string | null;
+  /**
+   * Called whenever the component has to load its state: when it begins to receive messages, unless
+   * `since` is set, and after each gap. If it throws or its promise rejects, it is called again.
+   * The signal aborts when the result is no longer needed.
+   */
+  onLoad?: (signal: AbortSignal) => unknown;
+  /** Called if messages may be missing. It is repeated like `onLoad`. */
+  onGap?: (signal: AbortSignal) => unknown;
+  /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `console.error`. */
+  onError?: (error: unknown) => void;
+}
+
+export interface ChannelState {
+  /** `idle` means that there is no topic. A `rejected` channel keeps trying to join; a `closed` one does not. */
+  readonly status: "idle" | "joining" | "joined" | "rejected" | "closed";
+  /** The response to a rejected join, or the payload with which the server closed the channel. */
+  readonly error: { readonly reason?: string; readonly [field: string]: unknown } | null;
+}
+
+/** `Outgoing` maps the names of events to their payloads. The functions change only with the socket or the topic. */
+export interface ChannelHandle<Outgoing = Record<string, object>> extends ChannelState {
+  /** Works like `send` of the package. The channel stays open until the promise settles, even after an unmount. */
+  readonly send: <Response = unknown>(...args: Arguments<Outgoing, [options?: SendOptions]>) => Promise<Response>;
+  /** Pushes an event once, and ignores the reply. It returns false and sends nothing if the channel is not joined. */
+  readonly push: (...args: Arguments<Outgoing, []>) => boolean;
+}
+
+type Arguments<Events, Rest extends unknown[]> = {
+  [Event in keyof Events & string]: [event: Event, payload: Events[Event], ...Rest];
+}[keyof Events & string];
+
+/**
+ * Joins a topic while the component is mounted, and resumes after reconnects. All hooks with the
+ * same socket and topic share one channel. Without a socket or a topic, it joins nothing.
+ */
+export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record<string, object>>(
+  socket: ChannelSocket | null | undefined,
+  topic: string | null | undefined,
+  options?: ChannelOptions<Incoming>,
+): ChannelHandle<Outgoing>;
+
+/** One user of a presence list, with one element in `metas` for each of the user's channels. */
+export interface PresenceEntry<Meta = Record<string, unknown>> {
+  readonly key: string;
+  readonly metas: readonly (Meta & { readonly phx_ref: string })[];
+}
+
+/** Joins a topic like `useChannel`, and returns its presence list. It keeps the last list during a reconnect. */
+export function usePresence<Meta = Record<string, unknown>>(
+  socket: ChannelSocket | null | undefined,
+  topic: string | null | undefined,
+  options?: PresenceOptions,
+): readonly PresenceEntry<Meta>[];
+
+export {}; // keeps Arguments private
