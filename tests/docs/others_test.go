@@ -33,6 +33,7 @@ var elsewhere = []struct {
 	{ref{"docs/security.md", "mkdir -p certs"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
 	{ref{"docs/security.md", "skein keys gossip"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
 	{ref{"docs/security.md", "skein keys api"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
+	{ref{"examples/phoenix/README.md", "export SKEIN_HANDLER_SECRET"}, "tests/recipe/readme_test.go", "TestCommandsOfTheReadme"},
 	{ref{"examples/go-chat/README.md", "./run"}, "tests/e2e/examples/chat_test.go", "TestGoChat"},
 	{ref{"examples/python-inbox/README.md", "./run"}, "tests/inbox/browser_test.go", "TestInboxInChromium"},
 	{ref{"examples/node-chat/README.md", "npm start"}, "tests/e2e/examples/chat_test.go", "TestNodeChat"},

@@ -10,7 +10,7 @@ import (
 )
 
 func TestLint(t *testing.T) {
-	for _, part := range []string{"gofmt", "eslint", "types", "python", "protos", "breaking", "generated", "golangci"} {
+	for _, part := range []string{"gofmt", "eslint", "types", "python", "elixir", "protos", "breaking", "generated", "golangci"} {
 		t.Run(part, func(t *testing.T) {
 			cmd := exec.CommandContext(t.Context(), ".ci/lint", part)
 			cmd.Dir = process.Root()
