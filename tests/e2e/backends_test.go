@@ -51,7 +51,7 @@ func (g *garbled) Join(context.Context, *handlerv1.JoinRequest) (*handlerv1.Join
 	case 1:
 		return &handlerv1.JoinResponse{Pushes: []*handlerv1.Event{{}}}, nil
 	case 2:
-		return &handlerv1.JoinResponse{Reply: huge()}, nil
+		return &handlerv1.JoinResponse{Assigns: huge()}, nil
 	}
 	return nil, status.Error(codes.Internal, "the handler failed")
 }
@@ -63,7 +63,7 @@ func (g *garbled) Push(context.Context, *handlerv1.PushRequest) (*handlerv1.Push
 	case 1:
 		return &handlerv1.PushResponse{Broadcasts: []*handlerv1.Broadcast{{Event: &handlerv1.Event{}}}}, nil
 	case 2:
-		return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Response: huge()}}, nil
+		return &handlerv1.PushResponse{Reply: &handlerv1.Reply{}, Assigns: huge()}, nil
 	}
 	return nil, status.Error(codes.Internal, "the handler failed")
 }
@@ -108,8 +108,8 @@ func jsonPayload(text string) *payloadv1.Payload {
 	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: text}}
 }
 
-// huge is valid JSON, and twice as large as allowed.
-func huge() *payloadv1.Payload { return jsonPayload(`"` + strings.Repeat("x", 2<<20) + `"`) }
+// huge returns assigns that are twice as large as allowed.
+func huge() string { return `{"a":"` + strings.Repeat("x", 2<<20) + `"}` }
 
 // serveHandler runs a handler until the test ends, and returns its address.
 func serveHandler(t *testing.T, address string, h handlerv1.ChannelHandlerServer) string {
