@@ -95,8 +95,8 @@ func handlerTraces(t *testing.T, c collector, f *fleet) {
 		}
 	}
 	check(t, c.await(t, trace, topic, 13), theSpan, slices.Concat(callHops(join, "edge join"), callHops(push, "edge push"), []hop{
-		{"edge publish", "edge-a", "edge push", "edge-a"},
-		{"router fan-out", owner.ID, "edge publish", "edge-a"},
+		{"router publish", owner.ID, push, owner.ID},
+		{"router fan-out", owner.ID, "router publish", owner.ID},
 		{"edge deliver", "edge-a", "router fan-out", owner.ID},
 	})...)
 }

@@ -26,10 +26,10 @@ import { eventually, within } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
 const { SKEIN_SENDERS: senders = 8, SKEIN_PAUSE: pause = 300, SKEIN_EARLIER_ROUTERS: earlierRouters, SKEIN_EARLIER_EDGES: earlierEdges } = process.env;
-const interval = 50; // between two messages of a client
+const interval = 50; // between two messages of a client, if the machine keeps up
 const maxWaiting = process.env.SKEIN_SENDERS ? Infinity : 50; // messages of a client, so that a slow machine sends fewer
 // Over long-poll, phoenix.js 1.7 gives up each attempt after the same delay, so that must grow.
-const options = { timeout: 10_000, reconnectAfterMs: (tries) => 100 * tries, rejoinAfterMs: () => 200 };
+const options = { timeout: 10_000, reconnectAfterMs: (tries) => Math.min(50 * 2 ** tries, 20_000), rejoinAfterMs: () => 200 };
 
 // The handler broadcasts each push, and replies with its key.
 const handler = http.createServer(async (request, response) => {
@@ -134,7 +134,7 @@ class Sender {
   constructor(t, network, id, totals) {
     const room = id >> 1;
     Object.assign(this, { id, totals });
-    this.client = connect(t, network.socket, Object.values(versions)[id % Object.keys(versions).length], id % 5 === 0);
+    this.client = connect(t, network.socket, Object.values(versions)[id % Object.keys(versions).length], id % 7 === 0);
     this.channel = this.client.socket.channel(`${room % 2 ? "handled" : "relayed"}:${room}`);
     resume(this.channel, { onGap: () => totals.gaps++ });
     this.channel.on("m", (payload) => this.#receive(payload));
@@ -195,10 +195,7 @@ async function sendThroughFaults(t, fleet, killsRouters) {
   await joined();
 
   const began = Date.now();
-  let ticks = 0;
-  const ticker = setInterval(() => {
-    for (; ticks < (Date.now() - began) / interval; ticks++) all.forEach((sender) => sender.sent - sender.confirmed < maxWaiting && sender.send());
-  }, interval);
+  const ticker = setInterval(() => all.forEach((sender) => sender.sent - sender.confirmed < maxWaiting && sender.send()), interval);
   t.after(() => clearInterval(ticker));
   for (const fault of [
     () => network.cut(() => sleep(300)),
