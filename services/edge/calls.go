@@ -80,8 +80,8 @@ func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 		}
 		result.Channels += uint64(max(channels, 0))
 	}
-	if c == nil { // sessions do not reveal the id of their connection
-		for _, s := range e.finishing() {
+	for _, s := range e.finishing() {
+		if c == nil || c.GetId() == s.ConnectionID() {
 			s.Disconnect(what.GetUser(), what.GetTopic(), what.GetReason())
 		}
 	}

@@ -13,8 +13,11 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/session"
 )
 
 // serving starts an edge without routers, and stops it at the end of the test.
@@ -108,5 +111,29 @@ func TestDisconnect(t *testing.T) {
 	}
 	if result := (calls{e}).Call(t.Context(), &meshv1.EdgeCall{}); result != nil {
 		t.Errorf("the response to a call of a newer version is %v", result)
+	}
+}
+
+func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
+	e := servingWith(t, func(cfg *Config, _ *Deps) {
+		cfg.Namespaces = []namespace.Namespace{{Topics: "*", Join: namespace.JoinHandler, Handler: "app:1", Timeout: time.Minute}}
+		cfg.Namespaces[0].SetDefaults()
+	})
+	message := func(event string) phx.Message {
+		return phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"t"`, Event: phx.Text(event), Payload: []byte("{}"), Object: true}
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // the session continues, and its join waits for a router
+	if err := e.sessions[0].Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
+		t.Fatal("the request was handled without a router")
+	}
+	for _, c := range []struct {
+		connection uint64
+		waiting    int
+	}{{8, 1}, {7, 0}} {
+		e.disconnect(&meshv1.Disconnect{Connection: &meshv1.Connection{Edge: "e1", Id: c.connection}})
+		if got := e.finishing()[0].Info().Unanswered; got != c.waiting {
+			t.Errorf("%d pushes wait after the disconnect of connection %d, want %d", got, c.connection, c.waiting)
+		}
 	}
 }

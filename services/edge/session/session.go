@@ -201,6 +201,9 @@ func (s *Session) Has(user, topic string) bool {
 	return own && topic == ""
 }
 
+// ConnectionID returns [Conn.ID], also after the connection has closed.
+func (s *Session) ConnectionID() uint64 { return s.conn.ID() }
+
 // connection identifies the client in the fleet.
 func (s *Session) connection() channel.Connection {
 	return channel.Connection{Edge: s.shared.Edge, Incarnation: s.shared.Incarnation, ID: s.conn.ID()}
