@@ -2,11 +2,13 @@ package session_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cputime"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -63,6 +65,75 @@ func TestKickFindsAUserThatAJoinNamesLater(t *testing.T) {
 			t.Errorf("%q: the channel continues", topic)
 		}
 	}
+}
+
+func TestKickThatAJoinRemembersSparesLaterJoins(t *testing.T) {
+	m, b := handled(t, session.DefaultLimits())
+	a := m.client(1)
+	begin := func(topic string) call {
+		a.text(`["1","1","` + topic + `","phx_join",{}]`)
+		a.pump()
+		m.confirm()
+		c, _ := b.next()
+		return c
+	}
+	before := begin("room:1")
+	a.session.Disconnect("ada", "room:*", "")
+	begin("room:2").join(session.JoinResponse{User: "ada"}, nil)
+	before.join(session.JoinResponse{User: "ada"}, nil)
+	if got := a.session.Info().Topics; len(got) != 1 || got[0] != "room:2" {
+		t.Errorf("the client has %v, want room:2", got)
+	}
+}
+
+func TestWaitingJoinsShareTheKicksOfOtherUsers(t *testing.T) {
+	const joins, kicks, limit = 100, 1000, 20 // bytes for each kick and join
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	m, _ := handled(t, session.DefaultLimits())
+	var clients []*client
+	for id := range uint64(joins) {
+		a := m.client(id + 1)
+		a.text(`["1","1","room:lobby","phx_join",{}]`)
+		a.pump()
+		clients = append(clients, a)
+	}
+	m.confirm()
+	before := heap()
+	for i := range kicks {
+		user := fmt.Sprint("user", i)
+		for _, a := range clients {
+			a.session.Disconnect(user, "", "")
+		}
+	}
+	if got := (heap() - before) / (joins * kicks); got > limit {
+		t.Errorf("a join keeps %d bytes for each kick, want at most %d", got, limit)
+	}
+	runtime.KeepAlive(clients)
+}
+
+func TestRejectedSecondJoinLeavesTheChannelUsable(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := newDialect(t, namespace.Namespace{Push: namespace.PushHandler, Handler: "app"})
+		r.world = r.backend.serve
+		a := r.connect("")
+		r.expect(a, "r", "phx_join", `{}`, "")
+		a.text(`["1","2;key=a","r","e",{}]`)
+		a.text(`["3","3","r","phx_join",{"config":{"postgres_changes":[{"event":"*"}]}}]`)
+		a.pump()
+		first, _ := r.backend.next()
+		first.push(session.PushResponse{}, channel.ErrTimeout)
+		pass(time.Minute)
+		a.text(`["1","4;key=a","r","e",{}]`)
+		a.pump()
+		if again, _ := r.backend.next(); again.ref != "4;key=a" {
+			t.Errorf("the repetition did not reach the handler; the client has %q", a.texts())
+		}
+	})
 }
 
 func TestKickAcceptsAPrefix(t *testing.T) {

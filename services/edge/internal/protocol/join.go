@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -60,8 +61,8 @@ type join struct {
 
 	// What has happened in the meantime.
 	kicked  *Kick
-	kicks   []Kick // for other users than the join has so far
-	revoked error  // why the right of the client has ended
+	kicks   []unique.Handle[Kick] // for other users than the join has so far; all joins of the edge share them
+	revoked error                 // why the right of the client has ended
 	lost    bool
 }
 
@@ -249,9 +250,13 @@ func (j *join) identified(s *step, before string) {
 	if j.subscribed {
 		s.do(Identify{j.c, user})
 	}
-	for _, k := range j.kicks {
-		if k.User == user {
+	for _, kept := range j.kicks {
+		switch k := kept.Value(); {
+		case k.User != user:
+		case k.Topic == "":
 			k.apply(s)
+		default: // the other channels have had the kick, or are newer
+			j.kick(s, k)
 		}
 	}
 }
@@ -262,12 +267,12 @@ func (j *join) kick(s *step, k Kick) {
 	switch {
 	case j.stage == delaying || j.kicked != nil || !k.covers(j.c):
 	case k.matches(s, j.c):
-		j.kicked = &k
+		j.kicked = new(k)
 		s.do(Kicked)
 		s.do(Banned{j.c, j.stage == opening})
 	case j.c.extra == nil || j.stage > calling:
 	case len(j.kicks) < maxKicks:
-		j.kicks = append(j.kicks, k)
+		j.kicks = append(j.kicks, unique.Make(k))
 	default:
 		j.lost = true
 	}

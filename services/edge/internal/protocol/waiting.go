@@ -193,6 +193,9 @@ func (s *step) handle(c *Channel, m phx.Message) (next *Channel, done bool) {
 		if c.relaying() || s.moving && !s.closed { // a client that moves joins here only for its pushes
 			return c, false
 		}
+		if c != nil && c.work != nil {
+			c.work.replaceBy = time.Time{} // the channel continues if the join is invalid
+		}
 		return startJoin(s, c, m), true
 	case (c == nil || c.phase == ended) && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
