@@ -13,7 +13,8 @@
 // limits_frame. The value of a field with the tag secret:"true" is never printed, and
 // neither is the password in a URL of any option. With secret:"file", the value is printed
 // only if it looks like the name of a file. The tag explicit:"FIELD" names a boolean field that
-// becomes true if any source sets the option, even to its default.
+// becomes true if any source sets the option, even to its default. With omit:"empty", [YAML] leaves out an
+// empty value, which another program that reads the file would reject.
 //
 // Fields can be strings, booleans, whole numbers, float64, [time.Duration], [Size] or
 // []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas,

@@ -78,9 +78,12 @@ func YAML(cfg Config) string {
 			b.WriteByte('\n')
 		}
 		fmt.Fprintf(&b, "# %s\n", o.usage)
-		if o.secret {
+		switch {
+		case o.secret:
 			fmt.Fprintf(&b, "# %s: (secret)\n", o.key)
-		} else {
+		case o.tag.Get("omit") == "empty" && o.String() == "":
+			fmt.Fprintf(&b, "# %s:\n", o.key)
+		default:
 			b.WriteString(encode(mapping([]*option{o})))
 		}
 	}
