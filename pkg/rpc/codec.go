@@ -3,6 +3,8 @@ package rpc
 import (
 	"context"
 	"errors"
+	"runtime"
+	"runtime/metrics"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -57,8 +59,20 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if data.Len() > largeMessage && !isBatch(message) {
 		c.large.Lock()
 		defer c.large.Unlock()
+		makeRoom(data.Len())
+		data = mem.BufferSlice{mem.SliceBuffer(data.Materialize())} // a pool would keep one copy for each CPU
 	}
 	return c.CodecV2.Unmarshal(data, v)
+}
+
+// makeRoom frees the copies of earlier messages, if that takes about as long as decoding size bytes.
+// The collector counts the messages that wait as live data, so it would allow as much garbage again.
+func makeRoom(size int) {
+	work := []metrics.Sample{{Name: "/gc/scan/total:bytes"}}
+	metrics.Read(work)
+	if work[0].Value.Uint64() <= 2*uint64(size) { //nolint:gosec // a length
+		runtime.GC()
+	}
 }
 
 // serverCodec lets a server respond to a rejected request with INVALID_ARGUMENT. gRPC reports

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"bytes"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -81,4 +83,21 @@ func TestRequestCost(t *testing.T) {
 	const size = 2 * limits.Elements
 	hostile, normal := read(t, emptyElement, size), read(t, sentence, size)
 	cputime.AtMost(t, 25, func() { _ = hostile() }, func() { _ = normal() })
+}
+
+func TestCopiesOfLargeMessagesDoNotAccumulate(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // as if many messages were waiting
+	data := mem.BufferSlice{mem.SliceBuffer(protowire.AppendBytes([]byte{3<<3 | byte(protowire.BytesType)}, make([]byte, limits.Payload)))}
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	for range 8 {
+		if err := newCodec().Unmarshal(data, new(structpb.Value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if after.HeapAlloc > before.HeapAlloc+3*limits.Payload {
+		t.Errorf("the heap grew from %d to %d bytes", before.HeapAlloc, after.HeapAlloc)
+	}
 }

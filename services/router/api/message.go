@@ -1,11 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"strings"
 	"time"
+	"unsafe"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
@@ -64,9 +64,10 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 			bad = append(bad, badField("topic", "must be at most %d bytes with a binary payload, got %d", channel.MaxBinaryTopicLen, n)...)
 		}
 	case *payloadv1.Payload_Json:
-		b.Payload = []byte(payload.Json)
-		if !isObject(b.GetPayload()) {
+		if !isObject(payload.Json) {
 			bad = append(bad, badField("payload.json", "must be the text of a JSON object")...)
+		} else if len(bad) == 0 {
+			b.Payload = []byte(payload.Json)
 		}
 	default:
 		b.Payload = []byte(emptyObject)
@@ -91,8 +92,9 @@ func because(name string, err error) problems {
 }
 
 // isObject reports whether text is one JSON object that clients can receive unchanged.
-func isObject(text []byte) bool {
-	return bytes.HasPrefix(bytes.TrimLeft(text, " \t\n\r"), []byte("{")) && phx.WellFormed(text)
+func isObject(text string) bool {
+	data := unsafe.Slice(unsafe.StringData(text), len(text)) //nolint:gosec // it is only read, and a copy can take 15 MB
+	return strings.HasPrefix(strings.TrimLeft(text, " \t\n\r"), "{") && phx.WellFormed(data)
 }
 
 // Reasons of google.rpc.ErrorInfo in the error of a publish.

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/skein-mesh/skein/internal/limits"
@@ -17,6 +19,22 @@ func TestAcceptedPayloadsFitIntoLaterStreams(t *testing.T) {
 		payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: data[:size]}}
 		if _, bad := validate(&routerv1.PublishRequest{Topic: "t", Event: "e", Payload: payload}); len(bad) != want {
 			t.Errorf("%d bytes: %v", size, bad)
+		}
+	}
+}
+
+func TestInvalidPublishesAreNotCopied(t *testing.T) {
+	text := `{"a":"` + strings.Repeat("a", limits.Payload-8) + `"}`
+	for name, m := range map[string]*routerv1.PublishRequest{
+		"no topic":    {Event: "e", Payload: jsonPayload(text)},
+		"cut payload": {Topic: "t", Event: "e", Payload: jsonPayload(text[:len(text)-1])},
+	} {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, bad := validate(m)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; len(bad) != 1 || used > limits.Payload/2 {
+			t.Errorf("%s: %d bytes allocated for the problems %v", name, used, bad)
 		}
 	}
 }
