@@ -28,7 +28,6 @@ globalThis.XMLHttpRequest ??= XMLHttpRequest;
 const { SKEIN_SENDERS: senders = 8, SKEIN_PAUSE: pause = 300, SKEIN_EARLIER_ROUTERS: earlierRouters, SKEIN_EARLIER_EDGES: earlierEdges } = process.env;
 const interval = 50; // between two messages of a client, if the machine keeps up
 const maxWaiting = process.env.SKEIN_SENDERS ? Infinity : 50; // messages of a client, so that a slow machine sends fewer
-// Over long-poll, phoenix.js 1.7 gives up each attempt after the same delay, so that must grow.
 const options = { timeout: 10_000, reconnectAfterMs: (tries) => Math.min(50 * 2 ** tries, 20_000), rejoinAfterMs: () => 200 };
 
 // The handler broadcasts each push, and replies with its key.
@@ -134,7 +133,8 @@ class Sender {
   constructor(t, network, id, totals) {
     const room = id >> 1;
     Object.assign(this, { id, totals });
-    this.client = connect(t, network.socket, Object.values(versions)[id % Object.keys(versions).length], id % 7 === 0);
+    // Only a recent version polls here: 1.7 never connects while a request takes longer than its delay.
+    this.client = connect(t, network.socket, Object.values(versions)[id % Object.keys(versions).length], id % 8 === 3);
     this.channel = this.client.socket.channel(`${room % 2 ? "handled" : "relayed"}:${room}`);
     resume(this.channel, { onGap: () => totals.gaps++ });
     this.channel.on("m", (payload) => this.#receive(payload));
