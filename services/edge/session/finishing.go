@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // FinishTime is the time for which the waiting messages of a closed socket are still handled. The
@@ -103,9 +105,9 @@ func (r *request) end(err error) {
 	}
 }
 
-// Close implements [Conn].
-func (r *request) Close(wsframe.Code, string) bool {
-	r.end(channel.ErrUnavailable)
+// Close implements [Conn]. Only a disconnect closes a request.
+func (r *request) Close(_ wsframe.Code, reason string) bool {
+	r.end(rights.Error(cmp.Or(reason, "disconnected")))
 	return true
 }
 

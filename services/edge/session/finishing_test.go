@@ -140,3 +140,17 @@ func TestRequestReturnsTheFirstFailure(t *testing.T) {
 		})
 	}
 }
+
+func TestDisconnectEndsARequest(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m, b := handled(t, session.DefaultLimits())
+		join := phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"room:lobby"`, Event: phx.Text(channel.EventJoin), Payload: []byte("{}"), Object: true}
+		push := join
+		push.Event = `"echo"`
+		time.AfterFunc(time.Second, func() { m.shared.Finishing()[0].Disconnect("ada", "", "banned") })
+		err := m.shared.Request(t.Context(), 1, session.Client{User: "ada"}, join, push)
+		if pushes := b.refs(); fmt.Sprint(err) != "banned" || len(pushes) > 0 {
+			t.Errorf("got %v after the pushes %v", err, pushes)
+		}
+	})
+}
