@@ -3,6 +3,7 @@ package exchange_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -23,6 +24,34 @@ func TestBootstrapStreamReplacesOnlyAnAbandonedStream(t *testing.T) {
 		}
 		if _, _, err := b.Attach(&meshv1.Hello{Id: "a", Incarnation: 1, Bootstrap: true}, &tap{}); !errors.Is(err, c.want) {
 			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}
+
+func TestEdgeThatForgotThisRouterAttachesAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost bool
+		wait time.Duration
+		want error
+	}{
+		"its regular stream may follow": {true, exchange.BootstrapTime / 2, exchange.ErrAttached},
+		"no regular stream follows":     {true, exchange.BootstrapTime, nil},
+		"its regular stream is open":    {false, exchange.BootstrapTime, exchange.ErrAttached},
+	} {
+		b := newBench(t)
+		e, _ := b.attach("a")
+		b.announce(e, "room:1")
+		if c.lost {
+			b.StreamLost(e)
+		}
+		b.after(10 * time.Second) // the length of the outage does not count
+		bootstrap := &meshv1.Hello{Id: "a", Incarnation: 1, Bootstrap: true}
+		if _, _, err := b.Attach(bootstrap, &tap{}); !errors.Is(err, exchange.ErrAttached) {
+			t.Errorf("%s, first attempt: got %v", name, err)
+		}
+		b.after(c.wait)
+		if _, _, err := b.Attach(bootstrap, &tap{}); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 		switch has, is := old.Hello.GetIncarnation(), hello.GetIncarnation(); {
 		case has > is && old.Lost.IsZero(): // otherwise that process may have ended, and the clock was set back
 			return nil, nil, ErrEarlierIncarnation
-		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.Abandoned():
+		case has == is && hello.GetBootstrap() && !old.Hello.GetBootstrap() && !old.YieldsToBootstrap(x.opts.Now()):
 			return nil, nil, ErrAttached
 		case has == is:
 			continued = replaced

@@ -27,6 +27,7 @@ const (
 	BufferTimeout      = route.BufferTimeout      // maximum time for which any publish is buffered
 	KeepTime           = fanout.KeepTime          // an edge still counts as attached for this time after its stream broke
 	AwayTime           = fanout.AwayTime          // an edge can continue its broken stream within this time
+	BootstrapTime      = fanout.BootstrapTime     // a broken stream is given up if its edge opens only bootstrap streams for this time
 	HandOverTime       = fanout.HandOverTime      // interest from a leaving router is valid for this time, until the edge registers it itself
 	HistoryWait        = topiclog.WaitTime        // a new owner begins new histories when none has arrived for this time
 	HistoryKeep        = topiclog.KeepTime        // a previous owner deletes its histories when none was accepted for this time

@@ -24,6 +24,9 @@ const (
 	AwayTime = 50 * time.Second // its next stream can continue the broken one
 )
 
+// BootstrapTime is several times the pause between two attempts of an edge to open a stream.
+const BootstrapTime = 2 * time.Second
+
 // Stream is the stream to one edge. Its methods only queue.
 type Stream interface {
 	Deliver(b *meshv1.Broadcast) bool
@@ -43,6 +46,7 @@ type Edge struct {
 	interests *announcement      // nil before the first one and after the edge is detached
 	handed    map[string]*handed // by leaving router
 	fenced    uint64             // the last fence that it does not owe
+	asked     time.Time          // of the first bootstrap stream after this one broke
 
 	mu     sync.Mutex                  // guards missed, because all groups share the edge
 	missed map[string]channel.Position // latest positions that found no room in the queue, by topic
@@ -168,9 +172,21 @@ func (es *Edges) Attach(hello *meshv1.Hello, stream Stream) *Edge {
 // StreamLost records that the stream of e broke.
 func (e *Edge) StreamLost(now time.Time) { e.Lost = now }
 
-// Abandoned reports whether the stream of e ended before it registered topics, as it does if an
-// edge of the first release expected another router at this address.
-func (e *Edge) Abandoned() bool { return !e.Lost.IsZero() && e.interests == nil }
+// YieldsToBootstrap records a bootstrap stream of the edge, and reports whether it may replace the
+// regular stream e. That is the case if e broke, and no regular stream is going to continue it:
+//   - e ended before it registered topics, as it does if an edge of the first release expected
+//     another router at this address.
+//   - The edge has opened only bootstrap streams for [BootstrapTime], because its last view lacks
+//     this router.
+func (e *Edge) YieldsToBootstrap(now time.Time) bool {
+	if e.Lost.IsZero() {
+		return false
+	}
+	if e.asked.IsZero() {
+		e.asked = now
+	}
+	return e.interests == nil || now.Sub(e.asked) >= BootstrapTime
+}
 
 // Detach removes e, unless it was removed or replaced before.
 func (es *Edges) Detach(e *Edge) {
