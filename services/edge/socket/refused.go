@@ -61,7 +61,7 @@ var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknogl
 	refusedTLS:           {"tls_handshake", ofConnection, "the TLS handshake failed; the client may be too old, or offer only HTTP/2"},
 	refusedPlaintext:     {"plaintext", ofConnection, "this port requires TLS; use wss:// or https://, also from a proxy"},
 	refusedUnexpectedTLS: {"unexpected_tls", ofConnection, "this port has no TLS; use ws:// or http://, or set public-tls-cert"},
-	refusedProtocol:      {"not_http", ofConnection, "the client sent no valid HTTP/1.1 request; a proxy must not use HTTP/2 toward edges"},
+	refusedProtocol:      {"not_http", ofConnection, "the client sent no complete and valid HTTP/1.1 request; it was interrupted, or a proxy uses HTTP/2 toward edges"},
 	refusedTimeout:       {"handshake_timeout", ofConnection, "the request was incomplete after handshake-timeout; check the network of the client, and the load of the edge"},
 }
 

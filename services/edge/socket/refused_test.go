@@ -99,6 +99,7 @@ func TestClientThatCannotConnectLeavesATrace(t *testing.T) {
 		"unknown load balancer":      {socket.Options{Balancers: elsewhere}, sends(proxyV1), "peer", "proxy-protocol-from", ""},
 		"HTTP/2":                     {visit: sends("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), reason: "not_http", cause: "HTTP/2"},
 		"invalid header":             {visit: with("Host: skein", "Host skein"), reason: "not_http", cause: "HTTP/1.1"},
+		"cut upload":                 {visit: sends("POST /socket/longpoll HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n[]"), reason: "not_http", cause: "interrupted"},
 		"stalled request":            {socket.Options{Limits: hasty}, stalls(request[:50]), "handshake_timeout", "handshake-timeout", ""},
 		"proxy without upgrade":      {visit: with("Upgrade: websocket\r\n", ""), reason: "malformed", cause: "pass the headers Upgrade"},
 		"invalid query":              {visit: with("hunter2", "hunter2%zz"), reason: "malformed"},
