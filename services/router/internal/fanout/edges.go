@@ -46,7 +46,7 @@ type Edge struct {
 	interests *announcement      // nil before the first one and after the edge is detached
 	handed    map[string]*handed // by leaving router
 	fenced    uint64             // the last fence that it does not owe
-	asked     time.Time          // of the first bootstrap stream after this one broke
+	requested time.Time          // of the first bootstrap stream after this one broke
 
 	mu     sync.Mutex                  // guards missed, because all groups share the edge
 	missed map[string]channel.Position // latest positions that found no room in the queue, by topic
@@ -182,10 +182,10 @@ func (e *Edge) YieldsToBootstrap(now time.Time) bool {
 	if e.Lost.IsZero() {
 		return false
 	}
-	if e.asked.IsZero() {
-		e.asked = now
+	if e.requested.IsZero() {
+		e.requested = now
 	}
-	return e.interests == nil || now.Sub(e.asked) >= BootstrapTime
+	return e.interests == nil || now.Sub(e.requested) >= BootstrapTime
 }
 
 // Detach removes e, unless it was removed or replaced before.
