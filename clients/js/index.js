@@ -134,6 +134,7 @@ const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
 const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
 const maxInFlightSize = 64 * 2 ** 10;
 const maxKey = 128; // bytes
+const maxDepth = 512; // levels of a JSON payload
 const temporary = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
 
 /** @type {WeakMap<import("./phoenix.js").Channel, Outbox>} */
@@ -170,9 +171,11 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
     if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
     if (signal?.aborted) throw signal.reason;
     if (ended(channel)) throw new SendError(event, "channel closed");
+    const copy = snapshot(payload ?? {});
+    for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
     const outbox = outboxes.get(channel) ?? new Outbox(channel);
     outboxes.set(channel, outbox);
-    outbox.add({ event, key, ...snapshot(payload ?? {}), signal, resolve, reject, refs: [], tooLarge: 0 });
+    outbox.add({ event, key, ...copy, signal, resolve, reject, refs: [], tooLarge: 0 });
   });
 }
 
@@ -195,6 +198,25 @@ function snapshot(payload) {
   if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
   const text = JSON.stringify(payload);
   return { payload: JSON.parse(text), size: text.length };
+}
+
+/**
+ * checkJSON throws if an edge would close the connection instead of replying. Each repetition of
+ * such a message would do that again, and no channel of the socket could continue.
+ * @param {unknown} value
+ * @param {string} name of the value in the error
+ * @param {number} level
+ * @returns {void}
+ */
+function checkJSON(value, name, level = 1) {
+  // With the flag u, a whole pair is one character, and does not match.
+  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  if (typeof value !== "object" || value === null) return;
+  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
+  for (const [field, item] of Object.entries(value)) {
+    checkJSON(field, name);
+    checkJSON(item, name, level + 1);
+  }
 }
 
 /**

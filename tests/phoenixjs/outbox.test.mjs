@@ -156,6 +156,19 @@ for (const [version, phoenix] of Object.entries(versions)) {
       assert.equal(edge.pushes.length, 32);
     });
 
+    test("JSON for which the edge would close the connection is rejected, and never sent", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      const nested = (levels) => (levels === 1 ? {} : { inner: nested(levels - 1) });
+      const [first, second] = "😀".split("");
+      for (const payload of [{ text: `cut ${first}` }, { list: [second + first] }, { [second]: 1 }, nested(513)]) edge.send("p", {}, payload);
+      edge.send([first], { key: "event" });
+      edge.send("k", { key: second });
+      edge.send("a", {}, { text: "😀 \\ud83d", brackets: "[".repeat(600), nothing: null });
+      edge.send("b", {}, nested(512));
+      edge.expect("key=a", "next;key=b");
+      await edge.settled(...Array(4).fill("p TypeError"), `${first} TypeError`, "k TypeError");
+    });
+
     test("a message that the edge cannot read does not block the next one", async (t) => {
       const edge = new Edge(t, phoenix);
       edge.send("a", {}, { text: "x".repeat(2 << 20) });
