@@ -110,7 +110,8 @@ func (s *Serf) missSeeds() {
 	}
 	s.mu.Unlock()
 	if warn {
-		s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", s.seeds.Addresses())
+		s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", s.seeds.Addresses(), "cluster", s.config.Cluster,
+			"hint", "a running seed rejects members with another cluster or gossip key, and logs which")
 	}
 }
 

@@ -138,10 +138,10 @@ func TestConvertResponses(t *testing.T) {
 		},
 		Presence: &session.Presence{Key: "ann", Meta: []byte(`{"m":1}`)},
 	}
-	if got := pushResponse(resp); !reflect.DeepEqual(got, want) {
+	if got := pushResponse(resp); !reflect.DeepEqual(got, want) { //nolint:govet // its error is nil
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
-	if got := pushResponse(&handlerv1.PushResponse{Presence: &handlerv1.PushResponse_Untrack{Untrack: &handlerv1.Untrack{}}}); !reflect.DeepEqual(got, session.PushResponse{Untrack: true}) {
+	if got := pushResponse(&handlerv1.PushResponse{Presence: &handlerv1.PushResponse_Untrack{Untrack: &handlerv1.Untrack{}}}); !reflect.DeepEqual(got, session.PushResponse{Untrack: true}) { //nolint:govet // its error is nil
 		t.Errorf("got %+v", got)
 	}
 	refused := joinResponse(&handlerv1.JoinResponse{Rejection: &handlerv1.Rejection{}})

@@ -34,7 +34,7 @@ type handlerOrigin func(owner string, err error)
 
 // Done implements [exchange.Origin].
 func (done handlerOrigin) Done(_ uint64, o exchange.Outcome) {
-	switch o.Error { //nolint:exhaustive // a later version may have new errors
+	switch o.Error {
 	case meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
 		done(o.Owner, nil)
 	case meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
