@@ -167,6 +167,8 @@ var heavy = []struct {
 	{"github.com/klauspost/compress/", []string{"pkg/wsframe/"}},
 	{"github.com/pires/go-proxyproto/", []string{"services/edge/socket/"}},
 	{"github.com/redis/", []string{"pkg/redis/", "pkg/bridge/", "services/router/history/redisstore/", "tests/redistest/"}},
+	{"github.com/jackc/", []string{"cmd/skein/internal/outbox/"}},
+	{module + "/cmd/skein/internal/outbox/", []string{"cmd/skein/cli/"}}, // services link no database driver
 	{"github.com/grpc-ecosystem/", []string{"services/router/httpapi/", "proto/gen/gateway/"}},
 	{"gonum.org/", []string{"docs/images/draw/"}},
 	{"k8s.io/", []string{"pkg/kube/", "services/presence/kubernetes/costs/"}},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -79,7 +80,7 @@ tcp_max_syn_backlog unknown_ca unknown_key webhook-id worker-shutdown-timeout wr
 
 // A name of several words must occur in the help, the reference or the public protos.
 func TestDocumentedOptionsExist(t *testing.T) {
-	sources := []string{notOptions, configDocs(), allFlags(newRoot(&app{common: defaults()}))}
+	sources := []string{notOptions, outbox.Schema, configDocs(), allFlags(newRoot(&app{common: defaults()}))}
 	for _, service := range []string{"handler", "router", "presence"} {
 		text, err := os.ReadFile("../../../proto/skein/" + service + "/v1/" + service + ".proto")
 		if err != nil {

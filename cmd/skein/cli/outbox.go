@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/healthcheck"
+	"github.com/skein-mesh/skein/pkg/rpc"
+)
+
+func (a *app) outboxCommand() *cobra.Command {
+	cfg := outbox.Default()
+	flags := conf.Flags(&cfg)
+	resolve := func(*cobra.Command, []string) error {
+		return conf.Resolve(&cfg, flags, conf.Source{Name: "skein outbox", Getenv: a.withoutFile})
+	}
+	cmd := &cobra.Command{
+		Use:   "outbox",
+		Short: "Publish the rows that transactions insert into a PostgreSQL table",
+		Long: "Publishes the rows of the table skein_outbox and deletes them, until it is stopped. Rows of one topic keep their\n" +
+			"order. In a topic with a history, each row arrives once. Several processes can read the same table.",
+		Example: "  skein outbox schema | psql postgres://localhost/app\n" +
+			"  skein outbox --database postgres://localhost/app --router 127.0.0.1:5000",
+		Args:    unknownCommand,
+		PreRunE: resolve,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.outbox(cmd.Context(), cfg) },
+	}
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Name != "config" { // belongs to the services
+			cmd.Flags().AddFlag(f)
+		}
+	})
+	check := &cobra.Command{
+		Use:     healthcheck.Command,
+		Short:   "Check whether the process with this admin port is ready, for containers",
+		Args:    exactly(),
+		PreRunE: resolve,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return healthcheck.Check(cmd.Context(), cfg.Admin) },
+	}
+	check.Flags().AddFlag(flags.Lookup("admin"))
+	cmd.AddCommand(&cobra.Command{
+		Use:   "schema",
+		Short: "Print the SQL that creates the table",
+		Args:  exactly(),
+		RunE: func(*cobra.Command, []string) error {
+			_, err := fmt.Fprint(a.Stdout, outbox.Schema)
+			return err
+		},
+	}, check)
+	return cmd
+}
+
+func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
+	// a.Args shares its array with os.Args, which the admin port shows at /debug/pprof/cmdline.
+	for i, arg := range a.Args {
+		a.Args[i] = conf.Redact(arg)
+		if key := a.common.APIKey; key != "" {
+			a.Args[i] = strings.ReplaceAll(a.Args[i], key, "***")
+		}
+	}
+	secure, err := a.secure.options(a.common)
+	if err != nil {
+		return err
+	}
+	a.serve()
+	deps := outbox.Deps{Timeout: a.common.Timeout, Stderr: a.Stderr}
+	defer func() {
+		for _, conn := range deps.Routers {
+			_ = conn.Close() // the calls are complete
+		}
+	}()
+	for _, address := range a.common.Router {
+		conn, err := rpc.Dial(address, slices.Concat(secure, a.Dial)...)
+		if err != nil {
+			return err
+		}
+		deps.Routers = append(deps.Routers, conn)
+	}
+	return outbox.Run(ctx, cfg, deps)
+}

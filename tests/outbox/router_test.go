@@ -1,0 +1,118 @@
+//go:build e2e
+
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/pkg/rpc"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+const namespaces = `[{topics: "room:*", history: {size: 1000}, skip_history: [typing]}, {topics: "short:*", history: {size: 2}}, {topics: "*"}]`
+
+type router struct {
+	*program
+	routerv1.RouterServiceClient
+	grpc, gossip string
+}
+
+func newRouter(tb testing.TB, args ...string) *router {
+	r := &router{grpc: address(), gossip: address()}
+	r.program = serve(tb, "skein-router", append([]string{"--id", fmt.Sprint("router-", ports.Add(1)), "--grpc", r.grpc, "--gossip", r.gossip, "--namespaces", namespaces}, args...)...).ready()
+	conn, err := rpc.Dial(r.grpc)
+	must(tb, err)
+	tb.Cleanup(func() { conn.Close() })
+	r.RouterServiceClient = routerv1.NewRouterServiceClient(conn)
+	return r
+}
+
+// stream subscribes to a pattern, and returns after the confirmation.
+func (r *router) stream(pattern string) routerv1.RouterService_SubscribeClient {
+	stream, err := r.Subscribe(r.tb.Context(), &routerv1.SubscribeRequest{Topics: []*routerv1.TopicSubscription{{Pattern: pattern}}})
+	must(r.tb, err)
+	_, err = stream.Recv()
+	must(r.tb, err)
+	return stream
+}
+
+// subscriber collects the payloads of all topics.
+type subscriber struct {
+	router   *router
+	mu       sync.Mutex
+	payloads map[string][]string
+}
+
+func (r *router) subscribe() *subscriber {
+	s, stream := &subscriber{router: r, payloads: map[string][]string{}}, r.stream("*")
+	go func() {
+		for resp, err := stream.Recv(); err == nil; resp, err = stream.Recv() {
+			s.mu.Lock()
+			if m := resp.GetMessage(); m != nil {
+				s.payloads[m.GetTopic()] = append(s.payloads[m.GetTopic()], m.GetPayload().GetJson()+string(m.GetPayload().GetBinary()))
+			}
+			s.mu.Unlock()
+		}
+	}()
+	return s
+}
+
+// expect checks all payloads of a topic since the last call. A message of its own marks the end.
+func (s *subscriber) expect(topic string, want ...string) {
+	tb := s.router.tb
+	tb.Helper()
+	_, err := s.router.Publish(tb.Context(), &routerv1.PublishRequest{Topic: topic, Event: "end"})
+	must(tb, err)
+	var got []string
+	eventually(tb, "the last message of "+topic+" arrives", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		end := slices.Index(s.payloads[topic], "{}")
+		if end >= 0 {
+			got, s.payloads[topic] = s.payloads[topic][:end], s.payloads[topic][end+1:]
+		}
+		return end >= 0
+	})
+	if !slices.Equal(got, want) {
+		tb.Errorf("%s: got %d messages, want %d:\n%.2000s", topic, len(got), len(want), fmt.Sprint(got))
+	}
+}
+
+func numbered(from, to int) (payloads []string) {
+	for n := from; n <= to; n++ {
+		payloads = append(payloads, fmt.Sprintf(`{"n":%d}`, n))
+	}
+	return payloads
+}
+
+type (
+	request  = routerv1.PublishBatchRequest
+	response = routerv1.PublishBatchResponse
+)
+
+// proxy handles the calls of a reader in place of a router.
+type proxy struct {
+	routerv1.UnimplementedRouterServiceServer
+	handle func(context.Context, *request) (*response, error)
+}
+
+func (p proxy) PublishBatch(ctx context.Context, req *request) (*response, error) {
+	return p.handle(ctx, req)
+}
+
+func newProxy(t *testing.T, handle func(context.Context, *request) (*response, error)) string {
+	listener, err := net.Listen("tcp", address())
+	must(t, err)
+	server := grpc.NewServer()
+	routerv1.RegisterRouterServiceServer(server, proxy{handle: handle})
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	return listener.Addr().String()
+}
