@@ -213,6 +213,26 @@ services:
     networks: [mesh]
     mem_limit: 256m
 
+  # Publishes the rows of a table in your PostgreSQL database. See docs/outbox.md.
+  outbox:
+    <<: *program
+    image: skein:${SKEIN_TAG:-local}
+    profiles: [outbox]
+    command: [outbox]
+    healthcheck:
+      test: [CMD, /skein, outbox, healthcheck]
+    environment:
+      <<: *operator
+      SKEIN_DATABASE: ${SKEIN_DATABASE:-}
+      SKEIN_NOTIFY_DATABASE: ${SKEIN_NOTIFY_DATABASE:-}
+      SKEIN_ADMIN: ":7001"
+    volumes: ["certs:/certs:ro"]
+    networks: [mesh, database]
+    depends_on:
+      router: {condition: service_healthy}
+    stop_grace_period: 30s
+    mem_limit: 512m
+
   collector:
     <<: *program
     image: otel/opentelemetry-collector:0.139.0
@@ -260,6 +280,7 @@ services:
 networks:
   front: {}
   page: {}
+  database: {}
   mesh:
     internal: true
 

@@ -20,7 +20,7 @@ const folder = root + "/deploy/compose"
 func TestComposeFileIsValid(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "docker-compose", "--file", folder+"/compose.yaml",
-		"--profile", "observability", "--profile", "tools", "config", "--services")
+		"--profile", "observability", "--profile", "tools", "--profile", "outbox", "config", "--services")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -30,7 +30,7 @@ func TestComposeFileIsValid(t *testing.T) {
 	}
 	got := strings.Fields(string(out))
 	slices.Sort(got)
-	want := []string{"balancer", "chat", "collector", "dashboard", "edge", "grafana", "jaeger", "keys", "presence", "prometheus", "router", "skein"}
+	want := []string{"balancer", "chat", "collector", "dashboard", "edge", "grafana", "jaeger", "keys", "outbox", "presence", "prometheus", "router", "skein"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -63,6 +63,21 @@ presence:
     limits: {memory: 512Mi}
   pod: {}
 
+# Publishes the rows of a PostgreSQL table (docs/outbox.md), with the image PREFIXskein:TAG. It reads
+# the URL from the key "database" of the Secret skein-outbox. With tls: secrets, it needs skein-outbox-tls.
+outbox:
+  enabled: false
+  replicas: 2
+  settings: {}          # options of skein outbox, such as {poll: 100ms}
+  env: []
+  secrets: []
+  volumes: []
+  volumeMounts: []
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  pod: {}
+
 # Changes the number of edges by their connections and their CPU usage. The higher result applies.
 autoscaling:
   enabled: false

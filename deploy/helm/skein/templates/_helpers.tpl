@@ -29,7 +29,7 @@ volumes:
 {{- $root := first . }}{{ $name := last . -}}
 terminationGracePeriodSeconds: {{ eq $name "edge" | ternary (include "skein.stop" $root | int) 60 }}
 serviceAccountName: skein-{{ $name }}
-automountServiceAccountToken: {{ or (eq $name "presence") (eq $root.Values.discovery "kubernetes") }}
+automountServiceAccountToken: {{ or (eq $name "presence") (and (ne $name "outbox") (eq $root.Values.discovery "kubernetes")) }}
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true

@@ -41,6 +41,10 @@ spec:
     - from:   # namespaces that scrape metrics
         - {namespaceSelector: {matchLabels: {skein-mesh.io/monitoring: "true"}}}
       ports: [{port: admin}]
+{{- if and (eq . "router") $.Values.outbox.enabled }}
+    - from: [{podSelector: {matchLabels: {app.kubernetes.io/name: skein-outbox}}}]
+      ports: [{port: grpc}]
+{{- end }}
 {{- if eq . "presence" }}
     - from:   # Envoy, for the edges and their weights
         - namespaceSelector: {matchLabels: {skein-mesh.io/balancers: "true"}}

@@ -2,7 +2,7 @@
 # Each certificate is for a server and a client. Services of the fleet verify the name
 # skein.internal (SKEIN_TLS_SERVER_NAME). Backends use the name of the Service. The command
 # skein uses skein-operator.
-{{- range $name := list "router" "presence" "edge" "operator" }}
+{{- range $name := list "router" "presence" "edge" "operator" (ternary "outbox" "" .Values.outbox.enabled) | compact }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate

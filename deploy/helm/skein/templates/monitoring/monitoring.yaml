@@ -12,7 +12,7 @@ metadata:
 spec:
   selector:
     matchExpressions:
-      - {key: app.kubernetes.io/name, operator: In, values: [skein-edge, skein-router, skein-presence]}
+      - {key: app.kubernetes.io/name, operator: In, values: [skein-edge, skein-router, skein-presence{{ if .Values.outbox.enabled }}, skein-outbox{{ end }}]}
   jobLabel: app.kubernetes.io/name
   podMetricsEndpoints:
     - port: admin
