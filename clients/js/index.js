@@ -134,6 +134,7 @@ const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
 const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
 const maxInFlightSize = 64 * 2 ** 10;
 const maxKey = 128; // bytes
+const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
 const maxDepth = 512; // levels of a JSON payload
 const temporary = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
 
@@ -173,6 +174,7 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
     if (ended(channel)) throw new SendError(event, "channel closed");
     const copy = snapshot(payload ?? {});
     for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
+    if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
     const outbox = outboxes.get(channel) ?? new Outbox(channel);
     outboxes.set(channel, outbox);
     outbox.add({ event, key, ...copy, signal, resolve, reject, refs: [], tooLarge: 0 });
@@ -323,9 +325,9 @@ class Outbox {
   /** @type {(message: Outgoing) => void} */
   transmit(message) {
     const { channel, round } = this;
-    const { socket, topic } = channel;
-    const { event, payload } = message;
-    const key = payload instanceof ArrayBuffer ? binaryText(socket, message.key) : message.key;
+    const { socket } = channel;
+    const { payload } = message;
+    const [topic, event, key] = [channel.topic, message.event, message.key].map((text) => (payload instanceof ArrayBuffer ? binaryText(socket, text) : text));
     const number = socket.makeRef();
     const ref = `${number}${round.size > 0 ? ";next" : ""};key=${key}`;
     if (round.size === 0) this.restartAfter(channel.timeout, false);

@@ -182,6 +182,16 @@ for (const [version, phoenix] of Object.entries(versions)) {
       await edge.settled("b queue full", "a message too large");
     });
 
+    test("a binary frame has its topic and event in UTF-8, and their lengths fit", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.channel.topic = "café";
+      send(edge.channel, "größe", Buffer.from("x"), { key: "k" });
+      assert.match(Buffer.from(edge.pushes[0].frame).toString(), /key=kcafégrößex$/);
+      const long = send(edge.channel, "é".repeat(128), Buffer.from("x"));
+      assert.equal(edge.pushes.length, 1);
+      await assert.rejects(long, TypeError);
+    });
+
     test("a binary frame has the bytes of a view, and its key in UTF-8", async (t) => {
       const edge = await new Edge(t, phoenix).join();
       edge.send("a", { key: "€" }, Buffer.from("-xyz-").subarray(1, 4));
