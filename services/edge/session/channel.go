@@ -37,7 +37,7 @@ var (
 	_ hub.Follower = (*Channel)(nil)
 )
 
-func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //nolint:errcheck // subscribe sets it
+func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //nolint:errcheck,forcetypeassert // subscribe sets it
 
 func (s *Session) subscribe(e protocol.Subscribe) {
 	c := &Channel{

@@ -43,7 +43,7 @@ func (s *Session) lockedSteps(steps func()) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock() // also after a panic, which the transport turns into a call of Closed
 	if s.turn == nil {
-		s.turn = turns.Get().(*turn) //nolint:errcheck // the pool has only this type
+		s.turn = turns.Get().(*turn) //nolint:errcheck,forcetypeassert // the pool has only this type
 	}
 	steps()
 	free := !s.turn.taken
@@ -56,7 +56,7 @@ func (s *Session) lockedSteps(steps func()) bool {
 func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
 	if t.effects == nil {
-		t.effects = effectSet.Get().(*effects) //nolint:errcheck // the pool has only this type
+		t.effects = effectSet.Get().(*effects) //nolint:errcheck,forcetypeassert // the pool has only this type
 	}
 	fx, now := &t.effects.Effects, time.Now()
 	before := len(fx.Queue)
