@@ -74,7 +74,7 @@ func (w *world) events(ids ...string) error {
 func TestPushWaitsForAGRPCBackendThatRestarts(t *testing.T) {
 	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 		f := &fake{}
-		time.AfterFunc(time.Second, func() { w.serve("chat:1", f) })
+		time.AfterFunc(500*time.Millisecond, func() { w.serve("chat:1", f) })
 		w.expect(w.call(t.Context(), "push", "room:1"), codes.OK)
 		w.kill("chat:1")
 		time.Sleep(time.Millisecond) // virtual time
@@ -222,7 +222,9 @@ func TestFixedHeadersAndFinalSlash(t *testing.T) {
 	if shown := fmt.Sprint(resp, err, w.events("a"), w.Findings(), w.log.String()); strings.Contains(shown, "hunter") || !strings.Contains(shown, "/events/ returned status 500 with *** and ***") {
 		t.Errorf("got %s", shown)
 	}
-	w = proxyFor(t, serveWeb(t, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, r.URL.Path+"/", http.StatusPermanentRedirect) }), Config{}, Deps{})
+	w = proxyFor(t, serveWeb(t, func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, r.URL.Path+"/", http.StatusPermanentRedirect)
+	}), Config{}, Deps{})
 	if err := w.call(t.Context(), "join", "room:1"); !strings.Contains(fmt.Sprint(err), "set handler-final-slash") {
 		t.Error(err)
 	}
