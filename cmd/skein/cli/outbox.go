@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -58,13 +57,6 @@ func (a *app) outboxCommand() *cobra.Command {
 }
 
 func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
-	// a.Args shares its array with os.Args, which the admin port shows at /debug/pprof/cmdline.
-	for i, arg := range a.Args {
-		a.Args[i] = conf.Redact(arg)
-		if key := a.common.APIKey; key != "" {
-			a.Args[i] = strings.ReplaceAll(a.Args[i], key, "***")
-		}
-	}
 	secure, err := a.secure.options(a.common)
 	if err != nil {
 		return err
