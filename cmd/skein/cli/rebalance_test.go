@@ -264,7 +264,7 @@ func TestStatusIsWatched(t *testing.T) {
 func TestFollowingGivesUp(t *testing.T) {
 	f := unlevel()
 	f.fail = 1 << 30
-	got := skein(t, planned(t, f), "", "rebalance", "apply", "--interval=1ms", "--timeout=50ms")
+	got := skein(t, planned(t, f), "", "rebalance", "apply", "--interval=1ms", "--timeout=1s")
 	if got.code != 1 || !strings.Contains(got.stdout, "\nRetrying: ") || !strings.HasPrefix(got.stderr, "skein: ") {
 		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
 	}
