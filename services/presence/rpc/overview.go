@@ -95,9 +95,9 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 	defer cancel()
 	s := o.service
 	members := s.members.Members()
+	vanished := s.fleetState.vanished(time.Now()) // before the calls, so that their findings name each of these edges
 	o.call(ctx, members)
 	edges, planner, _ := s.fleetState.read()
-	vanished := s.fleetState.vanished(time.Now())
 	edges = slices.DeleteFunc(edges, func(e *fleetv1.Edge) bool {
 		return slices.ContainsFunc(vanished, func(v load.Vanished) bool { return v.ID == e.GetId() })
 	})
