@@ -39,7 +39,7 @@ var (
 
 func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //nolint:errcheck,forcetypeassert // subscribe sets it
 
-func (s *Session) subscribe(e protocol.Subscribe) {
+func (s *Session) subscribe(e *protocol.Subscribe) {
 	c := &Channel{
 		Subscription: hub.Subscription{Connection: s.conn.ID(), Resumes: e.Resumes},
 		session:      s, core: e.Channel, format: e.Format, filter: new(filter),
@@ -149,8 +149,9 @@ func (c *Channel) identify(user string) {
 	})
 }
 
-func (c *Channel) goLive(e protocol.GoLive) protocol.Opened {
-	result := protocol.Opened{Progressed: protocol.Progressed{Channel: c.core}, Err: channel.ErrUnavailable}
+func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
+	result := &e.Result
+	result.Channel, result.Err = c.core, channel.ErrUnavailable
 	missed := c.missed(e.CatchUp)
 	c.between(func() {
 		f := c.filter

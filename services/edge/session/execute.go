@@ -20,9 +20,9 @@ func (s *Session) execute(effect protocol.Effect) {
 		s.conn.Close(e.Code, e.Reason)
 	case protocol.Finished:
 		s.finished()
-	case protocol.Subscribe:
+	case *protocol.Subscribe:
 		s.subscribe(e)
-	case protocol.GoLive:
+	case *protocol.GoLive:
 		s.post(channelOf(e.Channel).goLive(e))
 	case protocol.CatchUp:
 		channelOf(e.Channel).catchUp(e)
@@ -42,13 +42,13 @@ func (s *Session) call(effect protocol.Effect) {
 	switch deps := s.shared; e := effect.(type) {
 	case protocol.Publish:
 		p := e.Push
-		if within := spanOf(&p.Span).context; within != nil {
+		if within := spanOf(p.Span()).context; within != nil {
 			e.Broadcast.Trace = within
 		}
 		deps.Mesh.Publish(e.Broadcast, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
 	case protocol.CallPush:
 		p := e.Push
-		e.Caller.Trace = spanOf(&p.Span).context
+		e.Caller.Trace = spanOf(p.Span()).context
 		deps.Backend.Push(p.Channel().Namespace(), e.Caller, e.Event, e.Ref, e.Payload, func(r PushResponse, err error) {
 			s.post(protocol.PushReplied{Push: p, Response: r, Err: err})
 		})
@@ -123,7 +123,7 @@ func (s *Session) observe(effect protocol.Effect) {
 	switch deps := s.shared; e := effect.(type) {
 	case protocol.BeginSpan:
 		if context, end := deps.Tracer.Begin(e.Within, e.Topic, e.Name); end != nil {
-			e.Span.Host = span{context, end}
+			e.Host = span{context, end}
 		}
 	case protocol.EndSpan:
 		if end := spanOf(e.Span).end; end != nil {
@@ -148,6 +148,9 @@ type span struct {
 }
 
 func spanOf(s *protocol.Span) span {
+	if s == nil {
+		return span{}
+	}
 	recorded, _ := s.Host.(span)
 	return recorded
 }

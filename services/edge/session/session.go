@@ -106,7 +106,7 @@ func (s *Session) Message(op wsframe.Opcode, data []byte) {
 		topic, _ := m.Topic.Text()
 		e.Known = s.shared.Hub.Name(strings.Clone(topic))
 	}
-	s.post(e)
+	s.postFrame(e)
 }
 
 // Frame counts a frame that is not a message, such as a ping, for [Limits.Rate].

@@ -19,7 +19,8 @@ type turn struct {
 // effects are reused, because nearly every message needs them only until it has been handled.
 type effects struct {
 	protocol.Effects
-	next int // index of the first one in Queue that was not executed
+	next  int            // index of the first one in Queue that was not executed
+	frame protocol.Frame // of the current step
 }
 
 //nolint:gochecknoglobals // pools
@@ -27,6 +28,23 @@ var (
 	turns     = sync.Pool{New: func() any { return new(turn) }}
 	effectSet = sync.Pool{New: func() any { return new(effects) }}
 )
+
+func (t *turn) use() *effects {
+	if t.effects == nil {
+		t.effects, _ = effectSet.Get().(*effects)
+	}
+	return t.effects
+}
+
+// postFrame is post without an allocation, for the most frequent event.
+func (s *Session) postFrame(e protocol.Frame) {
+	s.run(func() {
+		frame := &s.turn.use().frame
+		*frame = e
+		s.step(frame)
+		*frame = protocol.Frame{}
+	})
+}
 
 // post passes an event to the protocol. Any goroutine may call it, but not under a lock of the hub.
 func (s *Session) post(e protocol.Input) { s.run(func() { s.step(e) }) }
@@ -55,10 +73,7 @@ func (s *Session) lockedSteps(steps func()) bool {
 // that the reader stops after its current message even if the effects are late.
 func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
-	if t.effects == nil {
-		t.effects = effectSet.Get().(*effects) //nolint:errcheck,forcetypeassert // the pool has only this type
-	}
-	fx, now := &t.effects.Effects, time.Now()
+	fx, now := &t.use().Effects, time.Now()
 	before := len(fx.Queue)
 	s.client.Step(protocol.Env{Settings: &shared.settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}, e, fx)
 	if fx.Pause {

@@ -221,13 +221,15 @@ func (s *step) connectionID() string {
 
 func (s *step) beginSpan(span *Span, topic, name string) {
 	if s.Traced {
-		s.do(BeginSpan{span, topic, name, s.who().trace})
+		span.Topic, span.Name, span.Within = topic, name, s.who().trace
+		s.do(BeginSpan{span})
 	}
 }
 
 func (s *step) endSpan(span *Span, err error) {
 	if s.Traced {
-		s.do(EndSpan{span, err})
+		span.Err = err
+		s.do(EndSpan{span})
 	}
 }
 

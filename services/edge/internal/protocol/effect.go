@@ -23,7 +23,8 @@ type Effects struct {
 	step step // here it needs no allocation
 }
 
-// Effect is an [Outcome], or one of the types in this file.
+// Effect is an [Outcome], or one of the types in this file. [Subscribe] and [GoLive] are pointers into
+// their join. Small garbage of each join would share its pages with the channels, which stay.
 type Effect any
 
 // Effects on the connection.
@@ -58,6 +59,7 @@ type (
 		Frames []wsframe.Frame
 		Form   gate.Form
 		Start  channel.Position
+		Result Opened // belongs to the executor
 	}
 	// CatchUp passes a page, which may be nil, to the gate.
 	CatchUp struct {
@@ -154,20 +156,16 @@ type (
 		Channel *Channel
 		Live    bool
 	}
-	// BeginSpan starts a span below the context Within.
-	BeginSpan struct {
-		Span        *Span
-		Topic, Name string
-		Within      []byte
-	}
-	// EndSpan ends a span with the reason of a failure, or nil.
-	EndSpan struct {
-		Span *Span
-		Err  error
-	}
+	// BeginSpan starts a span.
+	BeginSpan struct{ *Span }
+	// EndSpan ends a span.
+	EndSpan struct{ *Span }
 )
 
 // Span is the trace of a join or a push.
 type Span struct {
-	Host any // belongs to the executor of the effects
+	Topic, Name string
+	Within      []byte // context of the parent
+	Err         error  // reason of a failure; set before [EndSpan]
+	Host        any    // belongs to the executor of the effects
 }

@@ -49,6 +49,11 @@ type join struct {
 	stage      stage
 	deadline   time.Time // of the stage; zero for none
 
+	// Memory for the queue and the effects.
+	work         work
+	subscription Subscribe
+	live         GoLive
+
 	// Results of the stages.
 	subscribed  bool
 	invalid     error // why the token in the parameters was not verified
@@ -87,6 +92,7 @@ func startJoin(s *step, old *Channel, m phx.Message) *Channel {
 	}
 	c := newChannel(s, ns, r, m)
 	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic}
+	c.work = &j.work
 	if c.work.join = j; c.extra != nil {
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
 	}
@@ -122,7 +128,7 @@ func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, param
 }
 
 func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
-	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, work: new(work), version: r.Format.Version, anonymous: m.JoinRef == phx.Null}
+	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, version: r.Format.Version, anonymous: m.JoinRef == phx.Null}
 	if c.topic != r.Topic {
 		c.topic = strings.Clone(r.Topic)
 	}
@@ -158,7 +164,8 @@ func (j *join) replace(s *step, old *Channel) {
 
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.stage, j.subscribed = at, true
-	s.do(Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)})
+	j.subscription = Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)}
+	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
 		j.deadline = s.after(j.OwnerWait)
 	}

@@ -46,8 +46,8 @@ func (j *join) accept(s *step) {
 	case s.closed:
 		j.admit(s, detached)
 	default:
-		j.stage = opening
-		s.do(live)
+		j.stage, j.live = opening, live
+		s.do(&j.live)
 	}
 }
 
@@ -152,7 +152,10 @@ func (c *Channel) setAdmitted(s *step) {
 
 // finish removes the join from its channel.
 func (j *join) finish(s *step, err error) {
-	j.c.work.join = nil
+	j.c.work = nil
+	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
+		j.c.work = &work{queue: rest.queue}
+	}
 	s.endSpan(&j.span, err)
 	if j.old != nil {
 		j.old.unlist(s, LeftReplaced)

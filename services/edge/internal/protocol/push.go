@@ -22,8 +22,6 @@ const (
 
 // Push is a push without a result.
 type Push struct {
-	Span Span
-
 	c          *Channel
 	ref, topic phx.Term
 	quiet      bool  // the client wants no reply
@@ -35,6 +33,14 @@ type Push struct {
 
 // Channel returns the channel of the push.
 func (p *Push) Channel() *Channel { return p.c }
+
+// Span returns the span of a push to a handler, and otherwise nil.
+func (p *Push) Span() *Span {
+	if p.call == nil {
+		return nil
+	}
+	return &p.call.span
+}
 
 // startPush handles a message that is neither a join nor a leave. It returns false if the message
 // has to wait.

@@ -15,6 +15,7 @@ import (
 
 // call is the state of a push about which a handler decides.
 type call struct {
+	span   Span
 	key    string         // in histories; empty for none
 	change presenceChange // if the handler replies ok
 
@@ -35,7 +36,7 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, key string, change pres
 	caller := p.c.caller(s)
 	caller.Key, caller.ScopedKey = key, p.call.key
 	s.do(pushed)
-	s.beginSpan(&p.Span, p.c.topic, "edge push")
+	s.beginSpan(p.Span(), p.c.topic, "edge push")
 	s.do(CallPush{p, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
 }
 
@@ -155,6 +156,6 @@ func (p *Push) published(s *step, err error) {
 }
 
 func (p *Push) endCall(s *step, err error) {
-	s.endSpan(&p.Span, err)
+	s.endSpan(p.Span(), err)
 	p.finish(s)
 }

@@ -98,8 +98,8 @@ func (w *world) execute(effect protocol.Effect) {
 		w.receive(e.Frame)
 	case protocol.Close:
 		w.closing = true
-	case protocol.Subscribe:
-		m := &member{world: w, core: e.Channel, from: e}
+	case *protocol.Subscribe:
+		m := &member{world: w, core: e.Channel, from: *e}
 		replaces := w.member(e.Replaces) != nil
 		w.members = append(w.members, m)
 		if replaces {
@@ -112,7 +112,7 @@ func (w *world) execute(effect protocol.Effect) {
 		})
 	case protocol.Unsubscribe:
 		w.unsubscribe(e.Channel)
-	case protocol.GoLive:
+	case *protocol.GoLive:
 		result := protocol.Opened{Progressed: protocol.Progressed{Channel: e.Channel}, Err: channel.ErrUnavailable}
 		if m := w.member(e.Channel); m != nil {
 			for _, f := range e.Frames {
