@@ -2,9 +2,6 @@ package session
 
 import "github.com/skein-mesh/skein/services/edge/internal/listing"
 
-// Presence is the entry of a channel in the presence list of its topic.
-type Presence = listing.Presence
-
 // Limits of one entry in a presence list, in bytes.
 const (
 	MaxPresenceKey  = listing.MaxKey
