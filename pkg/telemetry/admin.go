@@ -39,7 +39,9 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	}))
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, os.Args[0]) // profilers need only the program, and flags can be secrets
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		// Profilers need only the program, and flags can be secrets.
+		_, _ = io.WriteString(w, os.Args[0]) //nolint:gosec // plain text
 	})
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
