@@ -103,4 +103,3 @@ const (
 	LeftExpired                     // its token or the decision of its handler expired
 	LeftLost                        // no router could serve the topic
 )
-
