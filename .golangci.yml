@@ -33,10 +33,10 @@ linters:
     - goprintffuncname  # check(ok, format, args...) reads well as it is
     - goconst           # a word that stands in three places may mean three things
     - inamedparam       # SetState(State) needs no second name
-    # Checked by tests/arch: who may import whom, 400 lines a file, 60 a function.
+    # Checked by tests/arch: who may import whom.
     - depguard          # tests/arch
     - cyclop            # a flat switch of an event loop is simple and long
-    - funlen            # tests/arch
+    - funlen            # see cyclop
     - gocognit          # see cyclop
     - gocyclo           # see cyclop
     - maintidx          # see cyclop

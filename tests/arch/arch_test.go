@@ -1,6 +1,5 @@
 // Package arch checks the rules of the code base: the imports of packages and binaries,
-// the length of files and functions, a comment for every package, the list of goroutines
-// in docs/goroutines.md, and the language of comments and documentation.
+// a comment for every package, and the links of the documentation.
 package arch
 
 import (
@@ -63,14 +62,10 @@ func list(t *testing.T, patterns ...string) []goPackage {
 // source is one Go file that is not generated.
 type source struct {
 	path string // below the root, with slashes
-	text []byte
 	file *ast.File
-	set  *token.FileSet
 }
 
 func (s source) test() bool { return strings.HasSuffix(s.path, "_test.go") }
-
-func (s source) line(p token.Pos) int { return s.set.Position(p).Line }
 
 // files returns the paths of all files with an extension, below the root and with
 // slashes.
@@ -108,13 +103,12 @@ func sources(t *testing.T) []source {
 		if err != nil {
 			t.Fatal(err)
 		}
-		set := token.NewFileSet()
-		file, err := parser.ParseFile(set, path, text, parser.ParseComments|parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !ast.IsGenerated(file) {
-			found = append(found, source{path, text, file, set})
+			found = append(found, source{path, file})
 		}
 	}
 	return found
