@@ -71,13 +71,13 @@ const (
 	lingerBytes = 4 * MaxBody
 )
 
-// rejectBody responds at once, and then discards the body. Many clients read the response
+// rejectBody calls respond at once, and then discards the body. Many clients read the response
 // only after they have sent everything, and would otherwise report a broken connection.
-func rejectBody(w http.ResponseWriter, r *http.Request, err error) {
+func rejectBody(w http.ResponseWriter, r *http.Request, respond func()) {
 	control := http.NewResponseController(w)
 	w.Header().Set("Connection", "close")
 	duplex := control.EnableFullDuplex()
-	fail(w, err)
+	respond()
 	if duplex == nil && control.Flush() == nil && control.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, r.Body, lingerBytes) // the connection closes in any case
 	}

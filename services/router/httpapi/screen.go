@@ -47,8 +47,14 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		limit, within = unknownBody, unknownTime
 	}
 	body, err := readBody(w, r, limit, within)
-	if err != nil && known {
-		rejectBody(w, r, err)
+	switch {
+	case err != nil && known:
+		rejectBody(w, r, func() { fail(w, err) })
+		return
+	case err != nil: // the caller needs to hear about its key first
+		empty := r.Clone(r.Context())
+		empty.Body = http.NoBody
+		rejectBody(w, r, func() { s.next.ServeHTTP(ignoreErrors{w, func() {}}, empty) })
 		return
 	}
 	release := func() {}
