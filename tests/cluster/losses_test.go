@@ -36,6 +36,21 @@ var losses = []struct {
 		there.send(2)
 		here.cutRedis(firstRedis, false)
 	}},
+	{"a previous owner receives from the bridge sooner than the owner", twoSites, func(w *world, here, there *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		time.Sleep(10 * time.Second) // virtual time: the other router is no recent owner any more
+		owner := here.owner(rooms[0])
+		other := here.routers[1-slices.Index(here.routers, owner)]
+		w.network.cut(owner.host, firstRedis, true)
+		there.publish(rooms[0], "", false)
+		time.Sleep(100 * time.Millisecond) // virtual time
+		w.network.reset(owner.host, other.host)
+		time.Sleep(time.Second) // virtual time: the other router has owned the topic for a moment
+		there.publish(rooms[0], "", false)
+		time.Sleep(100 * time.Millisecond) // virtual time
+		w.network.cut(owner.host, firstRedis, false)
+	}},
 	{"one key in several topics", twoSites, func(w *world, here, there *site) {
 		here.openPage("websocket", rooms...)
 		w.verify()

@@ -50,6 +50,7 @@ type kept struct {
 	bytes   int           // that are counted in the total
 	written time.Time     // when it became the last one of byAge
 	needed  time.Time     // time when a subscriber last received its position
+	sites   siteOrder
 }
 
 func (g *group) touch(k *kept, now time.Time) {
@@ -137,6 +138,10 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		return
 	}
 	k := m.open(r.Topic(), limits)
+	if r.GetSite() != "" && !k.Has(string(r.GetKey())) && !k.sites.advance(r.Publish) { // the refusal is a gap
+		m.c.Done(r, publish.Outcome{Error: publish.Unavailable, Reason: "the history has a later publish of the same site"})
+		return
+	}
 	m.groups[r.Group].touch(k, m.c.Now())
 	b, at := k.Append(r.GetBroadcast(), string(r.GetKey()), k.written)
 	m.count(k)

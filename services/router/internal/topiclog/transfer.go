@@ -113,7 +113,7 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 // published meanwhile.
 func (t *Transfer) adopt(topic string, log *history.Log) {
 	group, limits := ring.Group(topic), *t.c.limits(topic)
-	t.memory.put(topic, log)
+	k := t.memory.put(topic, log)
 	t.heads.outdate(group)
 	if t.c.Sites == nil {
 		return
@@ -126,6 +126,9 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 	next := len(recent)
 	for next > 0 && !log.Has(string(recent[next-1].GetKey())) {
 		next--
+	}
+	for _, p := range recent[:next] {
+		k.sites.advance(p)
 	}
 	for _, p := range recent[next:] {
 		if !p.GetBroadcast().GetSkipHistory() {

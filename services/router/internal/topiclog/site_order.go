@@ -1,0 +1,47 @@
+package topiclog
+
+import (
+	"slices"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// siteOrder has the latest publish of each other site in one log.
+//
+// Such a publish reaches the owner over the bridge, and through each recent owner. These ways differ
+// in speed, and a recent owner passes on only what it has received since it became one. So a publish
+// can arrive after a later one of its site.
+type siteOrder []sitePublish
+
+type sitePublish struct {
+	site                     string
+	epoch, offset, published uint64 // in the other site
+}
+
+// advance records a publish that the log has or is going to have. It returns false, and records
+// nothing, if the log has a later one of the same site.
+func (o *siteOrder) advance(p *meshv1.Publish) bool {
+	b := p.GetBroadcast()
+	if p.GetSite() == "" || b.GetEpoch() == 0 {
+		return true
+	}
+	next := sitePublish{p.GetSite(), b.GetEpoch(), b.GetOffset(), b.GetPublishedUs()}
+	switch i := slices.IndexFunc(*o, func(latest sitePublish) bool { return latest.site == next.site }); {
+	case i < 0:
+		*o = append(*o, next)
+	case next.precedes((*o)[i]):
+		return false
+	default:
+		(*o)[i] = next
+	}
+	return true
+}
+
+// precedes compares two publishes of one site. Different histories have no common order, so the clocks
+// of the site decide.
+func (p sitePublish) precedes(other sitePublish) bool {
+	if p.epoch == other.epoch {
+		return p.offset < other.offset
+	}
+	return p.published < other.published
+}
