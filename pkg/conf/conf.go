@@ -6,7 +6,7 @@
 //	OutboxBytes conf.Size `conf:"outbox-bytes" usage:"maximum size of the queue of one socket"`
 //
 // This option is the flag --outbox-bytes, the variable SKEIN_OUTBOX_BYTES and the YAML
-// key outbox_bytes. The value of the field before [Load] is the default. Flags take
+// key outbox_bytes or outbox-bytes. The value of the field before [Load] is the default. Flags take
 // precedence over environment variables, and these take precedence over the file. The
 // fields of an embedded struct have no prefix. The fields of a struct field with a tag
 // have the name of this field as a prefix: "limits" and "frame" make --limits-frame and
@@ -15,6 +15,9 @@
 // only if it looks like the name of a file. The tag explicit:"FIELD" names a boolean field that
 // becomes true if any source sets the option, even to its default. With omit:"empty", [YAML] leaves out an
 // empty value, which another program that reads the file would reject.
+//
+// With reload:"true", an option or all options of a struct can change while the program runs;
+// see [Pin]. A table with reload:"rows" keeps its elements, and the tags of their fields decide.
 //
 // Fields can be strings, booleans, whole numbers, float64, [time.Duration], [Size] or
 // []string, or implement [encoding.TextUnmarshaler]. The items of a list are separated by commas,
@@ -96,16 +99,22 @@ func ExitCode(err error) int {
 // Load fills cfg and validates it. It returns [ErrHelp], an [*Error] with the problems of
 // all sources, or nil.
 func Load(cfg Config, src Source) error {
+	_, err := Read(cfg, src)
+	return err
+}
+
+// Read is [Load], and also returns the file that it has read.
+func Read(cfg Config, src Source) (File, error) {
 	opts := options(cfg)
 	fs := flags(opts)
 	problems := parse(fs, src.Args)
 	if help, _ := fs.GetBool(helpFlag); help {
 		usage(src, fs)
-		return ErrHelp
+		return File{}, ErrHelp
 	}
 	if show, _ := fs.GetBool(versionFlag); show {
 		printVersion(src)
-		return ErrHelp
+		return File{}, ErrHelp
 	}
 	return resolve(cfg, opts, fs, src, problems)
 }
@@ -126,13 +135,14 @@ func Flags(cfg Config) *pflag.FlagSet {
 // Resolve sets the options that no flag of fs has set from the file and the environment,
 // and validates cfg. It ignores src.Args.
 func Resolve(cfg Config, fs *pflag.FlagSet, src Source) error {
-	return resolve(cfg, options(cfg), fs, src, nil)
+	_, err := resolve(cfg, options(cfg), fs, src, nil)
+	return err
 }
 
 // resolve sets the options that no flag has set, first from the file and then from the
 // environment. It also checks overridden values, because they would cause an error later,
 // when the overriding value is removed.
-func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems []string) error {
+func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems []string) (File, error) {
 	flagged := func(o *option) bool { return slices.ContainsFunc(allNames(o.name), fs.Changed) }
 	path, err := fs.GetString(configFlag)
 	if err != nil || path == "" {
@@ -172,7 +182,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	if l, ok := cfg.(interface{ loaded([]Warning) }); ok {
 		l.loaded(warnings)
 	}
-	return newError(append(problems, lines(cfg.Validate())...), warnings, opts)
+	return File{path, file.content}, newError(append(problems, lines(cfg.Validate())...), warnings, opts)
 }
 
 // newError returns an [*Error] without secrets and repetitions, or nil if there are no

@@ -29,7 +29,7 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 		var rows strings.Builder
 		shared := map[string][]string{}
 		for _, o := range section.options {
-			row := fmt.Sprintf("| `--%s` | `%s` | `%s` | %s | %s |\n", o.name, envName(o.name), o.key, code(o.shown()), cell(o.usage))
+			row := fmt.Sprintf("| `--%s` | `%s` | `%s` | %s | %s |\n", o.name, envName(o.name), o.key, code(o.shown()), o.meaning())
 			if first := r.claim(row, program); first == program {
 				rows.WriteString(row)
 			} else {
@@ -48,6 +48,14 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 		}
 	}
 	return strings.TrimSuffix(b.String(), "\n") + below.String()
+}
+
+// meaning returns the description of the option for a cell of a table.
+func (o *option) meaning() string {
+	if o.reload == reloadAll {
+		return "**Reloadable.** " + cell(o.usage)
+	}
+	return cell(o.usage)
 }
 
 // claim returns the first program that has a text.

@@ -29,7 +29,7 @@ func readFile(path string, opts []*option) *fileReader {
 
 func readText(text, path string, opts []*option) *fileReader {
 	r := newFileReader(path, opts)
-	r.others = map[string]string{}
+	r.content, r.others = text, map[string]string{}
 	for _, other := range otherOptions(opts) {
 		r.names = append(r.names, snake(other))
 		for _, name := range allNames(other) {
@@ -68,10 +68,11 @@ func (r *fileReader) documents(decoder *yaml.Decoder) error {
 // fileReader reads one set of options: those of a file, or of one element of a
 // table.
 type fileReader struct {
-	path   string // empty for a flag or variable
-	byKey  map[string]*option
-	names  []string
-	others map[string]string // options of other services, by key
+	path    string // empty for a flag or variable
+	content string // of the whole file
+	byKey   map[string]*option
+	names   []string
+	others  map[string]string // options of other services, by key
 
 	seen     map[string]int // line where each key was given
 	given    []given
@@ -104,7 +105,7 @@ func (r *fileReader) problem(n *yaml.Node, format string, args ...any) {
 func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 	for i := 0; i+1 < len(m.Content); i += 2 {
 		key, value := m.Content[i], followed(m.Content[i+1])
-		full, name := prefix+key.Value, shown+key.Value
+		full, name := prefix+snake(key.Value), shown+key.Value
 		o, known := r.byKey[full]
 		switch {
 		case !known && r.others[full] != "":

@@ -6,17 +6,17 @@ import "reflect"
 // from other options, with [Inherit]. Such elements need no SetDefaults.
 type Inheriting struct{ given map[string]bool }
 
-func (i *Inheriting) give(name string) {
+func (i *Inheriting) setGiven(name string, given bool) {
 	if i.given == nil {
 		i.given = map[string]bool{}
 	}
-	i.given[name] = true
+	i.given[name] = given
 }
 
 func (i *Inheriting) gives(name string) bool { return i.given[name] }
 
 type inheriting interface {
-	give(name string)
+	setGiven(name string, given bool)
 	gives(name string) bool
 }
 

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"encoding"
 	"fmt"
 	"reflect"
@@ -25,6 +26,8 @@ type option struct {
 	secret bool
 	tag    reflect.StructTag
 	field  reflect.Value // addressable
+	reload string        // the tag reload of the field, or of a struct around it
+	column bool          // belongs to an element of a table
 	given  bool          // set by a flag; later values are then appended to a list
 
 	explicit reflect.Value // the field that the tag explicit names, if any
@@ -65,6 +68,8 @@ func walk(v reflect.Value, parent option, below string) []*option {
 	var all []*option
 	for i := range v.NumField() {
 		f, name := v.Type().Field(i), v.Type().Field(i).Tag.Get("conf")
+		parent := parent
+		parent.reload = cmp.Or(f.Tag.Get("reload"), parent.reload)
 		switch {
 		case f.Anonymous && f.Type.Kind() == reflect.Struct:
 			all = append(all, walk(v.Field(i), parent.prefix(name, "_"), below)...)
@@ -82,6 +87,7 @@ func walk(v reflect.Value, parent option, below string) []*option {
 			all = append(all, &option{
 				name: parent.name + name, key: parent.key + snake(name), usage: f.Tag.Get("usage"),
 				tag: f.Tag, secret: f.Tag.Get("secret") == "true", field: v.Field(i), explicit: v.FieldByName(f.Tag.Get("explicit")),
+				reload: parent.reload, column: parent.column,
 			})
 		}
 	}
@@ -93,7 +99,7 @@ func (o *option) prefix(name, below string) option {
 	if name == "" {
 		return *o
 	}
-	return option{name: o.name + name + "-", key: o.key + snake(name) + below}
+	return option{name: o.name + name + "-", key: o.key + snake(name) + below, reload: o.reload, column: o.column}
 }
 
 func snake(name string) string { return strings.ReplaceAll(name, "-", "_") }

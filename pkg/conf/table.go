@@ -19,7 +19,7 @@ func (o *option) isTable() bool {
 
 // columns returns the options of one element of a table. The fields of a struct field are
 // in a nested mapping.
-func columns(element reflect.Value) []*option { return walk(element, option{}, ".") }
+func columns(element reflect.Value) []*option { return walk(element, option{column: true}, ".") }
 
 // blank returns a new element with default values.
 func blank(table reflect.Type) reflect.Value {
@@ -71,7 +71,7 @@ func readRows(o *option, path, name string, list *yaml.Node) (reflect.Value, []s
 func expand(element *yaml.Node, columns []*option) []*yaml.Node {
 	var copies []*yaml.Node
 	for i := 0; i+1 < len(element.Content); i += 2 {
-		key, list := element.Content[i].Value, followed(element.Content[i+1])
+		key, list := snake(element.Content[i].Value), followed(element.Content[i+1])
 		if list.Kind != yaml.SequenceNode || !slices.ContainsFunc(columns, func(c *option) bool { return c.tag.Get("each") == "true" && c.key == key }) {
 			continue
 		}
@@ -102,7 +102,7 @@ func (r *fileReader) row(element reflect.Value, item *yaml.Node, shown string) {
 			r.problem(item, "%s.%s: %s is required", shown, g.option.key, needed)
 		}
 		if ok {
-			inherits.give(g.option.name)
+			inherits.setGiven(g.option.name, true)
 		}
 	}
 	setDefaults(element)
@@ -175,14 +175,17 @@ func block(table reflect.Value) *yaml.Node {
 // markdown documents the elements of a table.
 func (o *option) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nEach element of `%s` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n", o.key)
+	fmt.Fprintf(&b, "\n### The keys of `%s`\n\nEach element of `%[1]s` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n", o.key)
 	element := blank(o.field.Type())
 	for _, c := range columns(element) {
 		value := code(cmp.Or(c.tag.Get("default"), c.shown()))
 		if leavesOut(element, c) {
 			value = ""
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", c.key, value, cell(c.usage))
+		if o.reload == reloadAll {
+			c.reload = reloadAll
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s |\n", c.key, value, c.meaning())
 	}
 	return b.String()
 }

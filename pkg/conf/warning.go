@@ -38,9 +38,13 @@ func appendWarnings(all []Warning, v reflect.Value) []Warning {
 	return all
 }
 
-// Loaded is embedded in a configuration to receive the warnings about its sources, such
-// as a misspelled variable.
-type Loaded struct{ warnings []Warning }
+// Loaded is embedded in the configuration of a service. It has the options about the sources,
+// and receives the warnings about them, such as a misspelled variable.
+type Loaded struct {
+	WatchConfig bool `conf:"watch-config" reload:"true" usage:"reload the file of --config when it changes, also through symbolic links; without this option, only SIGHUP and skein config reload do that"`
+
+	warnings []Warning
+}
 
 // Warnings returns what [Load] has found.
 func (l *Loaded) Warnings() []Warning { return l.warnings }

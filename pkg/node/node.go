@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -35,10 +37,14 @@ type Node struct {
 	startTime            time.Time
 	telemetry            *telemetry.Telemetry
 	gossip               func() cluster.Gossip // nil for a process that does not gossip
-	shared               map[string]string
 	entered              bool
 	findings             []func() []*adminv1.Finding
 	refusals             func() []refusal.Count // nil for none
+
+	mu       sync.Mutex // guards the fields below
+	shared   map[string]string
+	warnings []conf.Warning
+	reloader Reloader // nil if the process cannot reload
 }
 
 // Options describe a process.
@@ -88,8 +94,12 @@ func New(o Options) *Node {
 func (n *Node) AddFindings(find func() []*adminv1.Finding) { n.findings = append(n.findings, find) }
 
 // Share reports an option that must be equal in all processes that report it; skein doctor
-// compares them. Call Share before the process serves.
-func (n *Node) Share(name, value string) { n.shared[name] = strings.ToValidUTF8(value, "?") }
+// compares them. A later call replaces the value.
+func (n *Node) Share(name, value string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.shared[name] = strings.ToValidUTF8(value, "?")
+}
 
 // ID of the process.
 func (n *Node) ID() string { return n.id }
@@ -99,8 +109,9 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 	now := time.Now()
 	info := &adminv1.NodeInfo{
 		Id: n.id, Incarnation: n.incarnation, Service: n.service, Version: n.version,
-		Clock: timestamppb.New(now), Uptime: durationpb.New(now.Sub(n.startTime)), LogLevel: n.LogLevel(), SharedOptions: n.shared,
+		Clock: timestamppb.New(now), Uptime: durationpb.New(now.Sub(n.startTime)), LogLevel: n.LogLevel(),
 	}
+	n.describeConfiguration(info)
 	if n.entered {
 		info.Sampling = n.Sampling()
 	}

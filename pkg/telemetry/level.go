@@ -9,16 +9,14 @@ import (
 // Level is the minimum level of log lines. It can be changed temporarily. All methods may
 // be called concurrently.
 type Level struct {
-	// Static after construction.
-	configured slog.Level
-
 	now slog.LevelVar // read by every log line
 
 	// mu guards the fields below.
-	mu    sync.Mutex
-	until time.Time   // end of a temporary change; zero if there is none
-	timer *time.Timer // ends the temporary change; nil before the first one
-	turn  int         // number of changes, so that a late timer does not end a later change
+	mu         sync.Mutex
+	configured slog.Level
+	until      time.Time   // end of a temporary change; zero if there is none
+	timer      *time.Timer // ends the temporary change; nil before the first one
+	turn       int         // number of changes, so that a late timer does not end a later change
 }
 
 // NewLevel returns a level with the configured value.
@@ -48,6 +46,16 @@ func (l *Level) Set(level slog.Level, d time.Duration) {
 	l.until = time.Now().Add(d)
 	turn := l.turn
 	l.timer = time.AfterFunc(d, func() { l.end(turn) })
+}
+
+// Configure changes the configured level. A temporary change stays in effect until it ends.
+func (l *Level) Configure(level slog.Level) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.configured = level
+	if l.until.IsZero() {
+		l.now.Set(level)
+	}
 }
 
 // Reset restores the configured level.

@@ -40,7 +40,7 @@ const flushTime = 2 * time.Second
 
 // Config contains the options for logs, traces and the admin port.
 type Config struct {
-	LogLevel     slog.Level `conf:"log-level"     usage:"minimum level of log lines: debug, info, warn or error"`
+	LogLevel     slog.Level `conf:"log-level"     reload:"true" usage:"minimum level of log lines: debug, info, warn or error"`
 	OTLPEndpoint string     `conf:"otlp-endpoint" usage:"URL of an OTLP collector for traces, such as http://127.0.0.1:4317 for gRPC or port 4318 for HTTP; if it is empty, the OTEL_* variables decide, and without them no traces are recorded"`
 	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them. Without this option, OTEL_TRACES_SAMPLER applies" explicit:"TraceRatioSet"`
 	TraceTopics  []string   `conf:"trace-topics"  usage:"share of new traces that are recorded for some topics, each TOPIC=RATIO, such as room:*=0.5; skein trace changes them temporarily"`

@@ -54,6 +54,7 @@ var layers = []struct {
 	{"dashboard/settings/", []string{"pkg/"}},
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
+	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
 	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
 	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it
 	{"pkg/bubble/", nil},

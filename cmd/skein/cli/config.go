@@ -130,7 +130,8 @@ func configDocs() string {
 		"| size | `64KiB`, `1.5MB`, `1Mi`, `4096` (bytes) |\n" +
 		"| switch | `true`, `yes`, `on`; `false`, `no`, `off` |\n\n" +
 		"One file can configure the whole fleet: each service ignores the keys of other services, and reports keys that no\n" +
-		"service has. Use flags or environment variables for options that differ between processes, such as `admin`.\n")
+		"service has. Use flags or environment variables for options that differ between processes, such as `admin`.\n" +
+		"Keys can have hyphens in place of underscores. An option that is marked **Reloadable** can [change in a running fleet](reload.md); all others need a restart.\n")
 	var reference conf.Reference
 	for _, c := range configurations() {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", c.command, c.about, reference.Markdown(c.command, c.config))

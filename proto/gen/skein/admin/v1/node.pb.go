@@ -55,6 +55,8 @@ type NodeInfo struct {
 	Activity *v1.RouterActivity `protobuf:"bytes,12,opt,name=activity,proto3" json:"activity,omitempty"`
 	// SharedOptions are options that must be equal in all processes that report them, by name.
 	SharedOptions map[string]string `protobuf:"bytes,13,rep,name=shared_options,json=sharedOptions,proto3" json:"shared_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Configuration that the process runs; unset if it cannot reload, as in versions before 0.3.0.
+	Configuration *Configuration `protobuf:"bytes,14,opt,name=configuration,proto3" json:"configuration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,181 @@ func (x *NodeInfo) GetSharedOptions() map[string]string {
 	return nil
 }
 
+func (x *NodeInfo) GetConfiguration() *Configuration {
+	if x != nil {
+		return x.Configuration
+	}
+	return nil
+}
+
+// Configuration describes the options that a process runs with.
+type Configuration struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// File is the path of the configuration file; empty if the process has none.
+	File string `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	// Watched is true if the process reloads the file when it changes.
+	Watched bool `protobuf:"varint,2,opt,name=watched,proto3" json:"watched,omitempty"`
+	// Loaded is the time of the start, or of the latest reload that changed something.
+	Loaded *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	// Problem is the reason why the latest reload changed nothing; empty if it succeeded.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// NeedsRestart lists the YAML keys that have changed in the file, but apply only after a restart.
+	NeedsRestart []string `protobuf:"bytes,5,rep,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	// Rules has a short digest of the value of each reloadable option, by its YAML key. For a
+	// file of secrets, the digest is that of its content. A list of mappings has further entries
+	// that tell where two such lists differ: one for each element, such as namespaces["room:*"],
+	// and one for each key of an element that does not have its default value, such as
+	// namespaces["room:*"].join.
+	Rules         map[string]string `protobuf:"bytes,6,rep,name=rules,proto3" json:"rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Configuration) Reset() {
+	*x = Configuration{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Configuration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Configuration) ProtoMessage() {}
+
+func (x *Configuration) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Configuration.ProtoReflect.Descriptor instead.
+func (*Configuration) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Configuration) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *Configuration) GetWatched() bool {
+	if x != nil {
+		return x.Watched
+	}
+	return false
+}
+
+func (x *Configuration) GetLoaded() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Loaded
+	}
+	return nil
+}
+
+func (x *Configuration) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *Configuration) GetNeedsRestart() []string {
+	if x != nil {
+		return x.NeedsRestart
+	}
+	return nil
+}
+
+func (x *Configuration) GetRules() map[string]string {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// ReloadResult is the result of reloading one process.
+type ReloadResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Node is the id of the process.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Changed lists the keys whose new values are in effect now, as in Configuration.rules.
+	Changed []string `protobuf:"bytes,2,rep,name=changed,proto3" json:"changed,omitempty"`
+	// NeedsRestart lists the YAML keys that have changed in the file, but apply only after a restart.
+	NeedsRestart []string `protobuf:"bytes,3,rep,name=needs_restart,json=needsRestart,proto3" json:"needs_restart,omitempty"`
+	// Problem is the reason why nothing has changed; empty if the reload succeeded.
+	Problem       string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReloadResult) Reset() {
+	*x = ReloadResult{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReloadResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReloadResult) ProtoMessage() {}
+
+func (x *ReloadResult) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReloadResult.ProtoReflect.Descriptor instead.
+func (*ReloadResult) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReloadResult) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReloadResult) GetChanged() []string {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *ReloadResult) GetNeedsRestart() []string {
+	if x != nil {
+		return x.NeedsRestart
+	}
+	return nil
+}
+
+func (x *ReloadResult) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // Finding is a fault that a process detected, in the words of `skein doctor`.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -199,7 +376,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -211,7 +388,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -224,7 +401,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Finding) GetCheck() string {
@@ -279,7 +456,7 @@ type Refusals struct {
 
 func (x *Refusals) Reset() {
 	*x = Refusals{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +468,7 @@ func (x *Refusals) String() string {
 func (*Refusals) ProtoMessage() {}
 
 func (x *Refusals) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +481,7 @@ func (x *Refusals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusals.ProtoReflect.Descriptor instead.
 func (*Refusals) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Refusals) GetReason() string {
@@ -348,7 +525,7 @@ type Gossip struct {
 
 func (x *Gossip) Reset() {
 	*x = Gossip{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -360,7 +537,7 @@ func (x *Gossip) String() string {
 func (*Gossip) ProtoMessage() {}
 
 func (x *Gossip) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -373,7 +550,7 @@ func (x *Gossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gossip.ProtoReflect.Descriptor instead.
 func (*Gossip) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Gossip) GetEncrypted() bool {
@@ -406,7 +583,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +595,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,7 +608,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LogLevel) GetLevel() string {
@@ -470,7 +647,7 @@ type Sampling struct {
 
 func (x *Sampling) Reset() {
 	*x = Sampling{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +659,7 @@ func (x *Sampling) String() string {
 func (*Sampling) ProtoMessage() {}
 
 func (x *Sampling) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +672,7 @@ func (x *Sampling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sampling.ProtoReflect.Descriptor instead.
 func (*Sampling) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Sampling) GetExported() bool {
@@ -535,7 +712,7 @@ type TopicRatio struct {
 
 func (x *TopicRatio) Reset() {
 	*x = TopicRatio{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +724,7 @@ func (x *TopicRatio) String() string {
 func (*TopicRatio) ProtoMessage() {}
 
 func (x *TopicRatio) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +737,7 @@ func (x *TopicRatio) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRatio.ProtoReflect.Descriptor instead.
 func (*TopicRatio) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TopicRatio) GetTopics() string {
@@ -588,7 +765,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xaf\x05\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xf4\x05\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -603,10 +780,27 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	" \x03(\v2\x17.skein.admin.v1.FindingR\bfindings\x124\n" +
 	"\brefusals\x18\v \x03(\v2\x18.skein.admin.v1.RefusalsR\brefusals\x12:\n" +
 	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\x12R\n" +
-	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x1a@\n" +
+	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x12C\n" +
+	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x1a@\n" +
 	"\x12SharedOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x02\n" +
+	"\rConfiguration\x12\x12\n" +
+	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
+	"\awatched\x18\x02 \x01(\bR\awatched\x122\n" +
+	"\x06loaded\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06loaded\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12#\n" +
+	"\rneeds_restart\x18\x05 \x03(\tR\fneedsRestart\x12>\n" +
+	"\x05rules\x18\x06 \x03(\v2(.skein.admin.v1.Configuration.RulesEntryR\x05rules\x1a8\n" +
+	"\n" +
+	"RulesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"{\n" +
+	"\fReloadResult\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\achanged\x18\x02 \x03(\tR\achanged\x12#\n" +
+	"\rneeds_restart\x18\x03 \x03(\tR\fneedsRestart\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\"\x7f\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -649,39 +843,45 @@ func file_skein_admin_v1_node_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_node_proto_rawDescData
 }
 
-var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*NodeInfo)(nil),              // 0: skein.admin.v1.NodeInfo
-	(*Finding)(nil),               // 1: skein.admin.v1.Finding
-	(*Refusals)(nil),              // 2: skein.admin.v1.Refusals
-	(*Gossip)(nil),                // 3: skein.admin.v1.Gossip
-	(*LogLevel)(nil),              // 4: skein.admin.v1.LogLevel
-	(*Sampling)(nil),              // 5: skein.admin.v1.Sampling
-	(*TopicRatio)(nil),            // 6: skein.admin.v1.TopicRatio
-	nil,                           // 7: skein.admin.v1.NodeInfo.SharedOptionsEntry
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
-	(*v1.RouterActivity)(nil),     // 10: skein.fleet.v1.RouterActivity
+	(*Configuration)(nil),         // 1: skein.admin.v1.Configuration
+	(*ReloadResult)(nil),          // 2: skein.admin.v1.ReloadResult
+	(*Finding)(nil),               // 3: skein.admin.v1.Finding
+	(*Refusals)(nil),              // 4: skein.admin.v1.Refusals
+	(*Gossip)(nil),                // 5: skein.admin.v1.Gossip
+	(*LogLevel)(nil),              // 6: skein.admin.v1.LogLevel
+	(*Sampling)(nil),              // 7: skein.admin.v1.Sampling
+	(*TopicRatio)(nil),            // 8: skein.admin.v1.TopicRatio
+	nil,                           // 9: skein.admin.v1.NodeInfo.SharedOptionsEntry
+	nil,                           // 10: skein.admin.v1.Configuration.RulesEntry
+	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
+	(*v1.RouterActivity)(nil),     // 13: skein.fleet.v1.RouterActivity
 }
 var file_skein_admin_v1_node_proto_depIdxs = []int32{
-	8,  // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
-	9,  // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
-	4,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
-	3,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
-	5,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
-	1,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
-	2,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
-	10, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
-	7,  // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
-	8,  // 9: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	8,  // 10: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	6,  // 11: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	8,  // 12: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
+	12, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
+	6,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
+	5,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
+	7,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
+	3,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
+	4,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
+	13, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
+	9,  // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
+	1,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
+	11, // 10: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	10, // 11: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
+	11, // 12: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	11, // 13: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	8,  // 14: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	11, // 15: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }
@@ -695,7 +895,7 @@ func file_skein_admin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_node_proto_rawDesc), len(file_skein_admin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

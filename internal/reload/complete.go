@@ -1,0 +1,123 @@
+package reload
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/namespace"
+)
+
+// version is a file, and the options that result from it.
+type version struct {
+	conf.File
+
+	options conf.Config
+}
+
+var (
+	// protects matches the options whose defaults accept more clients or callers.
+	protects = regexp.MustCompile(`^(namespaces|connect|check_origin|api_keys|supabase_keys|handler_secret(_files?)?|token_(keys|jwks|issuer|audience|require_exp))$`)
+	// protectsMount matches the same for a mount.
+	protectsMount = regexp.MustCompile(`^mounts\[.*\]\.(connect|check_origin)$`)
+	// endMarker is the line with which YAML ends a document, at the end of a file.
+	endMarker = regexp.MustCompile(`(^|\n)\.\.\.\s*(#.*\s*)*$`)
+	claim     = regexp.MustCompile(`\{[^{}]*\}|\*`)
+)
+
+const ifComplete = `; if the file is complete, end it with a line "..."`
+
+// complete returns an error if a valid file looks like the beginning of a longer one. Most
+// beginnings of a YAML file are valid, and what they omit has a default that accepts everybody.
+func complete(running, next version) error {
+	before, now := running.Keys(), next.Keys()
+	switch {
+	case endMarker.MatchString(next.Text) && len(now) > 0:
+		return nil
+	case len(now) == 0 && len(before) > 0:
+		return errors.New("has no options")
+	case endMarker.MatchString(running.Text):
+		return errors.New(`does not end with the line "...", as it did before`)
+	}
+	present := map[string]bool{}
+	for _, key := range now {
+		present[key] = true
+	}
+	end := len(before) // the keys from here on are missing
+	for end > 0 && !present[before[end-1]] {
+		end--
+	}
+	if cutInLine(running.Text, next.Text, end < len(before)) {
+		return errors.New("ends in the middle of a line" + ifComplete)
+	}
+	unread := func(string) string { return "" }
+	was, is := conf.Rules(running.options, unread), conf.Rules(next.options, unread)
+	for i, key := range before {
+		missing := !present[key] && was[key] != is[key] && !replaced(key, now)
+		if missing && (protects.MatchString(key) || i >= end && protectsMount.MatchString(key)) {
+			return fmt.Errorf("has no %s any more, and its default accepts more"+ifComplete, key)
+		}
+	}
+	if topics := opened(running.options, next.options, before[end:]); topics != "" {
+		return fmt.Errorf("ends before the rules of the namespace %q, so that clients could do more in its topics"+ifComplete, topics)
+	}
+	return nil
+}
+
+// replaced reports whether another key provides what a missing one did.
+func replaced(key string, keys []string) bool {
+	for _, same := range [][]string{{"token_keys", "token_jwks"}, {"handler_secret", "handler_secret_file"}} {
+		if slices.Contains(same, key) {
+			return slices.Contains(keys, same[0]) || slices.Contains(keys, same[1])
+		}
+	}
+	return false
+}
+
+// cutInLine reports whether the last line of a file is not finished. Some editors never end
+// that line, so this counts only if something of the running file is missing.
+func cutInLine(running, next string, lostKeys bool) bool {
+	last := next[strings.LastIndexByte(next, '\n')+1:]
+	if last == "" {
+		return false
+	}
+	if !strings.HasSuffix(running, "\n") {
+		return lostKeys && strings.HasPrefix(running, next) && !strings.ContainsAny(running[len(next):][:1], "\r\n")
+	}
+	lines := strings.Split(strings.ReplaceAll(running, "\r", ""), "\n")
+	last = strings.TrimSuffix(last, "\r")
+	return lostKeys || !slices.Contains(lines, last) && slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, last) })
+}
+
+// opened returns the topics of a namespace that has lost keys, if clients could do more in them.
+func opened(running, next conf.Config, lost []string) string {
+	type rules interface{ Effective() []namespace.Namespace }
+	before, ok := running.(rules)
+	after, alike := next.(rules)
+	if !ok || !alike {
+		return ""
+	}
+	set, err := namespace.NewSet(after.Effective())
+	if err != nil {
+		return "" // the service reports it
+	}
+	for _, was := range before.Effective() {
+		row := fmt.Sprintf("namespaces[%q]", was.Topics)
+		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
+		if is != nil && looser(is, &was) && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
+			return was.Topics
+		}
+	}
+	return ""
+}
+
+func looser(is, was *namespace.Namespace) bool {
+	relays := func(n *namespace.Namespace) bool {
+		return n.Push == namespace.PushRelay || n.Push == namespace.PushRelayOthers
+	}
+	return is.Join != was.Join && was.Join != namespace.JoinOpen || was.Bound() && !is.Bound() || relays(is) && !relays(was) ||
+		is.ClientEvents == nil && was.ClientEvents != nil || relays(is) && is.Sender == "" && was.Sender != ""
+}
