@@ -19,6 +19,8 @@ func access() apikey.Rules {
 		routerv1.RouterService_Disconnect_FullMethodName:    {Scope: apikey.Disconnect},
 		routerv1.RouterService_CloseChannels_FullMethodName: {Scope: apikey.Disconnect, Topics: topicsOf},
 
+		routerv1.OutboxService_PublishInOrder_FullMethodName: {Scope: apikey.Publish, Topics: topicsOf},
+
 		presencev1.PresenceService_List_FullMethodName:     {Scope: apikey.Inspect, Topics: topicsOf},
 		presencev1.PresenceService_Count_FullMethodName:    {Scope: apikey.Inspect, Topics: topicsOf},
 		presencev1.PresenceService_Watch_FullMethodName:    {Scope: apikey.Inspect, Topics: topicsOf},
@@ -44,7 +46,9 @@ func access() apikey.Rules {
 // to certain topics.
 func topicsOf(request any) []string {
 	switch r := request.(type) {
-	case *routerv1.PublishBatchRequest:
+	case interface {
+		GetMessages() []*routerv1.PublishRequest
+	}:
 		topics := make([]string, len(r.GetMessages()))
 		for i, m := range r.GetMessages() {
 			topics[i] = m.GetTopic()

@@ -100,7 +100,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules}
+	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
 	if err := observe(tel.Meter, x, edges, m); err != nil {
@@ -117,6 +117,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
+	routerv1.RegisterOutboxServiceServer(r.server, r.backends.Outbox())
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
 	adminv1.RegisterAdminServiceServer(r.server, admin.New(r.newNode(cfg, topics), x, edges, m))

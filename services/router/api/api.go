@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -126,7 +127,18 @@ func (n numbered) Done(seq uint64, o exchange.Outcome) { n <- numberedOutcome{se
 
 // PublishBatch implements skein.router.v1.
 func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
-	messages := req.GetMessages()
+	results, err := s.publishAll(ctx, req.GetMessages(), s.prepare)
+	if err != nil {
+		return nil, err
+	}
+	return &routerv1.PublishBatchResponse{Results: results}, nil
+}
+
+// preparer converts the message of a backend to a publish, or returns why it is invalid.
+type preparer func(*routerv1.PublishRequest) (*meshv1.Publish, *status.Status)
+
+// publishAll publishes messages without waiting in between, and returns the result of each.
+func (s *Server) publishAll(ctx context.Context, messages []*routerv1.PublishRequest, prepare preparer) ([]*routerv1.PublishResult, error) {
 	if len(messages) > MaxBatch {
 		return nil, badField("messages", "must be at most %d, got %d", MaxBatch, len(messages)).err()
 	}
@@ -138,7 +150,7 @@ func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchReq
 	done := make(numbered, len(messages))
 	waiting := 0
 	for i, m := range messages {
-		p, invalid := s.prepare(m)
+		p, invalid := prepare(m)
 		if invalid != nil {
 			results[i] = &routerv1.PublishResult{Error: publishError(invalid)}
 			continue
@@ -161,5 +173,5 @@ func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchReq
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
-	return &routerv1.PublishBatchResponse{Results: results}, nil
+	return results, nil
 }

@@ -35,6 +35,7 @@ type Exchange struct {
 	fences    *ownership.Fences
 	watchdog  ownership.Watchdog
 	routes    *route.Table
+	chains    publish.Chains
 	logs      *topiclog.Logs
 	audience  fanout.Audience
 	left      bool // this router is leaving and has handed over its interest entries
@@ -82,7 +83,7 @@ func New(opts Options) *Exchange {
 	}
 	x.logs = topiclog.New(logs)
 	x.routes = route.New(route.Config{
-		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Now: opts.Now, Wake: x.wake,
+		Owners: x.owners, Peers: x.peers, Budget: &x.budget, Chains: &x.chains, Now: opts.Now, Wake: x.wake,
 		Hopeless: x.isolation.Hopeless, HasHistory: x.logs.Has, LogReady: x.logs.Ready, LogAppends: x.logs.Appends,
 		Trace: x.opts.traceForward, Order: x.order, Done: x.acknowledge,
 	})

@@ -33,6 +33,10 @@ func (x *Exchange) Forward(in *Inbound, m *meshv1.Publish) {
 // order continues after route. It rejects r if the receivers are congested, unless another site or an
 // earlier owner may have accepted it.
 func (x *Exchange) order(r publish.Request) {
+	if x.chains.Stops(r) {
+		x.acknowledge(r, publish.Stopped())
+		return
+	}
 	b := r.GetBroadcast()
 	admitted := x.audience.Edges.Admits(r.Group, b)
 	if bridge, ok := x.opts.Bridge.(fanout.Limited); ok && admitted && r.GetSite() == "" {
@@ -75,6 +79,7 @@ func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
 	if !r.Backend && r.GetSite() == "" && x.members.Self() == meshv1.State_STATE_LEAVING {
 		x.busy.Store(x.opts.Now().UnixNano())
 	}
+	x.chains.Record(r, o, x.opts.Now)
 	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)
 	if origin, ok := r.Origin.(Origin); ok {
 		origin.Done(r.GetSeq(), Outcome(o))

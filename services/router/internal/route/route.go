@@ -30,6 +30,7 @@ type Config struct {
 	Owners *ownership.Owners
 	Peers  peers.Set
 	Budget *publish.Budget
+	Chains *publish.Chains
 	Now    func() time.Time
 	Wake   func() // requests calls of Drain and Expire
 
@@ -118,6 +119,10 @@ func (t *Table) mayOrder(topic string) bool {
 func (t *Table) send(q *queue, w waiting) bool {
 	switch owner := t.c.Owners.Ring.Owner(q.topic); {
 	case q.outstanding > 0 && q.target != owner, owner != t.c.Owners.Self && t.c.LogAppends(q.topic): // w would overtake earlier publishes
+		return false
+	case t.c.Chains.Stops(w.Request):
+		t.c.Done(w.Request, publish.Stopped())
+	case q.outstanding > 0 && w.GetChain() != 0 && !t.c.Peers[owner].Hello.GetChains(): // the owner would not stop the chain
 		return false
 	case t.links[owner] != nil:
 		t.forward(q, w, owner)
@@ -208,7 +213,11 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 			bufferTime = BufferTimeout
 		}
 		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated {
-			flood = append(flood, t.pop(&q.parked).Request)
+			if r := t.pop(&q.parked).Request; t.c.Chains.Stops(r) {
+				t.c.Done(r, publish.Stopped())
+			} else {
+				flood = append(flood, r)
+			}
 		}
 		for older(q.parked, now, parkTime) {
 			t.c.Done(t.pop(&q.parked).Request, publish.Outcome{Error: publish.Unavailable})

@@ -3,6 +3,7 @@ package topiclog
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -163,6 +164,9 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 			s.c.Deliver(r, history.Stamp(r.GetBroadcast(), results[i].Position))
 		}
 	}
+	if err != nil {
+		s.stopChains(t)
+	}
 	if uncertain {
 		t.doubt, t.late = true, s.c.Now().Add(lateTime)
 		s.check(t)
@@ -170,6 +174,17 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 			s.c.Sites.Missed(t.topic)
 		}
 	}
+}
+
+// stopChains refuses the waiting publishes that must not overtake those of a failed append.
+func (s *stored) stopChains(t *calls) {
+	t.waiting = slices.DeleteFunc(t.waiting, func(r publish.Request) bool {
+		if r.GetChain() != 0 {
+			s.c.Budget.Return(r)
+			s.c.Done(r, publish.Stopped())
+		}
+		return r.GetChain() != 0
+	})
 }
 
 // reportDoubt is called when the store works again, so that subscribers can read from it.

@@ -97,7 +97,9 @@ type Hello struct {
 	Received *Position `protobuf:"bytes,5,opt,name=received,proto3" json:"received,omitempty"`
 	// Histories is set by routers that understand history notes, and deliveries without an
 	// event.
-	Histories     *HistoryRules `protobuf:"bytes,6,opt,name=histories,proto3" json:"histories,omitempty"`
+	Histories *HistoryRules `protobuf:"bytes,6,opt,name=histories,proto3" json:"histories,omitempty"`
+	// Chains is set by routers that understand the chain of a publish.
+	Chains        bool `protobuf:"varint,7,opt,name=chains,proto3" json:"chains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +174,13 @@ func (x *Hello) GetHistories() *HistoryRules {
 		return x.Histories
 	}
 	return nil
+}
+
+func (x *Hello) GetChains() bool {
+	if x != nil {
+		return x.Chains
+	}
+	return false
 }
 
 // HistoryRules summarizes the options of a router for histories.
@@ -497,7 +506,10 @@ type Publish struct {
 	Key []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	// Site that received the message first, if it is another one. The owner does not send the
 	// message back to the other sites.
-	Site          string `protobuf:"bytes,4,opt,name=site,proto3" json:"site,omitempty"`
+	Site string `protobuf:"bytes,4,opt,name=site,proto3" json:"site,omitempty"`
+	// Chain is a random number that some publishes of one topic share, or 0. After a router has
+	// failed one of them, it refuses the others, so that none overtakes a repetition.
+	Chain         uint64 `protobuf:"fixed64,5,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -558,6 +570,13 @@ func (x *Publish) GetSite() string {
 		return x.Site
 	}
 	return ""
+}
+
+func (x *Publish) GetChain() uint64 {
+	if x != nil {
+		return x.Chain
+	}
+	return 0
 }
 
 // PublishAck is the result of one publish.
@@ -2596,14 +2615,15 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xe1\x01\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xf9\x01\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x1c\n" +
 	"\tbootstrap\x18\x04 \x01(\bR\tbootstrap\x123\n" +
 	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\x129\n" +
-	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\"<\n" +
+	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\x12\x16\n" +
+	"\x06chains\x18\a \x01(\bR\x06chains\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
@@ -2624,12 +2644,13 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05reset\x18\x03 \x01(\bR\x05reset\x12\x1a\n" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12\x10\n" +
 	"\x03add\x18\x05 \x03(\tR\x03add\x12\x16\n" +
-	"\x06remove\x18\x06 \x03(\tR\x06remove\"y\n" +
+	"\x06remove\x18\x06 \x03(\tR\x06remove\"\x8f\x01\n" +
 	"\aPublish\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x12\n" +
-	"\x04site\x18\x04 \x01(\tR\x04site\"\xb5\x01\n" +
+	"\x04site\x18\x04 \x01(\tR\x04site\x12\x14\n" +
+	"\x05chain\x18\x05 \x01(\x06R\x05chain\"\xb5\x01\n" +
 	"\n" +
 	"PublishAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x121\n" +

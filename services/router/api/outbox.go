@@ -1,0 +1,46 @@
+package api
+
+import (
+	"context"
+	"math/rand/v2"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// Outbox returns the OutboxService of s.
+func (s *Server) Outbox() routerv1.OutboxServiceServer { return outbox{server: s} }
+
+type outbox struct {
+	routerv1.UnimplementedOutboxServiceServer
+
+	server *Server
+}
+
+// PublishInOrder implements skein.router.v1. The messages of each topic form a chain, so they
+// travel together, and the router that fails one of them refuses the rest.
+func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrderRequest) (*routerv1.PublishInOrderResponse, error) {
+	chains := map[string]uint64{}
+	results, err := o.server.publishAll(ctx, req.GetMessages(), func(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
+		p, invalid := o.server.prepare(m)
+		if invalid.Code() == codes.FailedPrecondition { // no history stores the message
+			m.IdempotencyKey = ""
+			p, invalid = o.server.prepare(m)
+		}
+		if invalid != nil {
+			return nil, invalid
+		}
+		if chains[m.GetTopic()] == 0 {
+			chains[m.GetTopic()] = rand.Uint64() | 1 //nolint:gosec // only routers see it
+		}
+		p.Chain = chains[m.GetTopic()]
+		return p, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &routerv1.PublishInOrderResponse{Results: results}, nil
+}
