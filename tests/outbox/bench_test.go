@@ -63,7 +63,7 @@ func BenchmarkThroughput(b *testing.B) {
 			for b.Loop() {
 				runs++
 				loop += measure(500, func() { postOneByOne(b, d, api) })
-				outbox += measure(min(3000*topics, 20000), func() {
+				outbox += measure(50000, func() {
 					reader := d.reader(r.grpc, "--poll", "250ms")
 					defer reader.end(syscall.SIGKILL)
 					d.awaitNone("id = (SELECT max(id) FROM skein_outbox)")

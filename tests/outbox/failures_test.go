@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -175,6 +176,35 @@ func TestFailingTopicsKeepTheirOrderAndBlockNoOthers(t *testing.T) {
 	for _, topic := range topics {
 		s.expect(topic, numbered(1, 30)...)
 	}
+}
+
+func TestRowsOfOneTopicShareACallAndKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	s := r.subscribe()
+	d.insert("room:1", 1, 900)
+	var calls atomic.Int64
+	through := proxy{
+		batch: func(ctx context.Context, req *request) (*response, error) { return r.PublishBatch(ctx, req) },
+		inOrder: func(ctx context.Context, req *request) (*response, error) {
+			all := req.GetMessages()
+			resp, err := r.inOrder(ctx, &request{Messages: all[:min(len(all), 200)]})
+			if calls.Add(1) == 2 {
+				return nil, status.Error(codes.Unavailable, "the response is lost")
+			}
+			for range len(all) - len(resp.GetResults()) {
+				resp.Results = append(resp.Results, &routerv1.PublishResult{Error: &routerv1.PublishError{Code: int32(codes.ResourceExhausted)}})
+			}
+			return resp, err
+		},
+	}
+	reader := d.reader(through.start(t), "--poll", "50ms", "--timeout", "30s")
+	d.awaitNone("true")
+	s.expect("room:1", numbered(1, 900)...)
+	if calls.Load() != 6 {
+		t.Errorf("%d calls, want 6", calls.Load())
+	}
+	eventually(t, "only the first failed row of a call counts", func() bool { return reader.metric("failures_total") == 5 })
 }
 
 func TestThroughAPooler(t *testing.T) {

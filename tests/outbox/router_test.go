@@ -21,6 +21,7 @@ const namespaces = `[{topics: "room:*", history: {size: 1000}, skip_history: [ty
 type router struct {
 	*program
 	routerv1.RouterServiceClient
+	outbox       routerv1.OutboxServiceClient
 	grpc, gossip string
 }
 
@@ -30,7 +31,7 @@ func newRouter(tb testing.TB, args ...string) *router {
 	conn, err := rpc.Dial(r.grpc)
 	must(tb, err)
 	tb.Cleanup(func() { conn.Close() })
-	r.RouterServiceClient = routerv1.NewRouterServiceClient(conn)
+	r.RouterServiceClient, r.outbox = routerv1.NewRouterServiceClient(conn), routerv1.NewOutboxServiceClient(conn)
 	return r
 }
 
@@ -97,21 +98,41 @@ type (
 	response = routerv1.PublishBatchResponse
 )
 
-// proxy handles the calls of a reader in place of a router.
+// handler handles the calls of a reader in place of a router.
+type handler func(context.Context, *request) (*response, error)
+
 type proxy struct {
 	routerv1.UnimplementedRouterServiceServer
-	handle func(context.Context, *request) (*response, error)
+	routerv1.UnimplementedOutboxServiceServer
+	batch, inOrder handler
 }
 
 func (p proxy) PublishBatch(ctx context.Context, req *request) (*response, error) {
-	return p.handle(ctx, req)
+	return p.batch(ctx, req)
 }
 
-func newProxy(t *testing.T, handle func(context.Context, *request) (*response, error)) string {
+func (p proxy) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrderRequest) (*routerv1.PublishInOrderResponse, error) {
+	resp, err := p.inOrder(ctx, &request{Messages: req.GetMessages()})
+	return &routerv1.PublishInOrderResponse{Results: resp.GetResults()}, err
+}
+
+// inOrder passes a request to PublishInOrder of the router.
+func (r *router) inOrder(ctx context.Context, req *request) (*response, error) {
+	resp, err := r.outbox.PublishInOrder(ctx, &routerv1.PublishInOrderRequest{Messages: req.GetMessages()})
+	return &response{Results: resp.GetResults()}, err
+}
+
+// newProxy acts like a router of an earlier version, which has no OutboxService.
+func newProxy(t *testing.T, batch handler) string { return proxy{batch: batch}.start(t) }
+
+func (p proxy) start(t *testing.T) string {
 	listener, err := net.Listen("tcp", address())
 	must(t, err)
 	server := grpc.NewServer()
-	routerv1.RegisterRouterServiceServer(server, proxy{handle: handle})
+	routerv1.RegisterRouterServiceServer(server, p)
+	if p.inOrder != nil {
+		routerv1.RegisterOutboxServiceServer(server, p)
+	}
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	return listener.Addr().String()

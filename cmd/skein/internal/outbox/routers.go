@@ -37,22 +37,48 @@ type routers struct {
 	published atomic.Int64
 }
 
-// together publishes rows that are sorted by rank, with one call for each rank. A call never
-// has two rows of a topic, because a router can reject the first and accept the second.
+// together publishes rows that are sorted by rank. After a row has failed, the later rows of its
+// topic stay untried.
 func (p *routers) together(ctx context.Context, rows []*row) {
+	rows = slices.DeleteFunc(slices.Clone(rows), (*row).malformed)
 	stopped, noHistory := map[int64]bool{}, map[string]bool{}
+	ordered := true // until a router of an earlier version responds
 	for end := time.Now().Add(roundTime); len(rows) > 0 && time.Now().Before(end); {
-		var call []*row
-		for rank := rows[0].rank; len(rows) > 0 && rows[0].rank == rank; rows = rows[1:] {
-			if !stopped[rows[0].topicHash] {
-				call = append(call, rows[0])
+		n := min(len(rows), limits.List)
+		if ordered = ordered && p.inOrder(ctx, rows[:n]); !ordered {
+			// PublishBatch can reject the first row of a topic and accept the second.
+			if next := slices.IndexFunc(rows, func(r *row) bool { return r.rank != rows[0].rank }); next > 0 {
+				n = next
+			}
+			p.publish(ctx, rows[:n], noHistory)
+		}
+		for _, r := range rows[:n] {
+			if r.outcome == failed && stopped[r.topicHash] {
+				r.outcome = untried
+			} else if r.outcome == failed {
+				stopped[r.topicHash] = true
 			}
 		}
-		p.publish(ctx, call, noHistory)
-		for _, r := range call {
-			stopped[r.topicHash] = r.outcome == failed
-		}
+		rows = slices.DeleteFunc(rows[n:], func(r *row) bool { return stopped[r.topicHash] })
 	}
+}
+
+// inOrder publishes rows with one call. It returns false if the router does not have this method.
+func (p *routers) inOrder(ctx context.Context, rows []*row) bool {
+	req := &routerv1.PublishInOrderRequest{}
+	for _, r := range rows {
+		req.Messages = append(req.Messages, r.message(true))
+	}
+	results := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+		return routerv1.NewOutboxServiceClient(conn).PublishInOrder(ctx, req)
+	})
+	if codeOf(results[0]) == codes.Unimplemented {
+		return false
+	}
+	for i, result := range results {
+		p.conclude(ctx, rows[i], result)
+	}
+	return true
 }
 
 // separately publishes each row with its own call, so that no row shares the fate of another.
@@ -73,50 +99,67 @@ func (p *routers) publish(ctx context.Context, rows []*row, noHistory map[string
 		for i, r := range rows {
 			messages[i] = r.message(keys && !noHistory[r.topic])
 		}
+		results := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
+		})
 		var again []*row
-		for i, result := range p.call(ctx, messages) {
-			r, problem := rows[i], result.GetError()
-			switch code := codes.Code(problem.GetCode()); { //nolint:gosec // a status code
-			case code == codes.OK:
-				r.outcome = published
-				p.published.Add(1)
-				if warning := result.GetWarning(); warning != "" {
-					p.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
-				}
-			case code == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != "":
-				noHistory[r.topic] = strings.Contains(problem.GetMessage(), "has no history") // or else only this event skips it
+		for i, result := range results {
+			if r := rows[i]; codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != "" {
+				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history") // or else only this event skips it
 				again = append(again, r)
-			case code == codes.InvalidArgument:
-				r.outcome, r.reason = invalid, problem.GetMessage()
-			default:
-				r.outcome, r.reason = failed, fmt.Sprintf("%s (%s)", problem.GetMessage(), code)
+			} else {
+				p.conclude(ctx, r, result)
 			}
 		}
 		rows = again
 	}
 }
 
-// call returns one result for each message, also if the whole call fails.
-func (p *routers) call(ctx context.Context, messages []*routerv1.PublishRequest) []*routerv1.PublishResult {
-	var resp *routerv1.PublishBatchResponse
+func codeOf(result *routerv1.PublishResult) codes.Code {
+	return codes.Code(result.GetError().GetCode()) //nolint:gosec // a status code
+}
+
+// conclude sets the outcome of a row.
+func (p *routers) conclude(ctx context.Context, r *row, result *routerv1.PublishResult) {
+	switch code, reason := codeOf(result), result.GetError().GetMessage(); {
+	case result.GetError() == nil:
+		r.outcome = published
+		p.published.Add(1)
+		if warning := result.GetWarning(); warning != "" {
+			p.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
+		}
+	case code == codes.InvalidArgument:
+		r.outcome, r.reason = invalid, reason
+	default:
+		r.outcome, r.reason = failed, fmt.Sprintf("%s (%s)", reason, code)
+	}
+}
+
+type response interface {
+	GetResults() []*routerv1.PublishResult
+}
+
+// call sends n messages, and returns one result for each, also if the whole call fails.
+func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) []*routerv1.PublishResult {
+	var resp response
 	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {
-		resp, err = routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
+		resp, err = send(conn)
 		return err
 	})
 	s := status.Convert(err)
 	switch {
-	case err == nil && len(resp.GetResults()) == len(messages):
+	case err == nil && len(resp.GetResults()) == n:
 		p.refusal.Store(nil)
 		return resp.GetResults()
 	case err == nil:
-		s = status.Newf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), len(messages))
+		s = status.Newf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), n)
 	case s.Code() == codes.Unauthenticated:
 		p.refusal.Store(new(fmt.Errorf("router: %s; check SKEIN_API_KEY and the certificate", s.Message())))
-	case s.Code() == codes.InvalidArgument && len(messages) > 1: // the retries show which row is invalid
+	case s.Code() == codes.InvalidArgument && n > 1: // the retries show which row is invalid
 		s = status.New(codes.Aborted, s.Message())
 	}
 	result := &routerv1.PublishResult{Error: &routerv1.PublishError{Code: s.Proto().GetCode(), Message: s.Message()}}
-	return slices.Repeat([]*routerv1.PublishResult{result}, len(messages))
+	return slices.Repeat([]*routerv1.PublishResult{result}, n)
 }
 
 // try calls f with each router in turn, until one responds.

@@ -15,9 +15,9 @@ import (
 
 // Limits of one round.
 const (
-	maxTopics   = limits.List // one call has a row of each topic
+	maxTopics   = limits.List // the rows of one rank fit into a call
 	maxRows     = 5000
-	maxPerTopic = 250
+	maxPerTopic = 1000
 	maxRetries  = 256     // each has its own call
 	maxBytes    = 4 << 20 // a larger row has a round of its own
 	maxRowBytes = limits.Payload + limits.Text
