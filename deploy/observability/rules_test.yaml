@@ -12,6 +12,8 @@ tests:
       - {series: 'skein_edge_agent_checks_total{instance="e1"}', values: '0+15x80'}
       - {series: 'skein_edge_agent_checks_total{instance="e21"}', values: '0x80'}
       - {series: 'skein_tls_certificate_expiry_seconds{instance="e1",file="tls.crt"}', values: '90900x320'}
+      - {series: 'skein_outbox_oldest_row_age_seconds{job="late",instance="o1"}', values: '0+15x80'}
+      - {series: 'skein_outbox_database_up{job="blind",instance="o2"}', values: '0x80'}
       - {series: 'skein_edge_uplink_ready{instance="e1"}', values: '0x80'}
       - {series: 'skein_edge_uplink_unreachable{instance="e1",router="r3"}', values: '1x80'}
       - {series: 'skein_socket_accepted{instance="e1"}', values: '950x80'}
@@ -61,6 +63,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: "e1", file: "tls.crt"}
             exp_annotations: {summary: "tls.crt of e1 expires in 1d 0h 0m 0s", runbook_url: "docs/runbook.md#skeincertificateexpires"}
+      - alertname: SkeinOutboxStalls
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: page, job: late}
+            exp_annotations: {summary: "rows of late have waited for more than a minute, or their table cannot be read", runbook_url: "docs/runbook.md#skeinoutboxstalls"}
+          - exp_labels: {severity: page, job: blind}
+            exp_annotations: {summary: "rows of blind have waited for more than a minute, or their table cannot be read", runbook_url: "docs/runbook.md#skeinoutboxstalls"}
       - alertname: SkeinHistoryStoreDown
         eval_time: 15m
         exp_alerts:
@@ -154,6 +163,8 @@ tests:
       - {series: 'skein_edge_agent_checks_total{instance="e1"}', values: '0+15x80'}
       - {series: 'skein_edge_agent_checks_total{instance="e2"}', values: '0+15x80'}
       - {series: 'skein_tls_certificate_expiry_seconds{instance="e1",file="tls.crt"}', values: '864000x320'}
+      - {series: 'skein_outbox_oldest_row_age_seconds{job="skein-outbox",instance="o1"}', values: '2x80'}
+      - {series: 'skein_outbox_database_up{job="skein-outbox",instance="o1"}', values: '1x80'}
       - {series: 'skein_edge_uplink_ready{instance="e1"}', values: '1x80'}
       - {series: 'skein_edge_uplink_unreachable{instance="e1",router="r3"}', values: '0x80'}
       - {series: 'skein_edge_uplink_routers{instance="e1"}', values: '3x80'}
@@ -186,6 +197,7 @@ tests:
       - {alertname: SkeinTooFewProcesses, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinEdgeNotPolled, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinCertificateExpires, eval_time: 75m, exp_alerts: []}
+      - {alertname: SkeinOutboxStalls, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinBridgeTrafficHigh, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinEdgeNotReady, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinRouterUnreachable, eval_time: 15m, exp_alerts: []}

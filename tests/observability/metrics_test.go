@@ -89,6 +89,8 @@ bridge: redis://127.0.0.1:1
 			t.Errorf("%s has a metric with the forbidden label %s", m.ID, label)
 		}
 	}
+	// These need PostgreSQL. tests/outbox checks that a reader exports them.
+	there = append(there, "skein_outbox_oldest_row_age_seconds", "skein_outbox_database_up")
 	check := func(where, query string) {
 		for _, name := range used(query) {
 			// The fleet of this test has no certificates. pkg/tlsfiles tests their metric.

@@ -203,3 +203,13 @@ spec:
           annotations:
             summary: "{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
             runbook_url: docs/runbook.md#skeincertificateexpires
+        - alert: SkeinOutboxStalls
+          # The age is absent while the table cannot be read. All readers report the same table.
+          expr: |
+            max by (fleet, job) (skein_outbox_oldest_row_age_seconds) > 60
+              or max by (fleet, job) (skein_outbox_database_up) == 0
+          for: 1m
+          labels: {severity: page}
+          annotations:
+            summary: "rows of {{ $labels.job }} have waited for more than a minute, or their table cannot be read"
+            runbook_url: docs/runbook.md#skeinoutboxstalls
