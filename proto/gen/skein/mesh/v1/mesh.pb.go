@@ -99,9 +99,11 @@ type Hello struct {
 	// event.
 	Histories *HistoryRules `protobuf:"bytes,6,opt,name=histories,proto3" json:"histories,omitempty"`
 	// Chains is set by routers that understand the chain of a publish.
-	Chains        bool `protobuf:"varint,7,opt,name=chains,proto3" json:"chains,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Chains bool `protobuf:"varint,7,opt,name=chains,proto3" json:"chains,omitempty"`
+	// KeepsInterests is set by routers that understand Interest.routers.
+	KeepsInterests bool `protobuf:"varint,8,opt,name=keeps_interests,json=keepsInterests,proto3" json:"keeps_interests,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -179,6 +181,13 @@ func (x *Hello) GetHistories() *HistoryRules {
 func (x *Hello) GetChains() bool {
 	if x != nil {
 		return x.Chains
+	}
+	return false
+}
+
+func (x *Hello) GetKeepsInterests() bool {
+	if x != nil {
+		return x.KeepsInterests
 	}
 	return false
 }
@@ -414,10 +423,14 @@ type Interest struct {
 	// Complete is set when the edge has registered all its topics for this router under
 	// this view. Many topics need several steps.
 	Complete bool `protobuf:"varint,4,opt,name=complete,proto3" json:"complete,omitempty"`
-	// Add lists topics that got their first subscriber.
+	// Add lists topics that got their first subscriber, or that this router owns now.
 	Add []string `protobuf:"bytes,5,rep,name=add,proto3" json:"add,omitempty"`
-	// Remove lists topics that lost their last subscriber.
-	Remove        []string `protobuf:"bytes,6,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Remove lists topics that lost their last subscriber, or that another router owns now.
+	Remove []string `protobuf:"bytes,6,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Routers are the ids of the ready routers of the view, in the first step under that view.
+	// Without reset, the entries stay, and the steps until complete have only the topics whose
+	// owner has changed. That needs Hello.keeps_interests.
+	Routers       []string `protobuf:"bytes,7,rep,name=routers,proto3" json:"routers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -490,6 +503,13 @@ func (x *Interest) GetAdd() []string {
 func (x *Interest) GetRemove() []string {
 	if x != nil {
 		return x.Remove
+	}
+	return nil
+}
+
+func (x *Interest) GetRouters() []string {
+	if x != nil {
+		return x.Routers
 	}
 	return nil
 }
@@ -2615,7 +2635,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xf9\x01\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xa2\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -2623,7 +2643,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\tbootstrap\x18\x04 \x01(\bR\tbootstrap\x123\n" +
 	"\breceived\x18\x05 \x01(\v2\x17.skein.mesh.v1.PositionR\breceived\x129\n" +
 	"\thistories\x18\x06 \x01(\v2\x1b.skein.mesh.v1.HistoryRulesR\thistories\x12\x16\n" +
-	"\x06chains\x18\a \x01(\bR\x06chains\"<\n" +
+	"\x06chains\x18\a \x01(\bR\x06chains\x12'\n" +
+	"\x0fkeeps_interests\x18\b \x01(\bR\x0ekeepsInterests\"<\n" +
 	"\fHistoryRules\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x06R\x06topics\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\x06R\x05store\"<\n" +
@@ -2637,14 +2658,15 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06fenced\x18\x04 \x01(\x04R\x06fenced\x12\x1c\n" +
 	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x129\n" +
 	"\tresponses\x18\x06 \x03(\v2\x1b.skein.mesh.v1.EdgeResponseR\tresponses\x12\x1a\n" +
-	"\breceived\x18\a \x01(\x04R\breceived\"\x8c\x01\n" +
+	"\breceived\x18\a \x01(\x04R\breceived\"\xa6\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
 	"\x05reset\x18\x03 \x01(\bR\x05reset\x12\x1a\n" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12\x10\n" +
 	"\x03add\x18\x05 \x03(\tR\x03add\x12\x16\n" +
-	"\x06remove\x18\x06 \x03(\tR\x06remove\"\x8f\x01\n" +
+	"\x06remove\x18\x06 \x03(\tR\x06remove\x12\x18\n" +
+	"\arouters\x18\a \x03(\tR\arouters\"\x8f\x01\n" +
 	"\aPublish\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
