@@ -29,6 +29,11 @@ type Message struct {
 	ExcludeUser         string // a user whose channels do not receive the message
 	SkipHistory         bool   // only the current subscribers receive the message
 
+	// LatestKey names the value that the message updates, in at most 255 bytes. For a client
+	// that falls behind, the message replaces a waiting one with the same topic, event and
+	// key. It skips the history.
+	LatestKey string
+
 	// Of received messages only.
 	Cursor    string    // position in the history of the topic; "" if it has none
 	Published time.Time // time at which Skein received the message
@@ -50,7 +55,7 @@ func (m Message) Decode(v any) error {
 // encode converts a message for the API of the routers.
 func (m Message) encode() (*routerv1.PublishRequest, error) {
 	encoded := &routerv1.PublishRequest{
-		Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey,
+		Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey, LatestKey: m.LatestKey,
 		ExcludeConnectionId: m.ExcludeConnectionID, ExcludeUser: m.ExcludeUser, SkipHistory: m.SkipHistory,
 	}
 	switch payload := m.Payload.(type) {

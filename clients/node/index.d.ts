@@ -37,6 +37,11 @@ export interface PublishOptions {
   excludeUser?: string;
   /** Delivers the message without storing it in the history of its topic. */
   skipHistory?: boolean;
+  /**
+   * Names the value that the message updates, in at most 255 bytes. For a client that falls behind,
+   * the message replaces a waiting one with the same topic, event and key. It skips the history.
+   */
+  latestKey?: string;
 }
 
 export interface OutgoingMessage extends PublishOptions {

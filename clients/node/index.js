@@ -187,8 +187,8 @@ function only(target, fields) {
 }
 
 /** encode converts a message for the API of the routers. */
-function encode({ topic, event, payload, idempotencyKey, excludeConnectionId, excludeUser, skipHistory }) {
-  const message = { topic, event, idempotencyKey, excludeConnectionId, excludeUser, skipHistory };
+function encode({ topic, event, payload, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey }) {
+  const message = { topic, event, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey };
   if (ArrayBuffer.isView(payload)) message.payload = { binary: Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength) };
   else if (payload instanceof ArrayBuffer) message.payload = { binary: Buffer.from(payload) };
   else if (typeof payload === "object" && payload !== null) message.payload = { json: JSON.stringify(payload) };

@@ -47,6 +47,13 @@ func Delegated(ctx context.Context) (scopedKey string, ok bool) {
 	return "", false
 }
 
+// Keys are the keys of one broadcast of a response.
+type Keys struct {
+	Idempotency string // applies only if a history stores the broadcast; may be empty
+	Latest      string // that the handler has named; may be empty
+	Sender      string // id of the connection that pushed, which is the default of Latest
+}
+
 // Receipt is the outcome of the publishes of one response.
 type Receipt struct {
 	Owners []string // ids of the routers that have queued broadcasts which the sender may receive

@@ -34,6 +34,8 @@ type Broadcast struct {
 	ExceptUser string
 	// SkipHistory is set by the publisher if the history must not store the broadcast.
 	SkipHistory bool
+	// Latest is set by the publisher if only the latest value counts; see [LatestKey].
+	Latest uint64
 
 	// Position in the history of the topic. The owner of the topic sets it.
 	Position Position

@@ -60,6 +60,7 @@ type Namespace struct {
 	ClientEvents []string `conf:"client-events" usage:"events that clients may push: names, or prefixes such as cursor:*; all events if omitted"`
 	Sender       string   `conf:"sender" usage:"field of each relayed payload that the edge sets to the user who pushed it, such as from; empty relays payloads unchanged"`
 	SkipHistory  []string `conf:"skip-history" usage:"events that the history does not store, such as typing: names, or prefixes with *"`
+	LatestEvents []string `conf:"latest-events" usage:"events of which only the latest counts, such as cursor: names, or prefixes with *. They skip the history, and for a client that falls behind, a newer one of the same sender replaces the waiting one"`
 }
 
 // History configures how many messages of each topic routers keep, for clients that
@@ -115,7 +116,12 @@ func (n *Namespace) AllowsEvent(event string) bool {
 }
 
 // SkipsHistory reports whether an event is kept out of the history.
-func (n *Namespace) SkipsHistory(event string) bool { return matchesAny(n.SkipHistory, event) }
+func (n *Namespace) SkipsHistory(event string) bool {
+	return matchesAny(n.SkipHistory, event) || n.OnlyLatest(event)
+}
+
+// OnlyLatest reports whether only the latest value of an event counts.
+func (n *Namespace) OnlyLatest(event string) bool { return matchesAny(n.LatestEvents, event) }
 
 // Validate returns all errors in n.
 func (n *Namespace) Validate() error {
@@ -144,11 +150,15 @@ func (n *Namespace) Validate() error {
 }
 
 func (n *Namespace) validateEvents(check func(ok bool, format string, args ...any)) {
-	for _, event := range slices.Concat(n.ClientEvents, n.SkipHistory) {
+	for _, event := range slices.Concat(n.ClientEvents, n.SkipHistory, n.LatestEvents) {
 		check(!strings.Contains(strings.TrimSuffix(event, "*"), "*"), "event %q: * is only allowed at the end", event)
 	}
 	for _, event := range n.ClientEvents {
 		check(!channel.ServerOwns(event, false), "client_events: %q belongs to the server; remove it", event)
+	}
+	for _, event := range n.LatestEvents {
+		check(event != "", "latest_events: an event has no name; remove it")
+		check(!channel.ServerOwns(event, false), "latest_events: %q belongs to the server; remove it", event)
 	}
 	check(len(n.ClientEvents) == 0 || n.Push != PushDeny, "client_events: push is deny; set it to relay, relay_others or handler")
 	check(n.Sender == "" || n.Push == PushRelay || n.Push == PushRelayOthers, "sender: it applies to relayed pushes, but push is %s; omit it", n.Push)

@@ -50,6 +50,6 @@ func (s spans) Forward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, fu
 func within(b *meshv1.Broadcast, context []byte) *meshv1.Broadcast {
 	return &meshv1.Broadcast{
 		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Encoding: b.GetEncoding(), SkipHistory: b.GetSkipHistory(),
-		Except: b.GetExcept(), Trace: context, PublishedUs: b.GetPublishedUs(), Epoch: b.GetEpoch(), Offset: b.GetOffset(),
+		Except: b.GetExcept(), Trace: context, PublishedUs: b.GetPublishedUs(), Epoch: b.GetEpoch(), Offset: b.GetOffset(), LatestKey: b.GetLatestKey(),
 	}
 }

@@ -112,8 +112,8 @@ func TestPublish(t *testing.T) {
 			t.Errorf("%q: published %v", c.args, seen)
 		}
 	}
-	skein(t, env, "", "publish", "t", "e", "--exclude-user", "ada", "--exclude-connection-id", "e1/a/1", "--skip-history", "--idempotency-key", "k")
-	if seen.GetExcludeUser() != "ada" || seen.GetExcludeConnectionId() != "e1/a/1" || !seen.GetSkipHistory() || seen.GetIdempotencyKey() != "k" {
+	skein(t, env, "", "publish", "t", "e", "--exclude-user", "ada", "--exclude-connection-id", "e1/a/1", "--skip-history", "--idempotency-key", "k", "--latest-key", "l")
+	if seen.GetLatestKey() != "l" || seen.GetExcludeUser() != "ada" || seen.GetExcludeConnectionId() != "e1/a/1" || !seen.GetSkipHistory() || seen.GetIdempotencyKey() != "k" {
 		t.Errorf("with options: published %v", seen)
 	}
 	if got := skein(t, env, "", "publish", "full", "e"); got.code != 1 || !strings.Contains(got.stderr, `publish "e" on "full": a queue is full`) {

@@ -42,6 +42,7 @@ func (a *app) publishCommand() *cobra.Command {
 	cmd.Flags().StringVar(&options.ExcludeUser, "exclude-user", "", "user whose channels do not receive the message")
 	cmd.Flags().StringVar(&options.ExcludeConnectionId, "exclude-connection-id", "", "socket that does not receive the message, as skein conns lists it")
 	cmd.Flags().BoolVar(&options.SkipHistory, "skip-history", false, "send the message only to the current subscribers, and do not store it")
+	cmd.Flags().StringVar(&options.LatestKey, "latest-key", "", "name of the value that the message updates; clients that fall behind receive only its latest message")
 	return cmd
 }
 

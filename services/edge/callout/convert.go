@@ -79,7 +79,7 @@ func pushResponse(resp *handlerv1.PushResponse) session.PushResponse {
 	}
 	for _, b := range resp.GetBroadcasts() {
 		a.Broadcasts = append(a.Broadcasts, session.Broadcast{
-			Topic: b.GetTopic(), Event: event(b.GetEvent()), ExcludeSender: b.GetExcludeSender(), Key: b.GetIdempotencyKey(),
+			Topic: b.GetTopic(), Event: event(b.GetEvent()), ExcludeSender: b.GetExcludeSender(), Key: b.GetIdempotencyKey(), LatestKey: b.GetLatestKey(),
 		})
 	}
 	return a

@@ -87,6 +87,7 @@ type Broadcast struct {
 	Event         Event
 	ExcludeSender bool   // this client does not receive it
 	Key           string // idempotency key from the handler; empty for none
+	LatestKey     string // name of the value that it updates; empty for none
 }
 
 // LeaveReason is the reason for the end of a channel.

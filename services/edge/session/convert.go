@@ -31,7 +31,7 @@ func (e Event) internal() protocol.Event {
 }
 
 func (b Broadcast) internal() protocol.Broadcast {
-	return protocol.Broadcast{Topic: b.Topic, Event: b.Event.internal(), ExcludeSender: b.ExcludeSender, Key: b.Key}
+	return protocol.Broadcast{Topic: b.Topic, Event: b.Event.internal(), ExcludeSender: b.ExcludeSender, Key: b.Key, LatestKey: b.LatestKey}
 }
 
 func convertAll[From, To any](list []From, convert func(From) To) []To {

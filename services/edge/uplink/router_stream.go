@@ -152,7 +152,7 @@ const (
 func newPublish(b channel.Broadcast, done func(error), at time.Time) *publish {
 	p := &publish{done: done, at: at}
 	p.broadcast.Topic, p.broadcast.Event, p.broadcast.SkipHistory = b.Topic, b.Event, b.SkipHistory
-	p.broadcast.Payload, p.broadcast.Trace = b.Payload, b.Trace
+	p.broadcast.Payload, p.broadcast.Trace, p.broadcast.LatestKey = b.Payload, b.Trace, b.Latest
 	p.broadcast.PublishedUs = microseconds(time.Now()) // at can be older by one sweep interval
 	p.broadcast.Encoding = meshv1.Encoding_ENCODING_JSON
 	if b.Binary {
@@ -189,7 +189,7 @@ func (p *publish) size() int {
 // Decode returns the broadcast of a router.
 func Decode(b *meshv1.Broadcast) channel.Broadcast {
 	d := channel.Broadcast{
-		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Trace: b.GetTrace(), SkipHistory: b.GetSkipHistory(),
+		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Trace: b.GetTrace(), SkipHistory: b.GetSkipHistory(), Latest: b.GetLatestKey(),
 		Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()},
 	}
 	if e := b.GetExcept(); e != nil {

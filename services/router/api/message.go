@@ -52,6 +52,9 @@ func validate(m *routerv1.PublishRequest) (*meshv1.Broadcast, problems) {
 	bad = append(bad, because("event", channel.ValidateEvent(m.GetEvent()))...)
 	except, invalid := exclusion(m)
 	bad = append(bad, invalid...)
+	if n := len(m.GetLatestKey()); n > maxKey {
+		bad = append(bad, badField("latest_key", "must be at most %d bytes, got %d", maxKey, n)...)
+	}
 	b := &meshv1.Broadcast{Topic: m.GetTopic(), Event: m.GetEvent(), Except: except, Encoding: meshv1.Encoding_ENCODING_JSON}
 	size := len(m.GetPayload().GetJson()) + len(m.GetPayload().GetBinary())
 	if size > limits.Payload {

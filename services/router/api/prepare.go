@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -23,7 +24,8 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 		return nil, bad.status()
 	}
 	key, hasHistory := []byte(m.GetIdempotencyKey()), s.histories.Has(m.GetTopic())
-	b.SkipHistory = hasHistory && (m.GetSkipHistory() || s.skipsHistory(b))
+	skips := s.classify(b, m.GetLatestKey(), "")
+	b.SkipHistory = b.GetLatestKey() != 0 || hasHistory && (skips || m.GetSkipHistory())
 	switch {
 	case len(key) == 0 && hasHistory && !b.GetSkipHistory():
 		key = newKey()
@@ -38,19 +40,28 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	return &meshv1.Publish{Broadcast: b, Key: key}, nil
 }
 
-// skipsHistory reports whether the namespace keeps b out of the history.
-func (s *Server) skipsHistory(b *meshv1.Broadcast) bool {
+// classify sets the key of b if only its latest value counts: because the backend has named a key, or
+// because the namespace lists the event. It reports whether the namespace keeps b out of the history.
+func (s *Server) classify(b *meshv1.Broadcast, latestKey, sender string) (skipsHistory bool) {
+	event, latest := b.GetEvent(), latestKey != ""
+	if ns := s.namespaceOf(b.GetTopic()); ns != nil && (latest || len(ns.SkipHistory)+len(ns.LatestEvents) > 0) {
+		if ns.Dialect == namespace.DialectSupabase {
+			event = phx.SupabaseEvent(channel.Broadcast{Event: event, Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY})
+		}
+		latest, skipsHistory = latest || ns.OnlyLatest(event), ns.SkipsHistory(event)
+	}
+	if latest {
+		b.LatestKey = channel.LatestKey(b.GetTopic(), event, cmp.Or(latestKey, sender))
+	}
+	return skipsHistory
+}
+
+// namespaceOf returns nil if a topic has no namespace, or if the router knows none.
+func (s *Server) namespaceOf(topic string) *namespace.Namespace {
 	if s.config.Namespaces == nil {
-		return false
+		return nil
 	}
-	ns, event := s.config.Namespaces.Of(b.GetTopic()), b.GetEvent()
-	if ns == nil || len(ns.SkipHistory) == 0 {
-		return false
-	}
-	if ns.Dialect == namespace.DialectSupabase {
-		event = phx.SupabaseEvent(channel.Broadcast{Event: event, Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY})
-	}
-	return ns.SkipsHistory(event)
+	return s.config.Namespaces.Of(topic)
 }
 
 // warning returns why probably no client receives the messages of a topic, or nil. This is

@@ -25,7 +25,7 @@ const (
 	MaxReason   = 4096    // bytes of the reason of a rejection
 )
 
-// maxKey is the maximum size of an idempotency key in bytes, as for publishes.
+// maxKey is the maximum size of an idempotency key and of a latest key in bytes, as for publishes.
 const maxKey = 255
 
 // responseError describes an invalid field of a response, in both transports.
@@ -143,7 +143,12 @@ func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) 
 		if err := channel.ValidateTopic(to); err != nil {
 			return bad(field, "%v", err)
 		}
-		if err := cmp.Or(checkEvent(field+".event", to, b.GetEvent()), checkLen(field+".idempotency_key", len(b.GetIdempotencyKey()), maxKey)); err != nil {
+		err := cmp.Or(
+			checkEvent(field+".event", to, b.GetEvent()),
+			checkLen(field+".idempotency_key", len(b.GetIdempotencyKey()), maxKey),
+			checkLen(field+".latest_key", len(b.GetLatestKey()), maxKey),
+		)
+		if err != nil {
 			return err
 		}
 	}

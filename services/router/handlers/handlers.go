@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/pushcall"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -56,9 +57,9 @@ type Deps struct {
 	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
 	Meter   metric.Meter
 	Log     *slog.Logger
-	// Publish publishes a broadcast of a handler with a key, which may be empty. It calls done once,
+	// Publish publishes a broadcast of a handler with its keys. It calls done once,
 	// with the owner of the topic or an error of package channel. Without it, edges publish.
-	Publish func(ctx context.Context, b *meshv1.Broadcast, key string, done func(owner string, err error))
+	Publish func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
 }
 
 // Proxy implements skein.handler.v1 by calling backends. All methods may be called
@@ -79,7 +80,7 @@ type Proxy struct {
 	eventsHandler  string              // target; empty for none
 	connectTimeout time.Duration
 	metrics        *metrics
-	publish        func(ctx context.Context, b *meshv1.Broadcast, key string, done func(owner string, err error))
+	publish        func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
 	log            *slog.Logger
 
 	calls gate

@@ -85,7 +85,8 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()])
 		}
 		earlier[m.GetTopic()]++
-		p.publish(ctx, m, key, func(owner string, err error) {
+		keys := pushcall.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
+		p.publish(ctx, m, keys, func(owner string, err error) {
 			if b.GetExcludeSender() {
 				owner = ""
 			}

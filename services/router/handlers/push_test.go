@@ -24,8 +24,8 @@ import (
 // edge serves the proxy, and returns a client for it and the publishes. Those to "room:full" fail.
 func (w *world) edge(backend *fake) (handlerv1.ChannelHandlerClient, chan string) {
 	publishes := make(chan string, 10)
-	w.publish = func(_ context.Context, b *meshv1.Broadcast, key string, done func(string, error)) {
-		publishes <- fmt.Sprintf("%s %s %d %x", b.GetTopic(), b.GetPayload(), b.GetExcept().GetId(), key)
+	w.publish = func(_ context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(string, error)) {
+		publishes <- fmt.Sprintf("%s %s %d %x", b.GetTopic(), b.GetPayload(), b.GetExcept().GetId(), keys.Idempotency)
 		if b.GetTopic() == "room:full" {
 			done("", channel.ErrOverloaded)
 			return

@@ -170,7 +170,7 @@ func (t *translation) value(value []byte, field protoreflect.FieldDescriptor) er
 // whole number. Tokens and handlers can name a user by a number, too.
 func isID(field protoreflect.FieldDescriptor) bool {
 	name := field.Name()
-	return name == "user" || name == "exclude_user" || name == "idempotency_key" || name == "keys"
+	return name == "user" || name == "exclude_user" || name == "idempotency_key" || name == "latest_key" || name == "keys"
 }
 
 // content adds the payload of a message.

@@ -134,7 +134,7 @@ func (p *Push) track(s *step, change presenceChange, err error) {
 func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, key string) {
 	c := p.c
 	b.Key, b.Trace = p.scoped(s, b, key), s.who().trace
-	markHistory(s, c.ns, &b)
+	classify(s, c.ns, &b, "")
 	if c.ns.Sender == "" {
 		b.Payload = bytes.Clone(b.Payload)
 	} else {
@@ -162,10 +162,17 @@ func (p *Push) scoped(s *step, b channel.Broadcast, key string) string {
 	return pushkey.Push{User: s.userOf(p.c), Topic: b.Topic, Key: key, Event: b.Event, Payload: b.Payload}.Scoped()
 }
 
-// markHistory sets whether the history stores b. ns is nil if its topic has no namespace.
-func markHistory(s *step, ns *namespace.Namespace, b *channel.Broadcast) {
-	if ns != nil && ns.History.Enabled() {
-		b.SkipHistory = ns.SkipsHistory(s.dialect(ns).EventName(*b))
+// classify sets whether the history stores b, and whether only its latest value counts. ns is nil
+// if its topic has no namespace. latestKey is empty unless a handler has named one.
+func classify(s *step, ns *namespace.Namespace, b *channel.Broadcast, latestKey string) {
+	if ns == nil || !ns.History.Enabled() && len(ns.LatestEvents) == 0 && latestKey == "" {
+		return
+	}
+	switch event := s.dialect(ns).EventName(*b); {
+	case latestKey != "" || ns.OnlyLatest(event):
+		b.SkipHistory, b.Latest = true, channel.LatestKey(b.Topic, event, cmp.Or(latestKey, s.Connection.Text()))
+	case ns.History.Enabled():
+		b.SkipHistory = ns.SkipsHistory(event)
 		b.Durable = !b.SkipHistory
 	}
 }

@@ -125,7 +125,7 @@ func (p *Push) broadcasts(s *step, from []Broadcast) ([]channel.Broadcast, error
 		if err = errors.Join(err, b.Validate()); err != nil {
 			return nil, fmt.Errorf("broadcast: %w", err)
 		}
-		markHistory(s, s.Namespaces.Of(b.Topic), &b)
+		classify(s, s.Namespaces.Of(b.Topic), &b, f.LatestKey)
 		all[i] = b
 		earlier[b.Topic]++
 	}

@@ -1216,8 +1216,11 @@ type Broadcast struct {
 	// has a message with this key, from a handler or a publish. If it is empty, a key is derived
 	// from the key of the push. It has no effect on a broadcast that no history stores.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// LatestKey names the value that the broadcast updates, as in a publish. If it is empty, the
+	// latest_events of the namespace have the connection_id of the caller as their key.
+	LatestKey     string `protobuf:"bytes,5,opt,name=latest_key,json=latestKey,proto3" json:"latest_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Broadcast) Reset() {
@@ -1274,6 +1277,13 @@ func (x *Broadcast) GetExcludeSender() bool {
 func (x *Broadcast) GetIdempotencyKey() string {
 	if x != nil {
 		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *Broadcast) GetLatestKey() string {
+	if x != nil {
+		return x.LatestKey
 	}
 	return ""
 }
@@ -1568,12 +1578,14 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\aUntrack\"V\n" +
 	"\x05Reply\x12\x16\n" +
 	"\x06status\x18\x01 \x01(\tR\x06status\x125\n" +
-	"\bresponse\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\bresponse\"\xa0\x01\n" +
+	"\bresponse\x18\x02 \x01(\v2\x19.skein.payload.v1.PayloadR\bresponse\"\xbf\x01\n" +
 	"\tBroadcast\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12-\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.skein.handler.v1.EventR\x05event\x12%\n" +
 	"\x0eexclude_sender\x18\x03 \x01(\bR\rexcludeSender\x12'\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\"w\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12\x1d\n" +
+	"\n" +
+	"latest_key\x18\x05 \x01(\tR\tlatestKey\"w\n" +
 	"\fLeaveRequest\x120\n" +
 	"\x06caller\x18\x01 \x01(\v2\x18.skein.handler.v1.CallerR\x06caller\x125\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x1d.skein.handler.v1.LeaveReasonR\x06reason\"\x0f\n" +

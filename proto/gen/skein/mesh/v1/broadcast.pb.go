@@ -105,6 +105,10 @@ type Broadcast struct {
 	// Offset of the broadcast in its epoch, starting at 1. A broadcast without an event only
 	// reports this position: subscribers should have received everything up to it.
 	Offset uint64 `protobuf:"varint,9,opt,name=offset,proto3" json:"offset,omitempty"`
+	// LatestKey is set if only the latest value counts. For a client that falls behind, the
+	// broadcast replaces a waiting one with the same key. It is a digest of the topic, the event
+	// and the sender. Such a broadcast also has skip_history.
+	LatestKey uint64 `protobuf:"fixed64,10,opt,name=latest_key,json=latestKey,proto3" json:"latest_key,omitempty"`
 	// SkipHistory makes the owner send the broadcast without a position, and not store it.
 	SkipHistory   bool `protobuf:"varint,15,opt,name=skip_history,json=skipHistory,proto3" json:"skip_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -204,6 +208,13 @@ func (x *Broadcast) GetOffset() uint64 {
 	return 0
 }
 
+func (x *Broadcast) GetLatestKey() uint64 {
+	if x != nil {
+		return x.LatestKey
+	}
+	return 0
+}
+
 func (x *Broadcast) GetSkipHistory() bool {
 	if x != nil {
 		return x.SkipHistory
@@ -289,7 +300,7 @@ var File_skein_mesh_v1_broadcast_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_broadcast_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskein/mesh/v1/broadcast.proto\x12\rskein.mesh.v1\"\xc3\x02\n" +
+	"\x1dskein/mesh/v1/broadcast.proto\x12\rskein.mesh.v1\"\xe2\x02\n" +
 	"\tBroadcast\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x18\n" +
@@ -299,7 +310,10 @@ const file_skein_mesh_v1_broadcast_proto_rawDesc = "" +
 	"\x05trace\x18\x06 \x01(\fR\x05trace\x12!\n" +
 	"\fpublished_us\x18\a \x01(\x04R\vpublishedUs\x12\x14\n" +
 	"\x05epoch\x18\b \x01(\x06R\x05epoch\x12\x16\n" +
-	"\x06offset\x18\t \x01(\x04R\x06offset\x12!\n" +
+	"\x06offset\x18\t \x01(\x04R\x06offset\x12\x1d\n" +
+	"\n" +
+	"latest_key\x18\n" +
+	" \x01(\x06R\tlatestKey\x12!\n" +
 	"\fskip_history\x18\x0f \x01(\bR\vskipHistory\"f\n" +
 	"\n" +
 	"Connection\x12\x12\n" +

@@ -48,7 +48,12 @@ type PublishRequest struct {
 	ExcludeUser string `protobuf:"bytes,6,opt,name=exclude_user,json=excludeUser,proto3" json:"exclude_user,omitempty"`
 	// SkipHistory sends the message only to the current subscribers. It gets no cursor, and
 	// cannot have an idempotency key.
-	SkipHistory   bool `protobuf:"varint,7,opt,name=skip_history,json=skipHistory,proto3" json:"skip_history,omitempty"`
+	SkipHistory bool `protobuf:"varint,7,opt,name=skip_history,json=skipHistory,proto3" json:"skip_history,omitempty"`
+	// LatestKey names the value that the message updates, in at most 255 bytes. For a client that
+	// falls behind, the message replaces a waiting one with the same topic, event and key. It skips
+	// the history. Without a key, this applies only to the latest_events of the namespace, and all
+	// backends count as one sender.
+	LatestKey     string `protobuf:"bytes,8,opt,name=latest_key,json=latestKey,proto3" json:"latest_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +135,13 @@ func (x *PublishRequest) GetSkipHistory() bool {
 		return x.SkipHistory
 	}
 	return false
+}
+
+func (x *PublishRequest) GetLatestKey() string {
+	if x != nil {
+		return x.LatestKey
+	}
+	return ""
 }
 
 // PublishResponse confirms a message.
@@ -1314,7 +1326,7 @@ var File_skein_router_v1_router_proto protoreflect.FileDescriptor
 
 const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\x94\x02\n" +
+	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\xb3\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
@@ -1322,7 +1334,9 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x122\n" +
 	"\x15exclude_connection_id\x18\x05 \x01(\tR\x13excludeConnectionId\x12!\n" +
 	"\fexclude_user\x18\x06 \x01(\tR\vexcludeUser\x12!\n" +
-	"\fskip_history\x18\a \x01(\bR\vskipHistory\"j\n" +
+	"\fskip_history\x18\a \x01(\bR\vskipHistory\x12\x1d\n" +
+	"\n" +
+	"latest_key\x18\b \x01(\tR\tlatestKey\"j\n" +
 	"\x0fPublishResponse\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1d\n" +
