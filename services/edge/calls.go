@@ -34,6 +34,8 @@ func (c calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 			set.Refused = err.Error()
 		}
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_SamplingSet{SamplingSet: set}}
+	case call.GetReload() != nil:
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Reloaded{Reloaded: c.node.Reload(ctx, call.GetReload().GetBy())}}
 	default: // a call of a newer version
 		return nil
 	}

@@ -23,6 +23,7 @@ func access() apikey.Rules {
 		fleetv1.RebalanceService_History_FullMethodName:  {Scope: apikey.Inspect},
 		fleetv1.RebalanceService_ServiceDesc.ServiceName: {Scope: apikey.Admin},
 		adminv1.KeyService_ServiceDesc.ServiceName:       {Scope: apikey.Admin},
+		adminv1.ConfigService_ServiceDesc.ServiceName:    {Scope: apikey.Admin},
 		adminv1.AdminService_ListMembers_FullMethodName:  {Scope: apikey.Inspect},
 		adminv1.AdminService_GetNode_FullMethodName:      {Scope: apikey.Inspect},
 		adminv1.AdminService_ServiceDesc.ServiceName:     {Scope: apikey.Admin},

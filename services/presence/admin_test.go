@@ -37,8 +37,9 @@ func TestAdminServiceOfInstance(t *testing.T) {
 		_, err2 := admin.SetLogLevel(t.Context(), &adminv1.SetLogLevelRequest{Node: "e1", Level: "debug"})
 		_, err3 := admin.SetLogLevel(t.Context(), &adminv1.SetLogLevelRequest{Level: "loud"})
 		_, err4 := admin.ListConnections(t.Context(), &adminv1.ListConnectionsRequest{User: "u"})
-		for i, want := range []codes.Code{codes.NotFound, codes.NotFound, codes.InvalidArgument, codes.Unimplemented} {
-			if err := []error{err1, err2, err3, err4}[i]; status.Code(err) != want {
+		_, err5 := adminv1.NewConfigServiceClient(p.conn).Reload(t.Context(), &adminv1.ReloadRequest{Node: "e1"})
+		for i, want := range []codes.Code{codes.NotFound, codes.NotFound, codes.InvalidArgument, codes.Unimplemented, codes.NotFound} {
+			if err := []error{err1, err2, err3, err4, err5}[i]; status.Code(err) != want {
 				t.Errorf("%d: %v", i, err)
 			}
 		}

@@ -27,6 +27,7 @@ func access() apikey.Rules {
 		presencev1.PresenceService_IsOnline_FullMethodName: {Scope: apikey.Inspect},
 
 		adminv1.KeyService_ServiceDesc.ServiceName:          {Scope: apikey.Admin},
+		adminv1.ConfigService_ServiceDesc.ServiceName:       {Scope: apikey.Admin},
 		adminv1.AdminService_ListMembers_FullMethodName:     {Scope: apikey.Inspect},
 		adminv1.AdminService_GetNode_FullMethodName:         {Scope: apikey.Inspect},
 		adminv1.AdminService_ListConnections_FullMethodName: {Scope: apikey.Inspect},

@@ -120,7 +120,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	routerv1.RegisterOutboxServiceServer(r.server, r.backends.Outbox())
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
-	adminv1.RegisterAdminServiceServer(r.server, admin.New(r.newNode(cfg, topics), x, edges, m))
+	operators := admin.New(r.newNode(cfg, topics), x, edges, m)
+	adminv1.RegisterAdminServiceServer(r.server, operators)
+	adminv1.RegisterConfigServiceServer(r.server, operators)
 	r.registerProxy()
 	meshv1.RegisterMeshServiceServer(r.server, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
 	if deps.HTTP != nil {
@@ -161,7 +163,7 @@ func audited(method string) bool {
 	case adminv1.AdminService_ListConnections_FullMethodName, adminv1.AdminService_GetConnection_FullMethodName,
 		adminv1.AdminService_TracePublish_FullMethodName, adminv1.AdminService_SetLogLevel_FullMethodName,
 		adminv1.AdminService_SetSampling_FullMethodName, routerv1.RouterService_Disconnect_FullMethodName,
-		routerv1.RouterService_CloseChannels_FullMethodName:
+		routerv1.RouterService_CloseChannels_FullMethodName, adminv1.ConfigService_Reload_FullMethodName:
 		return true
 	}
 	return false

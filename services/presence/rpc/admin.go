@@ -19,6 +19,7 @@ import (
 // admin serves the admin API for operators.
 type admin struct {
 	adminv1.UnimplementedAdminServiceServer
+	adminv1.UnimplementedConfigServiceServer
 	*Service
 }
 
@@ -61,6 +62,14 @@ func (s admin) SetLogLevel(ctx context.Context, req *adminv1.SetLogLevelRequest)
 	return &adminv1.SetLogLevelResponse{Node: s.node.ID(), LogLevel: level}, nil
 }
 
+// Reload implements [adminv1.ConfigServiceServer].
+func (s admin) Reload(ctx context.Context, req *adminv1.ReloadRequest) (*adminv1.ReloadResponse, error) {
+	if err := s.itself(req.GetNode()); err != nil {
+		return nil, err
+	}
+	return &adminv1.ReloadResponse{Result: s.node.Reload(ctx, meshrpc.Caller(ctx))}, nil
+}
+
 // itself rejects requests for another process.
 func (s admin) itself(id string) error {
 	if id != "" && id != s.node.ID() {
@@ -73,7 +82,7 @@ func (s admin) itself(id string) error {
 // methods that change something.
 func Audited(method string) bool {
 	switch method {
-	case adminv1.AdminService_SetLogLevel_FullMethodName,
+	case adminv1.AdminService_SetLogLevel_FullMethodName, adminv1.ConfigService_Reload_FullMethodName,
 		fleetv1.RebalanceService_Apply_FullMethodName, fleetv1.RebalanceService_Override_FullMethodName:
 		return true
 	}

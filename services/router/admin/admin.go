@@ -52,9 +52,10 @@ type Peers interface {
 	Queued() map[string]int
 }
 
-// Server serves AdminService. All methods may be called concurrently.
+// Server serves AdminService and ConfigService. All methods may be called concurrently.
 type Server struct {
 	adminv1.UnimplementedAdminServiceServer
+	adminv1.UnimplementedConfigServiceServer
 
 	// Static after construction.
 	node     *node.Node
@@ -136,6 +137,18 @@ func (s *Server) SetSampling(ctx context.Context, req *adminv1.SetSamplingReques
 		return nil, status.Errorf(codes.ResourceExhausted, "edge %q: %s", req.GetNode(), refused)
 	}
 	return &adminv1.SetSamplingResponse{Node: req.GetNode(), Sampling: response.GetSamplingSet().GetSampling()}, nil
+}
+
+// Reload implements skein.admin.v1.
+func (s *Server) Reload(ctx context.Context, req *adminv1.ReloadRequest) (*adminv1.ReloadResponse, error) {
+	if s.self(req.GetNode()) {
+		return &adminv1.ReloadResponse{Result: s.node.Reload(ctx, rpc.Caller(ctx))}, nil
+	}
+	response, err := s.callEdge(ctx, req.GetNode(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Reload{Reload: &meshv1.Reload{By: rpc.Caller(ctx)}}})
+	if err != nil {
+		return nil, err
+	}
+	return &adminv1.ReloadResponse{Result: response.GetReloaded()}, nil
 }
 
 func (s *Server) self(id string) bool { return id == "" || id == s.node.ID() }

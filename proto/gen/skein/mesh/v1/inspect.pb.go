@@ -236,6 +236,52 @@ func (x *SetLogLevel) GetBy() string {
 	return ""
 }
 
+// Reload makes an edge read its configuration again.
+type Reload struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By is the operator, for the log.
+	By            string `protobuf:"bytes,1,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reload) Reset() {
+	*x = Reload{}
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reload) ProtoMessage() {}
+
+func (x *Reload) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reload.ProtoReflect.Descriptor instead.
+func (*Reload) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_inspect_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Reload) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 // SetSampling changes for a limited time which messages of some topics start a trace.
 type SetSampling struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -249,7 +295,7 @@ type SetSampling struct {
 
 func (x *SetSampling) Reset() {
 	*x = SetSampling{}
-	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +307,7 @@ func (x *SetSampling) String() string {
 func (*SetSampling) ProtoMessage() {}
 
 func (x *SetSampling) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[3]
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +320,7 @@ func (x *SetSampling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSampling.ProtoReflect.Descriptor instead.
 func (*SetSampling) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_inspect_proto_rawDescGZIP(), []int{3}
+	return file_skein_mesh_v1_inspect_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SetSampling) GetRequest() *v1.SetSamplingRequest {
@@ -304,7 +350,7 @@ type SamplingSet struct {
 
 func (x *SamplingSet) Reset() {
 	*x = SamplingSet{}
-	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +362,7 @@ func (x *SamplingSet) String() string {
 func (*SamplingSet) ProtoMessage() {}
 
 func (x *SamplingSet) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[4]
+	mi := &file_skein_mesh_v1_inspect_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +375,7 @@ func (x *SamplingSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SamplingSet.ProtoReflect.Descriptor instead.
 func (*SamplingSet) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_inspect_proto_rawDescGZIP(), []int{4}
+	return file_skein_mesh_v1_inspect_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SamplingSet) GetSampling() *v1.Sampling {
@@ -364,7 +410,9 @@ const file_skein_mesh_v1_inspect_proto_rawDesc = "" +
 	"\vconnections\x18\x02 \x03(\v2\x1e.skein.admin.v1.ConnectionInfoR\vconnections\"[\n" +
 	"\vSetLogLevel\x12<\n" +
 	"\arequest\x18\x01 \x01(\v2\".skein.admin.v1.SetLogLevelRequestR\arequest\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"[\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\x18\n" +
+	"\x06Reload\x12\x0e\n" +
+	"\x02by\x18\x01 \x01(\tR\x02by\"[\n" +
 	"\vSetSampling\x12<\n" +
 	"\arequest\x18\x01 \x01(\v2\".skein.admin.v1.SetSamplingRequestR\arequest\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\"]\n" +
@@ -384,30 +432,31 @@ func file_skein_mesh_v1_inspect_proto_rawDescGZIP() []byte {
 	return file_skein_mesh_v1_inspect_proto_rawDescData
 }
 
-var file_skein_mesh_v1_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_skein_mesh_v1_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_skein_mesh_v1_inspect_proto_goTypes = []any{
 	(*Inspect)(nil),               // 0: skein.mesh.v1.Inspect
 	(*Inspected)(nil),             // 1: skein.mesh.v1.Inspected
 	(*SetLogLevel)(nil),           // 2: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),           // 3: skein.mesh.v1.SetSampling
-	(*SamplingSet)(nil),           // 4: skein.mesh.v1.SamplingSet
-	(*Connection)(nil),            // 5: skein.mesh.v1.Connection
-	(*v1.ConnectionInfo)(nil),     // 6: skein.admin.v1.ConnectionInfo
-	(*v1.SetLogLevelRequest)(nil), // 7: skein.admin.v1.SetLogLevelRequest
-	(*v1.SetSamplingRequest)(nil), // 8: skein.admin.v1.SetSamplingRequest
-	(*v1.Sampling)(nil),           // 9: skein.admin.v1.Sampling
+	(*Reload)(nil),                // 3: skein.mesh.v1.Reload
+	(*SetSampling)(nil),           // 4: skein.mesh.v1.SetSampling
+	(*SamplingSet)(nil),           // 5: skein.mesh.v1.SamplingSet
+	(*Connection)(nil),            // 6: skein.mesh.v1.Connection
+	(*v1.ConnectionInfo)(nil),     // 7: skein.admin.v1.ConnectionInfo
+	(*v1.SetLogLevelRequest)(nil), // 8: skein.admin.v1.SetLogLevelRequest
+	(*v1.SetSamplingRequest)(nil), // 9: skein.admin.v1.SetSamplingRequest
+	(*v1.Sampling)(nil),           // 10: skein.admin.v1.Sampling
 }
 var file_skein_mesh_v1_inspect_proto_depIdxs = []int32{
-	5, // 0: skein.mesh.v1.Inspect.after:type_name -> skein.mesh.v1.Connection
-	6, // 1: skein.mesh.v1.Inspected.connections:type_name -> skein.admin.v1.ConnectionInfo
-	7, // 2: skein.mesh.v1.SetLogLevel.request:type_name -> skein.admin.v1.SetLogLevelRequest
-	8, // 3: skein.mesh.v1.SetSampling.request:type_name -> skein.admin.v1.SetSamplingRequest
-	9, // 4: skein.mesh.v1.SamplingSet.sampling:type_name -> skein.admin.v1.Sampling
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6,  // 0: skein.mesh.v1.Inspect.after:type_name -> skein.mesh.v1.Connection
+	7,  // 1: skein.mesh.v1.Inspected.connections:type_name -> skein.admin.v1.ConnectionInfo
+	8,  // 2: skein.mesh.v1.SetLogLevel.request:type_name -> skein.admin.v1.SetLogLevelRequest
+	9,  // 3: skein.mesh.v1.SetSampling.request:type_name -> skein.admin.v1.SetSamplingRequest
+	10, // 4: skein.mesh.v1.SamplingSet.sampling:type_name -> skein.admin.v1.Sampling
+	5,  // [5:5] is the sub-list for method output_type
+	5,  // [5:5] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_inspect_proto_init() }
@@ -422,7 +471,7 @@ func file_skein_mesh_v1_inspect_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_inspect_proto_rawDesc), len(file_skein_mesh_v1_inspect_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1950,6 +1950,7 @@ type EdgeCall struct {
 	//	*EdgeCall_Describe
 	//	*EdgeCall_SetLogLevel
 	//	*EdgeCall_SetSampling
+	//	*EdgeCall_Reload
 	Call          isEdgeCall_Call `protobuf_oneof:"call"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2062,6 +2063,15 @@ func (x *EdgeCall) GetSetSampling() *SetSampling {
 	return nil
 }
 
+func (x *EdgeCall) GetReload() *Reload {
+	if x != nil {
+		if x, ok := x.Call.(*EdgeCall_Reload); ok {
+			return x.Reload
+		}
+	}
+	return nil
+}
+
 type isEdgeCall_Call interface {
 	isEdgeCall_Call()
 }
@@ -2102,6 +2112,11 @@ type EdgeCall_SetSampling struct {
 	SetSampling *SetSampling `protobuf:"bytes,8,opt,name=set_sampling,json=setSampling,proto3,oneof"`
 }
 
+type EdgeCall_Reload struct {
+	// Reload makes the edge read its configuration again.
+	Reload *Reload `protobuf:"bytes,9,opt,name=reload,proto3,oneof"`
+}
+
 func (*EdgeCall_Disconnect) isEdgeCall_Call() {}
 
 func (*EdgeCall_Poll) isEdgeCall_Call() {}
@@ -2115,6 +2130,8 @@ func (*EdgeCall_Describe) isEdgeCall_Call() {}
 func (*EdgeCall_SetLogLevel) isEdgeCall_Call() {}
 
 func (*EdgeCall_SetSampling) isEdgeCall_Call() {}
+
+func (*EdgeCall_Reload) isEdgeCall_Call() {}
 
 // EdgeResponse is the response to a call.
 type EdgeResponse struct {
@@ -2132,6 +2149,7 @@ type EdgeResponse struct {
 	//	*EdgeResponse_Node
 	//	*EdgeResponse_LogLevel
 	//	*EdgeResponse_SamplingSet
+	//	*EdgeResponse_Reloaded
 	Response      isEdgeResponse_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2235,6 +2253,15 @@ func (x *EdgeResponse) GetSamplingSet() *SamplingSet {
 	return nil
 }
 
+func (x *EdgeResponse) GetReloaded() *v1.ReloadResult {
+	if x != nil {
+		if x, ok := x.Response.(*EdgeResponse_Reloaded); ok {
+			return x.Reloaded
+		}
+	}
+	return nil
+}
+
 type isEdgeResponse_Response interface {
 	isEdgeResponse_Response()
 }
@@ -2269,6 +2296,11 @@ type EdgeResponse_SamplingSet struct {
 	SamplingSet *SamplingSet `protobuf:"bytes,7,opt,name=sampling_set,json=samplingSet,proto3,oneof"`
 }
 
+type EdgeResponse_Reloaded struct {
+	// Reloaded is the response to a reload.
+	Reloaded *v1.ReloadResult `protobuf:"bytes,8,opt,name=reloaded,proto3,oneof"`
+}
+
 func (*EdgeResponse_Disconnected) isEdgeResponse_Response() {}
 
 func (*EdgeResponse_Poll) isEdgeResponse_Response() {}
@@ -2280,6 +2312,8 @@ func (*EdgeResponse_Node) isEdgeResponse_Response() {}
 func (*EdgeResponse_LogLevel) isEdgeResponse_Response() {}
 
 func (*EdgeResponse_SamplingSet) isEdgeResponse_Response() {}
+
+func (*EdgeResponse_Reloaded) isEdgeResponse_Response() {}
 
 // Disconnect closes everything that matches all fields that are set. At least one must be
 // set. With a topic it closes channels, otherwise connections.
@@ -2771,7 +2805,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12-\n" +
 	"\x04acks\x18\x02 \x03(\v2\x19.skein.mesh.v1.PublishAckR\x04acks\x12+\n" +
 	"\x11subscriptions_ack\x18\x03 \x01(\x04R\x10subscriptionsAck\x12\x1c\n" +
-	"\theartbeat\x18\x04 \x01(\bR\theartbeat\"\x82\x03\n" +
+	"\theartbeat\x18\x04 \x01(\bR\theartbeat\"\xb3\x03\n" +
 	"\bEdgeCall\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12;\n" +
 	"\n" +
@@ -2782,8 +2816,9 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\ainspect\x18\x05 \x01(\v2\x16.skein.mesh.v1.InspectH\x00R\ainspect\x12\x1c\n" +
 	"\bdescribe\x18\x06 \x01(\bH\x00R\bdescribe\x12@\n" +
 	"\rset_log_level\x18\a \x01(\v2\x1a.skein.mesh.v1.SetLogLevelH\x00R\vsetLogLevel\x12?\n" +
-	"\fset_sampling\x18\b \x01(\v2\x1a.skein.mesh.v1.SetSamplingH\x00R\vsetSamplingB\x06\n" +
-	"\x04call\"\x86\x03\n" +
+	"\fset_sampling\x18\b \x01(\v2\x1a.skein.mesh.v1.SetSamplingH\x00R\vsetSampling\x12/\n" +
+	"\x06reload\x18\t \x01(\v2\x15.skein.mesh.v1.ReloadH\x00R\x06reloadB\x06\n" +
+	"\x04call\"\xc2\x03\n" +
 	"\fEdgeResponse\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12A\n" +
 	"\fdisconnected\x18\x02 \x01(\v2\x1b.skein.mesh.v1.DisconnectedH\x00R\fdisconnected\x121\n" +
@@ -2791,7 +2826,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\tinspected\x18\x04 \x01(\v2\x18.skein.mesh.v1.InspectedH\x00R\tinspected\x12.\n" +
 	"\x04node\x18\x05 \x01(\v2\x18.skein.admin.v1.NodeInfoH\x00R\x04node\x127\n" +
 	"\tlog_level\x18\x06 \x01(\v2\x18.skein.admin.v1.LogLevelH\x00R\blogLevel\x12?\n" +
-	"\fsampling_set\x18\a \x01(\v2\x1a.skein.mesh.v1.SamplingSetH\x00R\vsamplingSetB\n" +
+	"\fsampling_set\x18\a \x01(\v2\x1a.skein.mesh.v1.SamplingSetH\x00R\vsamplingSet\x12:\n" +
+	"\breloaded\x18\b \x01(\v2\x1c.skein.admin.v1.ReloadResultH\x00R\breloadedB\n" +
 	"\n" +
 	"\bresponse\"\x89\x01\n" +
 	"\n" +
@@ -2880,11 +2916,13 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*Inspect)(nil),              // 31: skein.mesh.v1.Inspect
 	(*SetLogLevel)(nil),          // 32: skein.mesh.v1.SetLogLevel
 	(*SetSampling)(nil),          // 33: skein.mesh.v1.SetSampling
-	(*Inspected)(nil),            // 34: skein.mesh.v1.Inspected
-	(*v1.NodeInfo)(nil),          // 35: skein.admin.v1.NodeInfo
-	(*v1.LogLevel)(nil),          // 36: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),          // 37: skein.mesh.v1.SamplingSet
-	(*Connection)(nil),           // 38: skein.mesh.v1.Connection
+	(*Reload)(nil),               // 34: skein.mesh.v1.Reload
+	(*Inspected)(nil),            // 35: skein.mesh.v1.Inspected
+	(*v1.NodeInfo)(nil),          // 36: skein.admin.v1.NodeInfo
+	(*v1.LogLevel)(nil),          // 37: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),          // 38: skein.mesh.v1.SamplingSet
+	(*v1.ReloadResult)(nil),      // 39: skein.admin.v1.ReloadResult
+	(*Connection)(nil),           // 40: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -2924,28 +2962,30 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	31, // 34: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
 	32, // 35: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
 	33, // 36: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	25, // 37: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	28, // 38: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	34, // 39: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	35, // 40: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	36, // 41: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	37, // 42: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	38, // 43: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	27, // 44: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	27, // 45: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 46: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	10, // 47: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	26, // 48: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	16, // 49: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 50: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	21, // 51: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	28, // 52: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	17, // 53: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	50, // [50:54] is the sub-list for method output_type
-	46, // [46:50] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	34, // 37: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	25, // 38: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	28, // 39: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	35, // 40: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	36, // 41: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	37, // 42: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	38, // 43: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	39, // 44: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	40, // 45: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	27, // 46: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	27, // 47: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 48: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 49: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	26, // 50: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	16, // 51: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 52: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	21, // 53: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	28, // 54: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	17, // 55: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	52, // [52:56] is the sub-list for method output_type
+	48, // [48:52] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -2971,6 +3011,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeCall_Describe)(nil),
 		(*EdgeCall_SetLogLevel)(nil),
 		(*EdgeCall_SetSampling)(nil),
+		(*EdgeCall_Reload)(nil),
 	}
 	file_skein_mesh_v1_mesh_proto_msgTypes[22].OneofWrappers = []any{
 		(*EdgeResponse_Disconnected)(nil),
@@ -2979,6 +3020,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeResponse_Node)(nil),
 		(*EdgeResponse_LogLevel)(nil),
 		(*EdgeResponse_SamplingSet)(nil),
+		(*EdgeResponse_Reloaded)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
