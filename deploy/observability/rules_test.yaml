@@ -215,3 +215,34 @@ tests:
       - {alertname: SkeinGossipFlaps, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinGossipUnhealthy, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinNobodyPlans, eval_time: 15m, exp_alerts: []}
+  - name: configurations
+    interval: 15s
+    input_series:
+      - {series: 'skein_fleet_rule_differences{instance="p1",process="e1"}', values: '0x320'}
+      - {series: 'skein_fleet_rule_differences{instance="p1",process="e2",key="check_origin"}', values: '1x8'}   # a ConfigMap spreads
+      - {series: 'skein_fleet_rule_differences{instance="p1",process="e3",key="namespaces[\"room:*\"].join"}', values: '2x50 stale 2x268'}   # one call fails
+      - {series: 'skein_fleet_rule_differences{instance="p2",process="e3",key="namespaces[\"room:*\"].join"}', values: '2x50 stale 2x268'}
+      - {series: 'skein_config_valid{instance="e1"}', values: '1x320'}
+      - {series: 'skein_config_valid{instance="e2"}', values: '1x54 0x7 1x257'}   # somebody repairs a mistake
+      - {series: 'skein_config_valid{instance="e3"}', values: '0x320'}
+      - {series: 'skein_config_restart_needed{instance="e1"}', values: '0x320'}
+      - {series: 'skein_config_restart_needed{instance="e3"}', values: '2x320'}
+    alert_rule_test:
+      - {alertname: SkeinRulesDiffer, eval_time: 4m, exp_alerts: []}
+      - {alertname: SkeinConfigInvalid, eval_time: 4m, exp_alerts: []}
+      - {alertname: SkeinRestartNeeded, eval_time: 30m, exp_alerts: []}
+      - alertname: SkeinRulesDiffer
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: ticket, process: e3, key: 'namespaces["room:*"].join'}
+            exp_annotations: {summary: 'e3 differs from the other processes in namespaces["room:*"].join', runbook_url: "docs/runbook.md#skeinrulesdiffer"}
+      - alertname: SkeinConfigInvalid
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: e3}
+            exp_annotations: {summary: "e3 has rejected its configuration, and may not start again", runbook_url: "docs/runbook.md#skeinconfiginvalid"}
+      - alertname: SkeinRestartNeeded
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: e3}
+            exp_annotations: {summary: "e3 needs a restart for 2 of its changed options", runbook_url: "docs/runbook.md#skeinrestartneeded"}

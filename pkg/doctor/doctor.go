@@ -31,6 +31,7 @@ const (
 	ClockSkew           Check = "clock-skew"
 	MixedVersions       Check = "mixed-versions"
 	MixedOptions        Check = "mixed-options"
+	MixedRules          Check = "mixed-rules"
 	GossipWithoutKey    Check = "gossip-without-key"
 	SingleRouter        Check = "single-router"
 	SingleEdge          Check = "single-edge"
@@ -51,6 +52,7 @@ type Fleet struct {
 	Reports  []Report
 	Refusals []Refusals
 	Options  map[string]map[string]string // that must be equal, by name and process
+	Rules    []Rules                      // of the processes that report them
 	Local    bool                         // the whole fleet is one process, such as skein dev
 }
 
@@ -118,7 +120,7 @@ func Examine(f Fleet) []Finding {
 	var all []Finding
 	for _, check := range []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
-		options, gossip,
+		options, mixedRules, gossip,
 	} {
 		all = append(all, check(f)...)
 	}

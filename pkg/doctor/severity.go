@@ -34,6 +34,8 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	UnreachablePresence:  {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeinprocessdown"},
 	ViewDisagreement:     {fleetv1.Level_LEVEL_TROUBLE, 2 * usualDelay, "skeinviewsdisagree"},
 
+	"configuration-rejected": {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinconfiginvalid"},
+
 	"site-name-reused":    {fleetv1.Level_LEVEL_TROUBLE, usualDelay, otherProblems},
 	"site-unknown-format": {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"site-other-database": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
@@ -51,12 +53,15 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"log-incomplete":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"other-cluster":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"configuration":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+	"reload-needed":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+	"restart-needed":      {fleetv1.Level_LEVEL_NOTICE, 0, "skeinrestartneeded"},
 	PausedRebalancing:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	PlannerWarning:        {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	ClockSkew:             {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	GossipWithoutKey:      {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	MixedOptions:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
-	MixedVersions:         {fleetv1.Level_LEVEL_NOTICE, 10 * time.Minute, otherProblems}, // the duration of a usual upgrade
+	MixedRules:            {fleetv1.Level_LEVEL_NOTICE, 3 * usualDelay, "skeinrulesdiffer"}, // the overview calls edges every 10 s
+	MixedVersions:         {fleetv1.Level_LEVEL_NOTICE, 10 * time.Minute, otherProblems},    // the duration of a usual upgrade
 }
 
 // usualDelay is also the default of `skein doctor --for`.

@@ -24,7 +24,7 @@ func (a *app) doctorCommand() *cobra.Command {
 		Short: "Check the fleet for problems and suggest fixes",
 		Long: "Checks all routers, presence instances and edges: different views, unreachable topic owners, failing handlers, vanished\n" +
 			"processes, a single router or edge, load balancers that ignore weights, paused rebalancing, wrong clocks, mixed\n" +
-			"versions and gossip without a key. Some of these are normal for a moment after a change, so a finding must last for\n" +
+			"versions or rules, and gossip without a key. Some of these are normal for a moment after a change, so a finding must last for\n" +
 			"--for. It also lists the connections, joins and calls that were rejected in the last ten minutes.\n\n" +
 			"Exit code 0 means a healthy fleet. 1 means that there are findings, or that no router responds.",
 		Example: "  skein doctor\n  skein doctor -o json --for 0s",

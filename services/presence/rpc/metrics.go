@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/pkg/doctor"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/services/presence/load"
 )
@@ -54,6 +55,27 @@ func newInstruments(meter metric.Meter, b *fleetState) (*instruments, error) {
 		metrics.Int(o, connections, load.Connections(reports))
 	})
 	return &instruments{refused, cuts, watchers, moved}, errors.Join(err1, err2, err3, err4, err5)
+}
+
+// observeRules exports the comparison of doctor for alerts. It names only one key of each
+// process, so that the number of series does not depend on the namespaces.
+func observeRules(meter metric.Meter, overviews *overviews) error {
+	all := metrics.New(meter)
+	differences := all.Gauge("skein.fleet.rule_differences", "", "Keys in which a process differs from most others, by process and the first such key.")
+	return all.Observe(func(o metric.Observer) {
+		overviews.mu.Lock()
+		rules := overviews.rules
+		overviews.mu.Unlock()
+		for _, c := range doctor.Compare(rules) {
+			key := ""
+			if len(c.Keys) > 0 {
+				key = c.Keys[0]
+			}
+			for _, id := range c.IDs {
+				metrics.Int(o, differences, len(c.Keys), "process", id, "key", key)
+			}
+		}
+	})
 }
 
 func (m *instruments) cutOff(ctx context.Context, client cut) {

@@ -40,6 +40,7 @@ type overviews struct {
 	mu       sync.Mutex
 	recorder *overview.Recorder
 	latest   *fleetv1.Overview // immutable; nil before the first step
+	rules    []doctor.Rules    // of the latest sample; immutable
 	changed  chan struct{}     // closed and replaced after each step
 
 	// Only run uses the fields below.
@@ -66,7 +67,7 @@ func (o *overviews) run(ctx context.Context) error {
 			return nil
 		}
 		o.mu.Lock()
-		o.latest = o.recorder.Step(sample)
+		o.latest, o.rules = o.recorder.Step(sample), sample.Fleet.Rules
 		close(o.changed)
 		o.changed = make(chan struct{})
 		o.mu.Unlock()

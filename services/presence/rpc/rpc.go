@@ -111,7 +111,7 @@ func New(d Deps) (*Service, error) {
 		d.Node.AddFindings(d.Bridge.Findings)
 	}
 	s.planning, s.overviews = newPlanning(s.fleetState, d.NewPlanner, d.Log, s.metrics), newOverviews(s)
-	if err := errors.Join(observePresences(d.Meter, s.store), observePlanning(d.Meter, s.planning)); err != nil {
+	if err := errors.Join(observePresences(d.Meter, s.store), observePlanning(d.Meter, s.planning), observeRules(d.Meter, s.overviews)); err != nil {
 		return nil, fmt.Errorf("presence metrics: %w", err)
 	}
 	return s, nil
@@ -126,6 +126,7 @@ func (s *Service) Register(server grpc.ServiceRegistrar) {
 	fleetv1.RegisterRebalanceServiceServer(server, rebalance{Service: s})
 	fleetv1.RegisterOverviewServiceServer(server, overviewServer{Service: s})
 	adminv1.RegisterAdminServiceServer(server, admin{Service: s})
+	adminv1.RegisterConfigServiceServer(server, admin{Service: s})
 }
 
 // SetPlanner sets the elected instance. It is part of all responses to edges. If it is
