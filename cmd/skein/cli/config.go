@@ -43,11 +43,11 @@ func configNames() []string {
 func (a *app) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Print the configuration of a service, or the reference of all options",
+		Short: "Reload the configuration of a fleet, or print that of a service",
 		Args:  unknownCommand,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.configShowCommand(), &cobra.Command{
+	cmd.AddCommand(a.configReloadCommand(), a.configShowCommand(), &cobra.Command{
 		Use:   "docs",
 		Short: "Print the reference of all options as Markdown",
 		Args:  exactly(),

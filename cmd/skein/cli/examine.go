@@ -24,16 +24,24 @@ type examination struct {
 	// mu guards the fields below.
 	mu        sync.Mutex
 	responses doctor.Responses
-	routers   map[string]adminv1.AdminServiceClient // a router that an edge is attached to, by edge
+	members   map[string]adminv1.ConfigServiceClient // those that responded, by id
+	routers   map[string]adminv1.AdminServiceClient  // a router that an edge is attached to, by edge
 	conns     []*grpc.ClientConn
 }
 
 // examine calls every process of the fleet. The result includes those that do not
 // respond. It fails only if no router returns the list of members.
 func (a *app) examine(ctx context.Context) (doctor.Fleet, error) {
-	x := &examination{app: a, routers: map[string]adminv1.AdminServiceClient{}}
-	x.responses.Processes, x.responses.Loads = map[string]doctor.Response{}, map[string]*fleetv1.Fleet{}
+	x := &examination{app: a}
 	defer x.close()
+	return x.run(ctx)
+}
+
+// run is [app.examine], but leaves the connections open.
+func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
+	a := x.app
+	x.members, x.routers = map[string]adminv1.ConfigServiceClient{}, map[string]adminv1.AdminServiceClient{}
+	x.responses.Processes, x.responses.Loads = map[string]doctor.Response{}, map[string]*fleetv1.Fleet{}
 	first, err := a.router(ctx)
 	if err != nil {
 		return doctor.Fleet{}, err
@@ -104,16 +112,17 @@ func (x *examination) member(ctx context.Context, m *adminv1.Member, conn *grpc.
 		r.Problem = plain(err).Error()
 	}
 	x.add(m.GetId(), r)
-	switch {
-	case r.Problem != "":
-	case m.GetRole() == adminv1.Role_ROLE_PRESENCE:
+	if r.Problem != "" {
+		return
+	}
+	if m.GetRole() == adminv1.Role_ROLE_PRESENCE {
 		x.loads(ctx, m.GetId(), conn)
-	default:
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		for _, e := range r.Members.GetEdges() {
-			x.routers[e.GetId()] = client
-		}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.members[m.GetId()] = adminv1.NewConfigServiceClient(conn)
+	for _, e := range r.Members.GetEdges() {
+		x.routers[e.GetId()] = client
 	}
 }
 

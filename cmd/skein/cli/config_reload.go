@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/doctor"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+func (a *app) configReloadCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "reload [NODE...]",
+		Short: "Make all processes of the fleet read their configuration again",
+		Long: "Reloads the routers and presence instances, and then the edges, and prints the result of each. Every process reads its own\n" +
+			"file and secrets, as on SIGHUP, so copy them to all machines first. With ids, it reloads only these processes.\n\n" +
+			"Exit code 0 means that each process runs what its file contains. 1 means that a process has rejected its file, needs a\n" +
+			"restart, is too old to reload, or is unreachable.",
+		Example: "  skein config reload\n  skein config reload edge-1 -o json",
+		ValidArgsFunction: func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
+			return a.completeNodes(cmd, nil, begun)
+		},
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			r, err := a.reload(cmd.Context(), ids)
+			if err != nil {
+				return err
+			}
+			if err := a.print(r, r.text()...); err != nil {
+				return err
+			}
+			if !r.OK {
+				return errFindings
+			}
+			return nil
+		},
+	}
+}
+
+// Results of reloading one process.
+const (
+	reloadApplied      = "applied"
+	reloadUnchanged    = "unchanged"
+	reloadNeedsRestart = "needs-restart" // the other changes apply
+	reloadRejected     = "rejected"
+	reloadTooOld       = "too-old"
+	reloadDenied       = "denied"
+	reloadUnreachable  = "unreachable"
+)
+
+// reloadView is the result of reloading a fleet.
+type reloadView struct {
+	OK          bool                `json:"ok"`
+	Processes   []*reloaded         `json:"processes"`
+	Differences []doctor.Comparison `json:"differences"` // afterwards; files may differ on purpose, so they are no failure
+}
+
+// reloaded is the result of one process.
+type reloaded struct {
+	Node         string   `json:"node"`
+	Service      string   `json:"service"`
+	Result       string   `json:"result"`
+	Changed      []string `json:"changed"`
+	NeedsRestart []string `json:"needs_restart"`
+	Problem      string   `json:"problem,omitempty"`
+}
+
+// reload reloads the processes with these ids, or all. Edges come last, because clients cannot
+// use a new namespace before its router knows it.
+func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
+	x := &examination{app: a}
+	defer x.close()
+	fleet, err := x.run(ctx)
+	if err != nil {
+		return reloadView{}, err
+	}
+	var members, edges []*reloaded
+	var known []string
+	add := func(to *[]*reloaded, id, service string) {
+		if known = append(known, id); len(ids) == 0 || slices.Contains(ids, id) {
+			*to = append(*to, &reloaded{Node: id, Service: service, Changed: []string{}, NeedsRestart: []string{}})
+		}
+	}
+	for _, m := range fleet.Routers {
+		add(&members, m.ID, "router")
+	}
+	for _, m := range fleet.Presence {
+		add(&members, m.ID, "presence")
+	}
+	for _, e := range fleet.Edges {
+		add(&edges, e.ID, "edge")
+	}
+	for _, id := range ids {
+		if !slices.Contains(known, id) {
+			return reloadView{}, fmt.Errorf("the fleet has no process %q, so nothing was reloaded; it has %s", id, strings.Join(known, ", "))
+		}
+	}
+	for _, phase := range [][]*reloaded{members, edges} {
+		var calls errgroup.Group
+		calls.SetLimit(maxCalls)
+		for _, p := range phase {
+			calls.Go(func() error {
+				x.reload(ctx, fleet, p)
+				return nil
+			})
+		}
+		_ = calls.Wait() // each process has its own result
+	}
+	r := reloadView{Processes: slices.Concat(members, edges), Differences: []doctor.Comparison{}}
+	r.OK = !slices.ContainsFunc(r.Processes, func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged })
+	if fleet, err = a.examine(ctx); err != nil {
+		a.note("warning: cannot compare the processes afterwards: " + err.Error())
+	}
+	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), func(c doctor.Comparison) bool { return len(c.Keys) == 0 })...)
+	return r, nil
+}
+
+// reload reloads one process of the examined fleet, and fills in its result.
+func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloaded) {
+	const old = "this version cannot reload; restart it to apply a change"
+	before := x.responses.Processes[p.Node]
+	client, problem := x.members[p.Node], before.Problem
+	if p.Service == "edge" {
+		client, problem = x.forwarder(fleet, p.Node), "it is connected to no router that can forward a reload; send it SIGHUP"
+	}
+	switch {
+	case before.Node != nil && before.Node.GetConfiguration() == nil:
+		p.Result, p.Problem = reloadTooOld, old
+		return
+	case client == nil:
+		p.Result, p.Problem = reloadUnreachable, problem
+		return
+	}
+	ctx, cancel := x.app.callContext(ctx)
+	defer cancel()
+	resp, err := client.Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
+	result := resp.GetResult()
+	p.Changed, p.NeedsRestart = append(p.Changed, result.GetChanged()...), append(p.NeedsRestart, result.GetNeedsRestart()...)
+	switch code := status.Code(err); {
+	case code == codes.Unimplemented:
+		p.Result, p.Problem = reloadTooOld, old
+	case code == codes.PermissionDenied, code == codes.Unauthenticated:
+		p.Result, p.Problem = reloadDenied, plain(err).Error()
+	case err != nil:
+		p.Result, p.Problem = reloadUnreachable, plain(err).Error()
+	case result.GetProblem() != "":
+		p.Result, p.Problem = reloadRejected, result.GetProblem()
+	case len(p.NeedsRestart) > 0:
+		p.Result = reloadNeedsRestart
+	case len(p.Changed) > 0:
+		p.Result = reloadApplied
+	default:
+		p.Result = reloadUnchanged
+	}
+}
+
+// forwarder returns a router that is new enough to forward a reload to the edge, or nil.
+func (x *examination) forwarder(fleet doctor.Fleet, edge string) adminv1.ConfigServiceClient {
+	for _, r := range fleet.Routers {
+		if _, attached := r.Attached[edge]; attached && x.responses.Processes[r.ID].Node.GetConfiguration() != nil {
+			return x.members[r.ID]
+		}
+	}
+	return nil
+}
+
+func (r reloadView) text() []any {
+	type row struct {
+		Node    string `col:"node"`
+		Service string `col:"service"`
+		Result  string `col:"result"`
+		Details string `col:"details"`
+	}
+	var rows []row
+	for _, p := range r.Processes {
+		rows = append(rows, row{p.Node, p.Service, p.Result, p.details()})
+	}
+	text := []any{rows}
+	for _, d := range r.Differences {
+		text = append(text, "", "Warning: "+d.String())
+	}
+	return text
+}
+
+func (p *reloaded) details() string {
+	changed, waiting := strings.Join(p.Changed, ", "), "restart it for "+strings.Join(p.NeedsRestart, ", ")
+	switch {
+	case p.Problem != "":
+		return strings.ReplaceAll(strings.Replace(p.Problem, ":\n  ", ": ", 1), "\n  ", "; ")
+	case len(p.NeedsRestart) == 0:
+		return changed
+	case changed == "":
+		return waiting
+	}
+	return waiting + "; applied " + changed
+}
