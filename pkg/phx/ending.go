@@ -43,7 +43,7 @@ const (
 )
 
 // Endings contains the endings of connections at their index, and then those of
-// channels. docs/compatibility.md contains the same table.
+// channels. docs/reference/client-messages.md contains the same table.
 var Endings = [...]EndingInfo{ //nolint:gochecknoglobals // a constant table
 	EndedLost:     {Reason: "gone", Code: wsframe.CodeAbnormal, Status: 500, When: "the connection broke, or the edge crashed", Client: reconnects},
 	EndedByClient: {Reason: "client", Code: wsframe.CodeNormal, When: "the client closed the connection", Client: "does not reconnect"},
@@ -51,7 +51,7 @@ var Endings = [...]EndingInfo{ //nolint:gochecknoglobals // a constant table
 	EndedProtocol: {Reason: "protocol", Code: wsframe.CodeProtocol, When: "the client sent an invalid WebSocket frame", Client: reconnects},
 	EndedIdle:     {Reason: "idle", Code: wsframe.CodeProtocol, Status: 410, When: "the client sent nothing for `idle_timeout`; over long-poll: it did not poll for 1.5 times `longpoll_window`", Client: reconnectsPoll},
 	EndedPayload:  {Reason: "payload", Code: wsframe.CodeBadPayload, When: "the client sent text that is not UTF-8, or invalid compressed data", Client: reconnects},
-	EndedPolicy:   {Reason: "policy", Code: wsframe.CodePolicy, Status: 500, When: "the address of the client has too many sockets, or the client sent compressed data that is longer than its content. With `explain-rejections`, also a rejected client after one minute, with the reason", Client: reconnects},
+	EndedPolicy:   {Reason: "policy", Code: wsframe.CodePolicy, Status: 500, When: "the address of the client has too many sockets, or the client sent compressed data that is longer than its content. With `explain_rejections`, also a rejected client after one minute, with the reason", Client: reconnects},
 	EndedTooBig:   {Reason: "too_big", Code: wsframe.CodeTooBig, When: "the client sent a frame or message above the size limit", Client: reconnects},
 	EndedInternal: {Reason: "internal", Code: wsframe.CodeInternal, Status: 410, When: "the client sent an invalid Phoenix message, or an internal error occurred", Client: reconnectsPoll},
 	EndedRestart:  {Reason: "restart", Code: wsframe.CodeRestart, Status: 500, When: "the edge drains or moves the client to another edge. Messages that the client sends before its own close frame are still handled", Client: reconnects},

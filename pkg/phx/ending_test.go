@@ -10,8 +10,11 @@ import (
 )
 
 func TestDocumentationListsEveryEnding(t *testing.T) {
-	var table strings.Builder
-	table.WriteString("| WebSocket | long-poll | when |\n|---|---|---|\n")
+	const page = "docs/reference/client-messages.md"
+	text, err := os.ReadFile("../../" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, e := range phx.Endings {
 		socket, poll := fmt.Sprint(e.Code), "–"
 		switch {
@@ -20,17 +23,13 @@ func TestDocumentationListsEveryEnding(t *testing.T) {
 		case e.Status != 0:
 			poll = fmt.Sprint(e.Status)
 		}
-		fmt.Fprintf(&table, "| %s | %s | %s |\n", socket, poll, e.When)
-		if stops := socket == "1000" || socket == "`phx_close`" || poll == "410"; stops != strings.Contains(e.Client, " not ") {
-			t.Errorf("after %s, phoenix.js %s: correct the sentence above the table", socket, e.Client)
+		row := fmt.Sprintf("| %s | %s | %s | ", socket, poll, e.When)
+		if !strings.Contains(string(text), "\n"+row) {
+			t.Errorf("%s must have this row, followed by what the client should do:\n%s", page, row)
 		}
-	}
-	text, err := os.ReadFile("../../docs/compatibility.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(text), "\n"+table.String()+"\n") {
-		t.Errorf("docs/compatibility.md must have this table:\n%s", &table)
+		if stops := socket == "1000" || socket == "`phx_close`" || poll == "410"; stops != strings.Contains(e.Client, " not ") {
+			t.Errorf("after %s, phoenix.js %s: correct the sentence below the table", socket, e.Client)
+		}
 	}
 }
 
