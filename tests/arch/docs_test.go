@@ -76,7 +76,7 @@ func TestLinkedFilesExist(t *testing.T) {
 func TestReadmeListsEveryPage(t *testing.T) {
 	readme := pageText(t, "README.md")
 	for _, page := range files(t, ".md") {
-		if path.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+") |") {
+		if slices.Contains([]string{"docs", "docs/reference"}, path.Dir(page)) && !strings.Contains(readme, "]("+page+") |") {
 			t.Errorf("the table in README.md lacks %s", page)
 		}
 	}
