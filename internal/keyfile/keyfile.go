@@ -81,6 +81,16 @@ func Secret(path string) (string, error) {
 	return secret, nil
 }
 
+// CutOff reports whether a file ends inside of a PEM block, which [PEM] would skip.
+func CutOff(path string) (bool, error) {
+	data, err := Read(path)
+	text := comment.ReplaceAllString(Text(data), "")
+	last := strings.LastIndex(text, "-----BEGIN")
+	return last >= 0 && !endOfBlock.MatchString(text[last:]), err
+}
+
+var endOfBlock = regexp.MustCompile(`-----END [A-Z0-9 ]+-----`)
+
 // PEM reads the certificates and keys of a file, and returns them as PEM for package tls.
 // Like that package, it skips damaged blocks between valid ones. The result is empty if
 // the file has no key material.

@@ -117,6 +117,9 @@ func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) err
 func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, t := range r.targets {
+		t.node.ReadFiles(ctx) // also if the configuration is invalid
+	}
 	s := *r.state.Load()
 	next, file, restart, err := r.next()
 	var changed []string

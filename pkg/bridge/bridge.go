@@ -19,6 +19,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/ring"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -89,6 +90,7 @@ type Reporter interface {
 // Bridge exchanges messages with other sites. All methods may be called concurrently.
 type Bridge struct {
 	config   Config
+	server   *redis.Server
 	hosts    string
 	database uint32
 
@@ -112,15 +114,18 @@ func New(c Config) (*Bridge, error) {
 	if c.Bridge == "" {
 		return nil, nil
 	}
-	options, err := redis.Options(c.Bridge)
+	server, options, err := redis.NewServer(c.Bridge, c.Log)
 	if err != nil {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
-	b := &Bridge{config: c, hosts: strings.Join(options.InitAddress, ", "), wake: make(chan struct{}, 1)}
+	b := &Bridge{config: c, server: server, hosts: strings.Join(options.InitAddress, ", "), wake: make(chan struct{}, 1)}
 	b.outbox.load.Limit = maxQueued
 	b.database = uint32(options.SelectDB) //nolint:gosec // never negative
 	return b, b.observe(c.Meter)
 }
+
+// Certificates describes the certificate files for the connection to Redis.
+func (b *Bridge) Certificates() []tlsfiles.Expiry { return b.server.Certificates() }
 
 // channel returns the name of a group in Redis. Without a fleet, it is that of all releases.
 func (b *Bridge) channel(group int) string {

@@ -65,7 +65,7 @@ type session struct {
 
 // connect runs a session. It returns nil if ctx has ended and everything is sent.
 func (b *Bridge) connect(ctx context.Context, to Receiver) error {
-	options, err := redis.Options(b.config.Bridge)
+	options, err := b.server.Options()
 	if err != nil {
 		return err
 	}

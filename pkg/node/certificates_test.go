@@ -33,3 +33,15 @@ func TestExpiringCertificatesAreReported(t *testing.T) {
 		}
 	})
 }
+
+func TestUnusableCertificatesAreFindings(t *testing.T) {
+	later := time.Now().AddDate(1, 0, 0)
+	n := node.New(node.Options{Telemetry: telemetry.Nop()})
+	n.AddCertificates(func() []tlsfiles.Expiry {
+		return []tlsfiles.Expiry{{File: "a", At: later, Rejected: "a expired"}, {File: "b", At: later}, {File: "c", At: later, Unfit: "c is for servers"}}
+	})
+	found := n.Describe().GetFindings()
+	if len(found) != 2 || found[0].GetCheck() != "certificate-rejected" || !strings.HasSuffix(found[0].GetText(), "a expired") || found[1].GetSubject() != "c" {
+		t.Errorf("got %v", found)
+	}
+}

@@ -39,6 +39,7 @@ type Node struct {
 	gossip               func() cluster.Gossip // nil for a process that does not gossip
 	entered              bool
 	findings             []func() []*adminv1.Finding
+	files                []func(context.Context)
 	refusals             func() []refusal.Count // nil for none
 
 	mu       sync.Mutex // guards the fields below
@@ -83,7 +84,7 @@ func New(o Options) *Node {
 		n.AddFindings(func() []*adminv1.Finding { return otherCluster(o.ID, o.Refusals(), time.Now()) })
 	}
 	if o.Certificates != nil {
-		n.AddFindings(func() []*adminv1.Finding { return expiring(o.Certificates(), time.Now()) })
+		n.AddCertificates(o.Certificates)
 	}
 	return n
 }

@@ -18,10 +18,10 @@ const (
 	sentinelPort = "26379"
 )
 
-// parse returns the options for an address. Errors do not contain the user and password.
-func parse(address string) (rueidis.ClientOption, error) {
+// parse returns the options for the address. Errors do not contain the user and password.
+func (s *Server) parse() (rueidis.ClientOption, error) {
 	var options rueidis.ClientOption
-	scheme, rest, _ := strings.Cut(address, "://")
+	scheme, rest, _ := strings.Cut(s.address, "://")
 	at := strings.LastIndex(rest, "@")
 	credentials := rest[:max(at, 0)]
 	rest, query, _ := strings.Cut(rest[at+1:], "?")
@@ -44,7 +44,7 @@ func parse(address string) (rueidis.ClientOption, error) {
 	if misplacedPassword.MatchString(credentials) {
 		return options, errors.New("invalid redis address: write @ in a parameter as %40, and ? in a password as %3F")
 	}
-	if err := setParameters(&options, query); err != nil {
+	if err := s.setParameters(&options, query); err != nil {
 		return options, fmt.Errorf("redis address: %w", err)
 	}
 	return options, nil

@@ -1,9 +1,7 @@
 package redis
 
 import (
-	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
@@ -14,6 +12,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
 
 // passwordInterval is the time after which an open connection authenticates with the current
@@ -21,7 +20,7 @@ import (
 const passwordInterval = time.Minute
 
 // setParameters applies the part of an address after the question mark.
-func setParameters(options *rueidis.ClientOption, query string) error {
+func (s *Server) setParameters(options *rueidis.ClientOption, query string) error {
 	names := []string{"password_file", "sentinel_user", "sentinel_password_file", "tls_ca", "tls_cert", "tls_key"}
 	values, err := url.ParseQuery(strings.ReplaceAll(query, "+", "%2B"))
 	if err != nil { // its text can contain a secret
@@ -42,8 +41,7 @@ func setParameters(options *rueidis.ClientOption, query string) error {
 	return errors.Join(
 		setPassword(options, values.Get("password_file")),
 		setSentinelUser(options, values.Get("sentinel_user"), values.Get("sentinel_password_file")),
-		setAuthority(options.TLSConfig, values.Get("tls_ca")),
-		setCertificate(options.TLSConfig, values.Get("tls_cert"), values.Get("tls_key")),
+		s.setCertificates(options.TLSConfig, tlsfiles.TLS{CA: values.Get("tls_ca"), Cert: values.Get("tls_cert"), Key: values.Get("tls_key")}),
 	)
 }
 
@@ -81,33 +79,21 @@ func setSentinelUser(options *rueidis.ClientOption, user, file string) (err erro
 	return nil
 }
 
-func setAuthority(config *tls.Config, file string) error {
-	if file == "" {
-		return nil
-	}
-	pem, err := keyfile.PEM(file)
-	if err != nil {
-		return fmt.Errorf("tls_ca: %w", err)
-	}
-	if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("tls_ca: %s contains no certificate", file)
-	}
-	return nil
-}
-
-func setCertificate(config *tls.Config, certFile, keyFile string) error {
-	if (certFile == "") != (keyFile == "") {
+func (s *Server) setCertificates(config *tls.Config, settings tlsfiles.TLS) error {
+	if (settings.Cert == "") != (settings.Key == "") {
 		return errors.New("tls_cert and tls_key: set both, or none of them")
 	}
-	if certFile == "" {
+	if !settings.Enabled() {
 		return nil
 	}
-	cert, err1 := keyfile.PEM(certFile)
-	key, err2 := keyfile.PEM(keyFile)
-	pair, err3 := tls.X509KeyPair(cert, key)
-	if err := cmp.Or(err1, err2, err3); err != nil {
-		return fmt.Errorf("tls_cert and tls_key: %w", err)
+	if s.files == nil { // only in NewServer
+		var err error
+		if s.files, err = tlsfiles.LoadClient(settings, s.log); err != nil {
+			return fmt.Errorf("tls_ca, tls_cert or tls_key: %w", err)
+		}
 	}
-	config.Certificates = []tls.Certificate{pair}
+	s.files.Reload()
+	current := s.files.BackendConfig()
+	config.RootCAs, config.Certificates = current.RootCAs, current.Certificates
 	return nil
 }

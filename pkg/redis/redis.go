@@ -3,9 +3,13 @@
 package redis
 
 import (
+	"cmp"
+	"log/slog"
 	"time"
 
 	"github.com/redis/rueidis"
+
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
 
 // CallTimeout is the maximum time of a call.
@@ -19,7 +23,36 @@ const refreshInterval = 2 * time.Second
 // for TLS, redis+sentinel://HOST:26379,HOST2/MASTER/0 and redis+cluster://HOST:6379,HOST2.
 // It reads the files that the parameters of the address name; docs/redis.md lists them.
 func Options(address string) (rueidis.ClientOption, error) {
-	options, err := parse(address)
+	_, options, err := NewServer(address, nil)
+	return options, err
+}
+
+// Server provides the options of each new connection to one address. It keeps the certificates
+// that work if their files become unusable. Its methods may be called concurrently.
+type Server struct {
+	address string
+	log     *slog.Logger
+	files   *tlsfiles.Files // nil for none
+}
+
+// NewServer returns the server at an address, and its [Options]. log may be nil.
+func NewServer(address string, log *slog.Logger) (*Server, rueidis.ClientOption, error) {
+	s := &Server{address: address, log: cmp.Or(log, slog.New(slog.DiscardHandler))}
+	options, err := s.Options()
+	return s, options, err
+}
+
+// Certificates describes the certificate files that the address names.
+func (s *Server) Certificates() []tlsfiles.Expiry {
+	if s.files == nil {
+		return nil
+	}
+	return s.files.Expiries()
+}
+
+// Options returns the options with the current password and certificates.
+func (s *Server) Options() (rueidis.ClientOption, error) {
+	options, err := s.parse()
 	options.Dialer.Timeout = CallTimeout
 	options.Sentinel.Dialer.Timeout = CallTimeout
 	options.Sentinel.TopologyRefreshInterval = refreshInterval

@@ -23,6 +23,7 @@ import (
 // about each call. A certificate that has expired, or that no known authority signed, is
 // always rejected.
 func (f *Files) ServerCredentials(strict bool, refusals *refusal.Log) credentials.TransportCredentials {
+	f.serves.Store(true)
 	auth := tls.VerifyClientCertIfGiven
 	if strict {
 		auth = tls.RequireAndVerifyClientCert
@@ -45,9 +46,12 @@ func (f *Files) BackendCredentials(refusals *refusal.Log) credentials.TransportC
 // server outside the fleet.
 func (f *Files) BackendConfig() *tls.Config {
 	m := f.current()
-	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: m.authorities}
-	if m.certificate != nil {
-		config.Certificates = []tls.Certificate{*m.certificate}
+	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: m.authorities.certPool()}
+	if f.own != nil {
+		m = f.own.current()
+	}
+	if m.pair != nil {
+		config.Certificates = []tls.Certificate{m.pair.certificate}
 	}
 	return config
 }
@@ -76,12 +80,14 @@ func (t *transport) ClientHandshake(ctx context.Context, authority string, conn 
 // ServerHandshake implements [credentials.TransportCredentials].
 func (t *transport) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	config := &tls.Config{
-		MinVersion: tls.VersionTLS13, ClientAuth: t.clients, ClientCAs: t.files.current().authorities,
+		MinVersion: tls.VersionTLS13, ClientAuth: t.clients, ClientCAs: t.files.current().authorities.certPool(),
 		GetCertificate: t.files.serverCertificate, SessionTicketsDisabled: true,
 	}
 	secured, info, err := credentials.NewTLS(config).ServerHandshake(conn)
 	if err != nil {
 		t.refused(context.Background(), conn, err, "TLS: client refused") //nolint:forbidigo // gRPC provides no context
+	} else if state, ok := info.(credentials.TLSInfo); ok {
+		t.files.reachedAs(state.State.ServerName, conn.LocalAddr())
 	}
 	return secured, info, err //nolint:wrapcheck // gRPC ignores it
 }

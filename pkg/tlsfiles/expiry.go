@@ -1,10 +1,6 @@
 package tlsfiles
 
 import (
-	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
-	"fmt"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -16,6 +12,11 @@ import (
 type Expiry struct {
 	File     string
 	From, At time.Time // the certificate is valid between both
+	// Rejected says why the file's content does not replace the certificates in use; empty if
+	// it is in use.
+	Rejected string
+	// Unfit says why peers reject the certificate in use; empty if no reason is known.
+	Unfit string
 }
 
 // warnBefore is the time before the expiry from which operators are warned.
@@ -28,8 +29,26 @@ func (e Expiry) Soon(now time.Time) bool {
 	return e.At.Sub(now) < min(warnBefore, e.At.Sub(e.From)/4)
 }
 
-// Expiries returns when the certificates in use expire, one for each file.
-func (f *Files) Expiries() []Expiry { return f.current().expiries }
+// Expiries returns when the certificates in use expire, one for each file. It
+// calls [Files.Reload] first.
+func (f *Files) Expiries() []Expiry {
+	f.Reload()
+	m := f.loaded.Load()
+	var all []Expiry
+	if m.pair != nil {
+		first := m.pair.firstToExpire()
+		e := Expiry{File: f.settings.Cert, From: first.NotBefore, At: first.NotAfter, Rejected: m.pairProblem}
+		if err := f.checkUsage(m.pair); err != nil {
+			e.Unfit = err.Error()
+		}
+		all = append(all, e)
+	}
+	if m.authorities != nil {
+		last := m.authorities.lastToExpire()
+		all = append(all, Expiry{File: f.settings.CA, From: last.NotBefore, At: last.NotAfter, Rejected: m.authoritiesProblem})
+	}
+	return all
+}
 
 // Observe adds the expiry of the certificates to the metrics. Call it only once.
 func (f *Files) Observe(meter metric.Meter) error {
@@ -40,31 +59,4 @@ func (f *Files) Observe(meter metric.Meter) error {
 			metrics.Int(o, expiry, e.At.Unix(), "file", e.File)
 		}
 	})
-}
-
-// expiryOfChain returns the first expiry in a chain, because peers verify all of it.
-func expiryOfChain(file string, chain *tls.Certificate) (Expiry, error) {
-	first := Expiry{File: file, From: chain.Leaf.NotBefore, At: chain.Leaf.NotAfter}
-	for _, der := range chain.Certificate[1:] {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return first, fmt.Errorf("TLS: certificate %s: intermediate: %w", file, err)
-		}
-		if c.NotAfter.Before(first.At) {
-			first.From, first.At = c.NotBefore, c.NotAfter
-		}
-	}
-	return first, nil
-}
-
-// expiryOfAuthorities returns the last expiry in a file. While an authority is replaced,
-// the file also contains the old one, which may expire.
-func expiryOfAuthorities(file string, text []byte) Expiry {
-	last := Expiry{File: file}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil && c.NotAfter.After(last.At) { // crypto/x509 skips invalid ones, too
-			last.From, last.At = c.NotBefore, c.NotAfter
-		}
-	}
-	return last
 }

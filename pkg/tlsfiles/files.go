@@ -1,7 +1,8 @@
 // Package tlsfiles protects connections with certificates from files. When the files
 // change, new handshakes use the new certificates, and existing connections continue.
 // Files may be replaced one after the other in any order. Until they match, the previous
-// certificates are used.
+// certificates are used. They also remain if the new ones fail a check that they pass; see
+// renewal.go.
 //
 // There is no background goroutine. A handshake checks the files if the last check was at
 // least a second ago.
@@ -9,11 +10,11 @@ package tlsfiles
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,40 +30,72 @@ type Files struct {
 	// Static after construction.
 	settings TLS
 	log      *slog.Logger
+	role     role
+	own      *Files // provides the certificate instead of settings; nil for none
 
 	loaded atomic.Pointer[material]
+	serves atomic.Bool // a server uses the certificate
+	dialed names       // under which peers have reached this server
 
-	// checking is held by the goroutine that checks the files. All others use the loaded
+	// checking is held by the goroutine that checks the files. Handshakes use the loaded
 	// certificates meanwhile. It guards the fields below.
 	checking sync.Mutex
 	checked  time.Time
-	infos    []os.FileInfo // of the loaded files
-	problem  string        // last logged problem
+	infos    []os.FileInfo // of the files when all of them were last accepted; nil after a rejection
 }
 
-// material is the content of the files.
+// role says who verifies the certificate.
+type role int
+
+const (
+	inFleet  role = iota // peers with the same authorities
+	toPublic             // browsers, with the authorities of their system
+	toServer             // a server outside the fleet, with unknown authorities
+)
+
+// material contains the certificates in use. It is immutable.
 type material struct {
-	certificate *tls.Certificate // nil for none
-	authorities *x509.CertPool   // nil for none
-	expiries    []Expiry
+	pair        *pair        // nil for none
+	authorities *authorities // nil for none
+
+	// Why the content of the files is not in use; empty if it is.
+	pairProblem, authoritiesProblem string
 }
 
 // Load reads the files of a service or of a client. Settings must be valid and
 // enabled.
-func Load(s TLS, log *slog.Logger) (*Files, error) {
-	f := &Files{settings: s, log: log}
-	f.checking.Lock()
-	defer f.checking.Unlock()
-	infos, err := f.stat()
-	if err != nil {
+func Load(s TLS, log *slog.Logger) (*Files, error) { return load(s, inFleet, log) }
+
+// LoadClient reads the files for connections to a server outside the fleet, such as Redis.
+// Without s.CA, the authorities of the system are trusted.
+func LoadClient(s TLS, log *slog.Logger) (*Files, error) { return load(s, toServer, log) }
+
+// LoadBackend reads the authorities for connections to backends, which can request the
+// certificate in fleet.
+func LoadBackend(fleet TLS, authorities string, log *slog.Logger) (*Files, error) {
+	f, err := LoadClient(TLS{CA: authorities}, log)
+	if err != nil || fleet.Cert == "" {
+		return f, err
+	}
+	f.own, err = Load(fleet, slog.New(slog.DiscardHandler)) // the process reports on these files already
+	return f, err
+}
+
+func load(s TLS, r role, log *slog.Logger) (*Files, error) {
+	f := &Files{settings: s, log: log, role: r, checked: time.Now()}
+	var err error
+	if f.infos, err = f.stat(); err != nil {
 		return nil, err
 	}
-	m, err := read(s)
-	if err != nil {
+	p, pairErr := readPair(s)
+	a, authoritiesErr := readAuthorities(s.CA)
+	if err := errors.Join(pairErr, authoritiesErr); err != nil {
 		return nil, err
 	}
-	f.infos, f.checked = infos, time.Now()
-	f.loaded.Store(m)
+	f.loaded.Store(&material{pair: p, authorities: a})
+	if err := f.checkUsage(p); err != nil {
+		log.Warn("TLS: peers will reject the certificate", "error", err)
+	}
 	return f, nil
 }
 
@@ -70,39 +103,50 @@ func Load(s TLS, log *slog.Logger) (*Files, error) {
 func (f *Files) current() *material {
 	if f.checking.TryLock() {
 		defer f.checking.Unlock()
-		if now := time.Now(); now.Sub(f.checked) >= checkInterval {
-			f.checked = now
+		if time.Since(f.checked) >= checkInterval {
 			f.reload()
 		}
 	}
 	return f.loaded.Load()
 }
 
-// reload reads the files if they changed.
+// Reload reads the files at once if they have changed. [Files.Expiries] reports those that
+// were rejected.
+func (f *Files) Reload() {
+	if f.own != nil {
+		f.own.Reload()
+	}
+	f.checking.Lock()
+	defer f.checking.Unlock()
+	f.reload()
+}
+
 func (f *Files) reload() {
+	f.checked = time.Now()
 	infos, err := f.stat() // before reading, so that the next check detects a change during the reading
 	if err == nil && same(infos, f.infos) {
-		f.problem = ""
 		return
 	}
-	var m *material
-	if err == nil {
-		m, err = read(f.settings)
-	}
-	if err != nil {
-		if text := err.Error(); text != f.problem {
-			f.problem = text
-			f.log.Warn("TLS: changed files cannot be used, keeping the previous certificates", "error", err)
-		}
-		return
-	}
-	f.infos, f.problem = infos, ""
+	before := f.loaded.Load()
+	m := f.renew(before, f.checked)
 	f.loaded.Store(m)
-	args := []any{"cert", f.settings.Cert}
-	if m.certificate != nil {
-		args = append(args, "expires", m.certificate.Leaf.NotAfter)
+	f.infos = nil // a rejected certificate can become valid without a change
+	if err == nil && m.pairProblem == "" && m.authoritiesProblem == "" {
+		f.infos = infos
 	}
-	f.log.Info("TLS: new certificates are in use", args...)
+	for _, problem := range []string{m.pairProblem, m.authoritiesProblem} {
+		if problem != "" && problem != before.pairProblem && problem != before.authoritiesProblem {
+			f.log.Warn("TLS: changed files cannot be used, keeping the previous certificates", "error", problem)
+		}
+	}
+	repaired := f.infos != nil && before.pairProblem+before.authoritiesProblem != ""
+	if m.pair != before.pair || m.authorities != before.authorities || repaired {
+		args := []any{"cert", f.settings.Cert, "ca", f.settings.CA}
+		if m.pair != nil {
+			args = append(args, "expires", m.pair.chain[0].NotAfter)
+		}
+		f.log.Info("TLS: new certificates are in use", args...)
+	}
 }
 
 func (f *Files) stat() ([]os.FileInfo, error) {
@@ -121,54 +165,17 @@ func (f *Files) stat() ([]os.FileInfo, error) {
 }
 
 func same(a, b []os.FileInfo) bool {
-	for i := range a {
-		if !os.SameFile(a[i], b[i]) || a[i].Size() != b[i].Size() || !a[i].ModTime().Equal(b[i].ModTime()) {
-			return false
-		}
-	}
-	return true
-}
-
-// read reads the files. Errors contain the name of a file, but never a key.
-func read(s TLS) (*material, error) {
-	m := &material{}
-	if s.Cert != "" {
-		chain, chainErr := keyfile.PEM(s.Cert)
-		key, keyErr := keyfile.PEM(s.Key)
-		if err := errors.Join(chainErr, keyErr); err != nil {
-			return nil, fmt.Errorf("TLS: %w", err)
-		}
-		certificate, err := tls.X509KeyPair(chain, key)
-		if err != nil {
-			return nil, fmt.Errorf("TLS: certificate %s with key %s: %w", s.Cert, s.Key, err)
-		}
-		m.certificate = &certificate
-		expiry, err := expiryOfChain(s.Cert, &certificate)
-		if err != nil {
-			return nil, err
-		}
-		m.expiries = append(m.expiries, expiry)
-	}
-	if s.CA != "" {
-		text, err := keyfile.PEM(s.CA)
-		if err != nil {
-			return nil, fmt.Errorf("TLS: authorities: %w", err)
-		}
-		m.authorities = x509.NewCertPool()
-		if !m.authorities.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("TLS: authorities: %s contains no PEM certificate", s.CA)
-		}
-		m.expiries = append(m.expiries, expiryOfAuthorities(s.CA, text))
-	}
-	return m, nil
+	return slices.EqualFunc(a, b, func(a, b os.FileInfo) bool {
+		return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+	})
 }
 
 var errNone = errors.New("no certificate")
 
 // serverCertificate is a [tls.Config.GetCertificate].
 func (f *Files) serverCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	if m := f.current(); m.certificate != nil {
-		return m.certificate, nil
+	if m := f.current(); m.pair != nil {
+		return &m.pair.certificate, nil
 	}
 	return nil, errNone
 }

@@ -38,14 +38,14 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, error) {
 	deps := handlers.Deps{Limiter: d.Limiter, Meter: d.Telemetry.Meter, Log: d.Telemetry.Log}
 	if cfg.HandlerCA != "" {
-		files, err := tlsfiles.Load(tlsfiles.TLS{Cert: cfg.Cert, Key: cfg.Key, CA: cfg.HandlerCA}, d.Telemetry.Log)
+		files, err := tlsfiles.LoadBackend(cfg.TLS, cfg.HandlerCA, d.Telemetry.Log)
 		if err != nil {
 			return deps, fmt.Errorf("handler-tls-ca: %w", err)
 		}
 		if err := files.Observe(d.Telemetry.Meter); err != nil {
 			return deps, err
 		}
-		deps.TLS = files.BackendConfig
+		deps.TLS, deps.Certificates = files.BackendConfig, files.Expiries
 		extra = append(extra, grpc.WithTransportCredentials(files.BackendCredentials(d.Security.Refusals())))
 	}
 	headers, err := cfg.proxy().DialOptions()

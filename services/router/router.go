@@ -23,6 +23,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
@@ -148,7 +149,12 @@ func (r *Router) newNode(cfg Config, topics *namespace.Set) *node.Node {
 	process.AddFindings(r.isolationFindings)
 	if r.sites != nil {
 		process.AddFindings(r.sites.bridge.Findings)
+		process.AddCertificates(r.sites.bridge.Certificates)
 	}
+	if store, ok := deps.Histories.(interface{ Certificates() []tlsfiles.Expiry }); ok {
+		process.AddCertificates(store.Certificates)
+	}
+	process.AddCertificates(r.handlers.Certificates)
 	if deps.Histories != nil {
 		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
 	}

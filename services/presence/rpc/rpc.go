@@ -109,6 +109,7 @@ func New(d Deps) (*Service, error) {
 	d.Node.AddFindings(s.vanishedEdges)
 	if d.Bridge != nil {
 		d.Node.AddFindings(d.Bridge.Findings)
+		d.Node.AddCertificates(d.Bridge.Certificates)
 	}
 	s.planning, s.overviews = newPlanning(s.fleetState, d.NewPlanner, d.Log, s.metrics), newOverviews(s)
 	if err := errors.Join(observePresences(d.Meter, s.store), observePlanning(d.Meter, s.planning), observeRules(d.Meter, s.overviews)); err != nil {

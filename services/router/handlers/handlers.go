@@ -31,6 +31,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -57,6 +58,8 @@ type Deps struct {
 	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
 	Meter   metric.Meter
 	Log     *slog.Logger
+	// Certificates describes the files behind TLS and Dial; nil for none.
+	Certificates func() []tlsfiles.Expiry
 	// Publish publishes a broadcast of a handler with its keys. It calls done once,
 	// with the owner of the topic or an error of package channel. Without it, edges publish.
 	Publish func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
@@ -82,6 +85,7 @@ type Proxy struct {
 	metrics        *metrics
 	publish        func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
 	log            *slog.Logger
+	certificates   func() []tlsfiles.Expiry // nil for none
 
 	calls gate
 }
@@ -100,7 +104,7 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	p := &Proxy{
 		namespaces: set, backends: map[string]*backend{},
 		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, eventsHandler: cfg.EventsHandler, metrics: m,
-		publish: deps.Publish, log: deps.Log,
+		publish: deps.Publish, log: deps.Log, certificates: deps.Certificates,
 	}
 	secrets, err := cfg.secrets()
 	if err != nil {

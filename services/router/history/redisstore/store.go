@@ -20,6 +20,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/skein-mesh/skein/pkg/redis"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
 
 const (
@@ -55,6 +56,7 @@ type Options struct {
 // Store implements [history.Store].
 type Store struct {
 	options Options
+	server  *redis.Server
 	hosts   string
 	seed    maphash.Seed
 
@@ -77,12 +79,12 @@ type conn struct{ client rueidis.Client }
 
 // Open returns a store. It connects when Run is called.
 func Open(o Options) (*Store, error) {
-	options, err := redis.Options(o.Address)
+	server, options, err := redis.NewServer(o.Address, o.Log)
 	if err != nil {
 		return nil, err
 	}
 	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
-	s := &Store{options: o, hosts: strings.Join(options.InitAddress, ","), seed: maphash.MakeSeed(), probes: map[string]*scriptCall{}}
+	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), seed: maphash.MakeSeed(), probes: map[string]*scriptCall{}}
 	for i := range s.queues {
 		s.queues[i].store = s
 	}
@@ -90,6 +92,9 @@ func Open(o Options) (*Store, error) {
 	s.identity.Store(new(""))
 	return s, nil
 }
+
+// Certificates describes the certificate files for the connection to Redis.
+func (s *Store) Certificates() []tlsfiles.Expiry { return s.server.Certificates() }
 
 // Problem implements [history.Store].
 func (s *Store) Problem() string { return *s.problem.Load() }
@@ -157,7 +162,7 @@ func (s *Store) report(ctx context.Context, err error, failure *error) {
 // connect replaces the client. The address can lead to another server now, and the files
 // with the password and the certificates can have changed.
 func (s *Store) connect(ctx context.Context) error {
-	options, err := redis.Options(s.options.Address)
+	options, err := s.server.Options()
 	if err != nil {
 		return err
 	}
