@@ -12,9 +12,10 @@ import (
 	"strings"
 )
 
-// Material contains the keys of a file. At most one field is set.
+// Material contains the keys of a file. Blocks or JWK is set, or none of them.
 type Material struct {
 	Blocks []*pem.Block // keys and certificates; see [Key]
+	Rest   string       // text around the blocks
 	JWK    []byte       // JSON with one or more JSON Web Keys
 }
 
@@ -43,7 +44,7 @@ func Find(data []byte) (Material, error) {
 			blocks, rest = cutBase64(unescape(text))
 		}
 		if len(blocks) > 0 {
-			return Material{Blocks: blocks}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
+			return Material{Blocks: blocks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
 		}
 		layer = decode(unescape(value))
 	}

@@ -12,7 +12,7 @@ import (
 
 // Config contains the rules for valid tokens.
 type Config struct {
-	Keys          []string      `conf:"token-keys" usage:"files with keys that verify the tokens of clients: public keys or certificates as PEM, DER or base64, a JWK or JWKS, or a secret, raw or as base64; read again when they change" secret:"file"`
+	Keys          []string      `conf:"token-keys" usage:"files with keys that verify the tokens of clients: public keys or certificates as PEM, DER or base64, a JWK or JWKS, or secrets, one per line, raw or as base64; read again when they change" secret:"file"`
 	JWKS          string        `conf:"token-jwks" usage:"URL of a JWKS with keys that verify the tokens of clients; use https unless you trust the network"`
 	Refresh       time.Duration `conf:"token-jwks-refresh" usage:"time between two fetches of the JWKS; a token with an unknown key id causes an earlier fetch"`
 	Issuer        string        `conf:"token-issuer" usage:"claim iss that tokens must have; empty for any"`

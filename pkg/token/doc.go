@@ -7,7 +7,7 @@
 // 100 microseconds for each key. ES384 and ES512 take milliseconds; a few goroutines with
 // a bounded queue check these tokens. A token with an unknown key id waits in a bounded
 // list until the JWKS was fetched again. Fetches are at least [MinRefetch] apart, and
-// such tokens are rejected in between. All reading and fetching happens in Run.
+// such tokens are rejected in between. All reading and fetching happens in Run and ReadFiles.
 //
 // A key verifies only the algorithms of its own type, so that a public key is never used
 // as a secret. "none" is not accepted. Only this package imports the JWT libraries.

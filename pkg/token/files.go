@@ -1,29 +1,46 @@
 package token
 
 import (
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"time"
+	"strings"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // file contains the keys from the last successful reading of a key file.
 type file struct {
-	modified time.Time
-	size     int64
-	keys     []*key
+	content
 
+	data      []byte
 	complaint string // why the file could not be read since; empty if it could
 }
 
-// readFiles reads all key files and returns all errors.
-func (v *Verifier) readFiles() error {
+// FileProblem is a fault of a key file.
+type FileProblem struct {
+	File string
+	Text string // begins with the name of the file, and contains no secret
+	// Rejected is set if the previous keys of the file remain in use. Otherwise, only a part of
+	// the file is not used.
+	Rejected bool
+}
+
+// FileProblems returns the faults that the last reading found.
+func (v *Verifier) FileProblems() []FileProblem {
+	if problems := v.problems.Load(); problems != nil {
+		return *problems
+	}
+	return nil
+}
+
+// readFiles reads all key files for the first time, and returns all errors.
+func (v *Verifier) readFiles(ctx context.Context) error {
+	files := map[string]*file{}
 	var errs []error
 	for _, path := range v.config.Keys {
 		f, err := readVerifying(path, nil)
@@ -31,17 +48,32 @@ func (v *Verifier) readFiles() error {
 			errs = append(errs, fmt.Errorf("token-keys: %w", err))
 			continue
 		}
-		v.files[path] = f
+		files[path] = f
+		v.warnOfDoubt(ctx, path, f)
 	}
-	return errors.Join(errs...)
+	if len(errs) > 0 {
+		return errors.Join(errs...)
+	}
+	v.reading.Lock()
+	defer v.reading.Unlock()
+	v.files = files
+	v.listProblems()
+	return nil
 }
 
-// rereadFiles reads the files that have changed. If a file cannot be read, its last valid
-// keys remain, and each call tries again.
-func (v *Verifier) rereadFiles(ctx context.Context) {
-	changed := false
-	for _, path := range v.config.Keys {
-		before := v.files[path]
+// ReadFiles reads the key files at once; Run also does this every few seconds. If a file
+// cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
+// tries again. ReadFiles may be called concurrently.
+func (v *Verifier) ReadFiles(ctx context.Context) {
+	if v.rereadFiles(ctx) {
+		v.publish()
+	}
+}
+
+func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
+	v.reading.Lock()
+	defer v.reading.Unlock()
+	for path, before := range v.files {
 		f, err := readVerifying(path, before)
 		if err != nil {
 			v.counts.fileFailures.Add(1)
@@ -54,12 +86,41 @@ func (v *Verifier) rereadFiles(ctx context.Context) {
 		before.complaint = ""
 		if f != before {
 			v.files[path], changed = f, true
-			v.log.InfoContext(ctx, "token key file reloaded", "file", path, "keys", len(f.keys))
+			v.log.InfoContext(ctx, "token key file reloaded", "file", path, "keys", f.count())
+			v.warnOfDoubt(ctx, path, f)
 		}
 	}
-	if changed {
-		v.publish()
+	v.listProblems()
+	return changed
+}
+
+func (v *Verifier) warnOfDoubt(ctx context.Context, path string, f *file) {
+	if f.doubt != nil {
+		v.log.WarnContext(ctx, "a part of the token key file is no key", "file", path, "error", f.doubt)
 	}
+}
+
+// listProblems needs v.reading.
+func (v *Verifier) listProblems() {
+	var problems []FileProblem
+	for path, f := range v.files {
+		switch {
+		case f.complaint != "":
+			problems = append(problems, FileProblem{File: path, Text: f.complaint, Rejected: true})
+		case f.doubt != nil:
+			problems = append(problems, FileProblem{File: path, Text: fmt.Sprintf("%s: %v", path, f.doubt)})
+		}
+	}
+	slices.SortFunc(problems, func(a, b FileProblem) int { return strings.Compare(a.File, b.File) })
+	v.problems.Store(&problems)
+}
+
+// count returns the number of keys as an operator counts them.
+func (f *file) count() int {
+	if len(f.secrets) > 0 {
+		return len(f.secrets)
+	}
+	return len(f.keys)
 }
 
 // readVerifying is [readFile] for processes that only verify tokens. They should not have
@@ -77,23 +138,47 @@ func readVerifying(path string, before *file) (*file, error) {
 
 var publicName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem|hex|b64|bin)\b`)
 
-// readFile reads the keys of a file, or returns before if the file has not changed.
+// readFile reads the keys of a file, or returns before if the file has not changed. It compares
+// the content, because a new secret has the size of the old one, and a copy can keep its time.
 func readFile(path string, before *file) (*file, error) {
-	info, statErr := keyfile.Stat(path) // first, so that the next call notices a change during the reading
-	if statErr == nil && before != nil && before.modified.Equal(info.ModTime()) && before.size == info.Size() {
-		return before, nil
-	}
-	text, err := keyfile.Read(path)
-	if err := cmp.Or(err, statErr); err != nil {
+	data, err := keyfile.Read(path)
+	if err != nil {
 		return nil, err
 	}
-	keys, err := readKeys(text)
+	if before != nil && bytes.Equal(data, before.data) {
+		return before, nil
+	}
+	f := &file{data: data}
+	if f.content, err = readContent(data); err == nil && before != nil {
+		err = f.checkChange(before)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	// Only the name distinguishes the 32 bytes of an Ed25519 key from a secret.
-	if keys[0].verifies("HS256") && publicName.MatchString(filepath.Base(path)) {
+	if f.keys[0].verifies("HS256") && publicName.MatchString(filepath.Base(path)) {
 		return nil, fmt.Errorf("%s: has the name of a public key, but no key as PEM or JWK; if it is a secret, rename the file", path)
 	}
-	return &file{modified: info.ModTime(), size: info.Size(), keys: keys}, nil
+	return f, nil
+}
+
+// checkChange returns an error for accidents that only the previous content reveals.
+func (f *file) checkChange(before *file) error {
+	cutOff := bytes.HasPrefix(before.data, f.data) && !bytes.HasSuffix(f.data, []byte("\n"))
+	if cutOff && slices.ContainsFunc(f.secrets, func(s []byte) bool { return !before.has(s) }) {
+		return errors.New("ends in the middle of a previous secret; write the whole file, with a line break at its end")
+	}
+	appended := bytes.HasPrefix(f.data, before.data)
+	edited := appended || slices.ContainsFunc(before.secrets, func(s []byte) bool { return bytes.Contains(f.data, s) })
+	if edited && f.doubt != nil && before.doubt == nil {
+		return f.doubt
+	}
+	for _, old := range before.secrets {
+		swallows := func(s []byte) bool { return len(s) >= len(old)+minSecretBytes && bytes.Contains(s, old) }
+		if !f.has(old) && (appended && len(f.data) >= len(before.data)+minSecretBytes || slices.ContainsFunc(f.secrets, swallows)) {
+			return errors.New("a previous secret is now part of a longer text; put a line break between two secrets, " +
+				"and use separate files for binary secrets and for public keys")
+		}
+	}
+	return nil
 }

@@ -90,7 +90,9 @@ func (v *Verifier) fetch(ctx context.Context) error {
 	if len(skipped) > 0 {
 		v.log.WarnContext(ctx, "some keys of the JWKS are not used", "url", conf.Redact(v.config.JWKS), "error", errors.Join(skipped...))
 	}
+	v.reading.Lock()
 	v.jwks = keys
+	v.reading.Unlock()
 	v.counts.fetched.Store(time.Now().UnixNano())
 	return nil
 }

@@ -30,12 +30,16 @@ type key struct {
 // Estimated duration of a check on a slow processor, for each type of key; see
 // BenchmarkCheck.
 const (
-	costUsual = 100 * time.Microsecond
-	costP384  = time.Millisecond
-	costP521  = 3 * time.Millisecond
+	costSecret = 10 * time.Microsecond
+	costUsual  = 100 * time.Microsecond
+	costP384   = time.Millisecond
+	costP521   = 3 * time.Millisecond
 )
 
 func costOf(material any) time.Duration {
+	if _, ok := material.([]byte); ok {
+		return costSecret
+	}
 	if k, ok := material.(*ecdsa.PublicKey); ok {
 		switch k.Curve {
 		case elliptic.P384():
@@ -45,6 +49,12 @@ func costOf(material any) time.Duration {
 		}
 	}
 	return costUsual
+}
+
+// secret returns the bytes of a secret, or nil for other keys.
+func (k *key) secret() []byte {
+	secret, _ := k.material.([]byte)
+	return secret
 }
 
 func (k *key) verifies(method string) bool { return slices.Contains(k.methods, method) }

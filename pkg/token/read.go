@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -18,54 +19,55 @@ const (
 	maxKeys     = 64      // of a file or a JWKS; a token without key id is checked with each key
 )
 
-// readKeys reads a key file in any format: keys, certificates or a secret. Every key must
-// be usable.
+// content is the result of reading a key file.
+type content struct {
+	keys    []*key
+	secrets [][]byte // as the operator wrote them; each gives several keys
+	doubt   error    // describes a part of the file that is no key, but may be meant as one
+}
+
+// add adds the secrets that c does not have yet.
+func (c *content) add(secrets []*key) {
+	for _, k := range secrets {
+		if !c.has(k.secret()) {
+			c.keys = append(c.keys, k)
+		}
+	}
+}
+
+func (c *content) has(secret []byte) bool {
+	return slices.ContainsFunc(c.keys, func(k *key) bool { return bytes.Equal(k.secret(), secret) })
+}
+
+// readKeys returns the keys of [readContent].
 func readKeys(data []byte) ([]*key, error) {
+	c, err := readContent(data)
+	return c.keys, err
+}
+
+// readContent reads a key file in any format: keys, certificates or secrets. Every key must
+// be usable.
+func readContent(data []byte) (content, error) {
 	found, err := keyfile.Find(data)
 	text := strings.TrimSpace(keyfile.Text(data))
 	switch {
 	case err != nil:
-		return nil, err
+		return content{}, err
 	case text == "":
-		return nil, errors.New("is empty")
+		return content{}, errors.New("is empty")
 	case found.Blocks != nil:
-		return readBlocks(found.Blocks)
+		keys, err := readBlocks(found.Blocks)
+		return content{keys: keys, doubt: secretAmongKeys(found.Rest)}, err
 	case found.JWK != nil:
 		text = string(found.JWK)
 	case text[0] != '{' || !printable([]byte(text)):
-		return readSecret(data)
+		return readSecrets(data)
 	}
 	keys, skipped, err := readJWKS([]byte(text))
 	if err := errors.Join(append(skipped, err)...); err != nil {
-		return nil, err
+		return content{}, err
 	}
-	return keys, nil
-}
-
-// readSecret reads a secret. Backends differ in the bytes that they sign with: the value
-// in the file or the whole file, as text or decoded from base64. Therefore all of these
-// are keys; they are equally hard to guess. The first key is the one for signing.
-func readSecret(data []byte) ([]*key, error) {
-	if printable(data) {
-		data = bytes.TrimSpace(data)
-	}
-	forms := [][]byte{data}
-	if value := []byte(keyfile.Value(data)); printable(value) && !bytes.Equal(value, data) {
-		forms = [][]byte{value, data}
-	}
-	// Laravel marks its keys with the prefix.
-	if decoded, _ := keyfile.Base64(strings.TrimPrefix(string(forms[0]), "base64:")); len(decoded) >= minSecretBytes {
-		forms = append(forms, decoded)
-	}
-	var keys []*key
-	for _, secret := range forms {
-		k, err := newKey(bytes.Clone(secret))
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, k)
-	}
-	return keys, nil
+	return content{keys: keys}, nil
 }
 
 func printable(text []byte) bool {

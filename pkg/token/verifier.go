@@ -40,10 +40,13 @@ type Verifier struct {
 	keys   atomic.Pointer[keySet]
 	counts counts
 
-	// Owned by Run.
-	files map[string]*file
-	jwks  []*key    // nil before the first successful fetch
-	next  time.Time // time of the next regular fetch
+	next time.Time // time of the next regular fetch; owned by Run
+
+	reading sync.Mutex       // guards the fields below
+	files   map[string]*file // empty before Run
+	jwks    []*key           // nil before the first successful fetch
+
+	problems atomic.Pointer[[]FileProblem]
 
 	mu       sync.Mutex // guards the fields below
 	parked   []parked
@@ -196,7 +199,7 @@ func (v *Verifier) work(ctx context.Context) {
 // ends, waiting tokens fail with [grant.ErrUnavailable].
 func (v *Verifier) Run(ctx context.Context) error {
 	defer v.stop()
-	if err := v.readFiles(); err != nil {
+	if err := v.readFiles(ctx); err != nil {
 		return err
 	}
 	var workers sync.WaitGroup
@@ -216,7 +219,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 				v.refetch(ctx)
 			}
 		case <-tick.C:
-			v.rereadFiles(ctx)
+			v.ReadFiles(ctx)
 			if v.config.JWKS != "" && !time.Now().Before(v.next) {
 				v.refetch(ctx)
 			}
@@ -273,6 +276,8 @@ func (v *Verifier) end(err error) []parked {
 
 // publish makes the keys that were read available for checks.
 func (v *Verifier) publish() {
+	v.reading.Lock()
+	defer v.reading.Unlock()
 	var all []*key
 	for _, path := range v.config.Keys {
 		all = append(all, v.files[path].keys...)

@@ -183,6 +183,8 @@ func (e *Edge) newParts() error {
 	if e.tokens, err = token.New(cfg.Sockets.Config, tel.Log, tel.Meter); err != nil {
 		return err
 	}
+	e.node.AddFindings(e.tokenKeyFindings)
+	e.node.AddFiles(e.tokens.ReadFiles)
 	tracking := presence.Default(cfg.ID, e.incarnation)
 	tracking.Interval = cfg.PresenceInterval
 	e.presence, err = presence.New(tracking, presence.Deps{

@@ -1,0 +1,24 @@
+package edge
+
+import (
+	"strings"
+
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// tokenKeyFindings describes the key files that the edge does not use as they are.
+func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
+	var all []*adminv1.Finding
+	for _, p := range e.tokens.FileProblems() {
+		text, meaning := "a part of a token key file is no key: ", "Tokens that are signed with this part alone are rejected."
+		if p.Rejected {
+			text = "a changed token key file is not in use: "
+			meaning = "The edge keeps the previous keys of the file. It rejects tokens of new keys, and accepts those of removed ones."
+		}
+		all = append(all, &adminv1.Finding{
+			Check: "token-key-file", Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
+			Advice: "Repair the file before the edge restarts. The edge reads it again within seconds.",
+		})
+	}
+	return all
+}
