@@ -65,7 +65,7 @@ type effects struct {
 type answered struct {
 	done func(error)
 	err  error
-	at   uint64 // time of the publish, see
+	at   uint64 // time of the publish, see [meshv1.Broadcast]
 }
 
 type confirmed struct {
