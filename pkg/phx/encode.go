@@ -52,7 +52,7 @@ type Reply struct {
 
 // Reply encodes r. It fails with [ErrHeader] or [ErrBinary].
 func (v Version) Reply(r Reply) (wsframe.Frame, error) {
-	if !r.Binary {
+	if r.Response, r.Binary = v.asJSON(r.Response, r.Binary); !r.Binary {
 		return textReply(v, address{r.JoinRef, r.Ref, r.Topic}, r.Status, r.Response), nil
 	}
 	if v != V2 {
@@ -79,7 +79,7 @@ type Push struct {
 
 // Push encodes p. It fails with [ErrHeader] or [ErrBinary].
 func (v Version) Push(p Push) (wsframe.Frame, error) {
-	if !p.Binary {
+	if p.Payload, p.Binary = v.asJSON(p.Payload, p.Binary); !p.Binary {
 		return textEvent(v, address{p.JoinRef, Null, p.Topic}, p.Event, p.Payload), nil
 	}
 	joinRef, ok1 := p.JoinRef.header()
@@ -98,7 +98,7 @@ func (v Version) Push(p Push) (wsframe.Frame, error) {
 // Broadcast encodes b, which must be valid. All subscribers receive the same frame. It
 // fails with [ErrBinary].
 func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
-	switch {
+	switch b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary); {
 	case !b.Binary:
 		return textEvent(v, address{Null, Null, Text(b.Topic)}, b.Event, b.Payload), nil
 	case v == V1:
@@ -112,7 +112,7 @@ func (v Version) Broadcast(b channel.Broadcast) (wsframe.Frame, error) {
 // BroadcastAt is Broadcast for clients that resume: the ref of the frame is the position of
 // b. Binary frames have no ref, and changes of presences have no position.
 func (v Version) BroadcastAt(b channel.Broadcast) (wsframe.Frame, error) {
-	if b.Binary || b.Position == (channel.Position{}) {
+	if b.Payload, b.Binary = v.asJSON(b.Payload, b.Binary); b.Binary || b.Position == (channel.Position{}) {
 		return v.Broadcast(b)
 	}
 	return textEvent(v, address{Null, Text(b.Position.String()), Text(b.Topic)}, b.Event, b.Payload), nil
@@ -173,6 +173,10 @@ func (a address) end(v Version, f []byte) []byte {
 }
 
 func textReply[P ~string | ~[]byte](v Version, a address, status string, response P) wsframe.Frame {
+	if v == Stream {
+		payload := appendQuoted(append(append([]byte(`{"response":`), response...), `,"status":`...), status)
+		return streamEvent(a, channel.EventReply, append(payload, '}'))
+	}
 	const fixed = len(`"phx_reply"{"response":,"status":""}`)
 	return wsframe.Build(wsframe.Text, a.len(v)+fixed+len(response)+len(status), func(f []byte) []byte {
 		f = append(a.open(v, f, channel.EventReply), `{"response":`...)
@@ -183,6 +187,9 @@ func textReply[P ~string | ~[]byte](v Version, a address, status string, respons
 }
 
 func textEvent[P ~string | ~[]byte](v Version, a address, event string, payload P) wsframe.Frame {
+	if v == Stream {
+		return streamEvent(a, event, payload)
+	}
 	return wsframe.Build(wsframe.Text, a.len(v)+len(`""`)+len(event)+len(payload), func(f []byte) []byte {
 		return a.end(v, append(a.open(v, f, event), payload...))
 	})

@@ -51,6 +51,10 @@ func New(op Opcode, payload []byte) Frame {
 	return Build(op, len(payload), func(b []byte) []byte { return append(b, payload...) })
 }
 
+// Raw returns bytes that are sent as they are, to a connection that is no WebSocket. It does not
+// copy them. The result has no header, and so no opcode.
+func Raw(data []byte) Frame { return Frame{wire: data} }
+
 // Build returns a frame whose payload fill appends. size is the expected length of the
 // payload in bytes. The right size saves a copy, and a wrong size does no harm.
 func Build(op Opcode, size int, fill func([]byte) []byte) Frame {

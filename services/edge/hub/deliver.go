@@ -25,7 +25,8 @@ type Message struct {
 }
 
 const (
-	formats = 4 * int(phx.Versions)
+	sockets = 4 * int(phx.Versions)
+	formats = sockets + 2 // streams are never compressed
 	others  = formats - 1
 )
 
@@ -60,6 +61,12 @@ func (m *Message) Frame(f Format) (wsframe.Frame, bool) {
 func (m *Message) other(f Format) *variant {
 	if m.others == nil {
 		m.others = new([others]variant)
+	}
+	if f.Version == phx.Stream {
+		if f.Cursor {
+			return &m.others[sockets]
+		}
+		return &m.others[sockets-1]
 	}
 	i := int(f.Version)
 	if f.Deflate {
