@@ -11,7 +11,7 @@ import (
 var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a constant table
 	{"Main options", `config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
 		check-origin connect token-keys api-keys max-moves-per-second log-level`},
-	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* engine writer loops
+	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse engine writer loops
 		proxy-protocol proxy-protocol-from`},
 	{"Client authentication", "token-* filter-params explain-rejections"},
 	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins max-pending-pushes

@@ -37,6 +37,7 @@ var elsewhere = []struct {
 	{ref{"docs/kubernetes.md", "mkdir -p certs"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/kubernetes.md", "sk() {"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/outbox.md", "skein outbox schema"}, "tests/outbox/setup_test.go", "TestCommandsOfTheManual"},
+	{ref{"docs/server-sent-events.md", "curl -N"}, "tests/e2e/phoenixjs_test.go", "TestPhoenixJS"},
 	{ref{"docs/security.md", "mkdir -p certs"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
 	{ref{"docs/security.md", "skein keys gossip"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},
 	{ref{"docs/security.md", "skein keys api"}, "tests/e2e/security_docs_test.go", "TestCommandsOfTheSecurityPage"},

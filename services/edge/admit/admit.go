@@ -100,6 +100,12 @@ func (g *Authorizer) Admit(ctx context.Context, r *handshake.Request) (session.C
 		}
 	}
 	g.logRefusal(ctx, r, v)
+	if r.Transport == handshake.SSE { // has no socket to explain with, but always a reason
+		if v.outcome == originRefused {
+			v.refusal.Body = handshake.ReasonOrigin
+		}
+		return session.Client{}, v.refusal
+	}
 	// After repeated rejections, the client gets only the status, which costs least.
 	if g.config.ExplainRejections && v.outcome.isDecision() && v.refusal.After == 0 {
 		return session.Client{Version: r.Version, Rejected: cmp.Or(v.refusal.Body, "rejected")}, handshake.Refusal{}

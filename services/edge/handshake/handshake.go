@@ -19,6 +19,7 @@ type Transport string
 const (
 	WebSocket Transport = "websocket"
 	LongPoll  Transport = "longpoll"
+	SSE       Transport = "sse"
 )
 
 // Request is a copy of a client's request, so it may be stored.
@@ -45,6 +46,9 @@ type Refusal struct {
 	Body   string        // usually empty
 	After  time.Duration // delay of the response
 }
+
+// ReasonOrigin is the body of the refusal of a stream for a web page whose origin is not allowed.
+const ReasonOrigin = "origin not allowed"
 
 // Forbidden is the response of Phoenix when the application rejects a connection.
 var Forbidden = Refusal{Status: http.StatusForbidden} //nolint:gochecknoglobals // Go has no constants of structs

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
@@ -199,6 +200,14 @@ func (s *Session) Has(user, topic string) bool {
 		}
 	}
 	return own && topic == ""
+}
+
+// TokenExpires returns the end of the socket's token; zero for never. It may be called by any
+// goroutine.
+func (s *Session) TokenExpires() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.client.TokenExpires()
 }
 
 // ConnectionID returns [Conn.ID], also after the connection has closed.

@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
-// Conn is the WebSocket of one client. It implements [transport.Conn].
+// Conn is the WebSocket or the stream of one client. It implements [transport.Conn].
 type Conn struct {
 	core duplex.Conn
 
@@ -22,12 +22,13 @@ type Conn struct {
 	addr    netip.Addr
 	opened  uint32 // on the server's clock, in seconds
 	deflate bool   // compression was negotiated
+	streams bool   // the client receives server-sent events
 
 	// Guarded by core.Mu.
 	peerDone bool  // the client's close frame was received
 	deadline int64 // end of the closing handshake, on the server's clock
 
-	lastFrame atomic.Int64 // time of the last received frame, on the server's clock; used by several goroutines
+	lastFrame atomic.Int64 // time of the last received frame or sent heartbeat, on the server's clock; used by several goroutines
 }
 
 var (
@@ -45,7 +46,12 @@ func (c *Conn) ID() uint64 { return c.id }
 func (c *Conn) Deflates() bool { return c.deflate }
 
 // Handler implements [transport.Conn].
-func (c *Conn) Handler() transport.Handler { return c.core.Handler() }
+func (c *Conn) Handler() transport.Handler {
+	if c.streams {
+		return c.stream().Handler()
+	}
+	return c.core.Handler()
+}
 
 // Attach implements [transport.Attacher].
 func (c *Conn) Attach(h transport.Handler) { c.core.Attach(h) }
@@ -69,6 +75,9 @@ func (c *Conn) HasRoom() bool { return c.core.HasRoom(c.settings()) }
 // another edge does not repeat them. Only the first call has an effect and returns
 // true. Do not use code 1000, because phoenix.js may not reconnect after it.
 func (c *Conn) Close(code wsframe.Code, reason string) bool {
+	if c.streams {
+		return c.stream().Close(code, reason)
+	}
 	return c.core.Close(phx.EndingOf(code), reason)
 }
 
@@ -82,6 +91,9 @@ func (c *Conn) Info() transport.Info {
 		Address:   c.addr,
 		Age:       time.Duration(now) - time.Duration(c.opened)*time.Second,
 		IdleTime:  time.Duration(now - c.lastFrame.Load()),
+	}
+	if c.streams {
+		i.Transport, i.IdleTime = handshake.SSE, 0
 	}
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
@@ -101,7 +113,9 @@ func (c *Conn) Resume() { c.core.Resume() }
 // queueClose is the part of [duplex.Driver.Closing] that the engines share.
 func (c *Conn) queueClose(why phx.Ending, reason string) {
 	c.leaveOpen()
-	c.core.Out.PushLast(wsframe.NewClose(phx.Endings[why].Code, reason))
+	if !c.streams {
+		c.core.Out.PushLast(wsframe.NewClose(phx.Endings[why].Code, reason))
+	}
 }
 
 // lose records that the client receives nothing more. core.Mu is held.

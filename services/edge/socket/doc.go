@@ -9,6 +9,12 @@
 // number of sockets of an address. [Mount.Admit] authorizes the client and returns the
 // handler of the socket.
 //
+// # Server-sent events
+//
+// A request for a stream passes the same checks, and the same engines take its connection over.
+// They write its frames without a header, send heartbeats, and expect no data from the client.
+// Package internal/sse has the protocol.
+//
 // # Load balancers
 //
 // With [Options.Balancers], every connection must come from one of these networks and

@@ -239,13 +239,16 @@ func (l *loop) scan() {
 				c.core.CloseIfStuck(c.settings())
 			}
 			late := c.ready && c.core.Phase() == duplex.Closing && l.now > c.deadline
-			if c.core.Phase() == duplex.Open && c.ready && l.now-c.lastFrame.Load() > int64(c.mount.IdleTimeout) {
+			open, silent := c.core.Phase() == duplex.Open && c.ready, time.Duration(l.now-c.lastFrame.Load())
+			if open && !c.streams && silent > c.mount.IdleTimeout {
 				c.shutdownWrite = true // an idle client probably does not respond to the close frame
 				c.core.BeginClose(phx.EndedIdle, "")
 			}
 			c.core.Mu.Unlock()
 			if late {
 				l.finish(c)
+			} else if open && c.streams && silent >= c.mount.heartbeat() {
+				c.beat()
 			}
 		}
 		clear(l.spare)

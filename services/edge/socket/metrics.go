@@ -26,7 +26,7 @@ type Stats struct {
 
 // counters are updated once per batch, not per frame.
 type counters struct {
-	open, opened, closing                    atomic.Int64
+	open, opened, closing, streams           atomic.Int64
 	framesIn, bytesIn                        atomic.Int64
 	framesOut, bytesOut, writeCalls, stalled atomic.Int64
 	closed                                   [phx.ConnectionEndings]atomic.Int64
@@ -63,6 +63,7 @@ func (s *Server) register(meter metric.Meter) (unregister func(), _ error) {
 		read   func() int64
 	}{
 		{all.Gauge("skein.socket.connections", "{connection}", "Open sockets"), n.open.Load},
+		{all.Gauge("skein.socket.streams", "{connection}", "Streams of server-sent events among the open sockets"), n.streams.Load},
 		{all.Gauge("skein.socket.queue", "By", "Bytes in the outboxes of all clients"), s.queued},
 		{all.Gauge("skein.socket.accepted", "{connection}", "Open client connections, including HTTP requests"), s.load.connections.Load},
 		{all.Counter("skein.socket.opens", "{connection}", "Opened sockets"), n.opened.Load},

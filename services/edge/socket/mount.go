@@ -24,6 +24,7 @@ const suffix = "/websocket"
 // mounts and the documentation are derived from the field.
 type MountConfig struct {
 	Compress       bool          `conf:"compress" usage:"compress messages for clients that offer permessage-deflate"`
+	SSE            bool          `conf:"sse" usage:"serve topics as server-sent events at the path of the mount with /sse appended, such as /socket/sse?topic=room:1, for EventSource and curl"`
 	Subprotocols   []string      `conf:"subprotocols" usage:"supported WebSocket subprotocols; clients that offer subprotocols must offer one of these. Empty accepts all clients"`
 	MaxFrameSize   conf.Size     `conf:"max-frame-size" usage:"maximum size of a WebSocket frame from clients, including its header; larger frames close the connection with 1009"`
 	MaxMessageSize conf.Size     `conf:"max-fragmented-message-size" usage:"maximum size of a message from clients, after decompression and with all fragments, and of a long-poll request; larger messages close the connection with 1009"`

@@ -2,6 +2,7 @@ package socket
 
 import (
 	"errors"
+	"io"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -23,7 +24,34 @@ const lastRead = 20 * time.Millisecond
 // Only this goroutine calls the handler.
 func (c *portableConn) read() {
 	defer c.finish()
-	c.fail(c.readFrames())
+	if c.streams {
+		c.watchStream()
+	} else {
+		c.fail(c.readFrames())
+	}
+}
+
+// watchStream sends the heartbeats of a stream until one side ends it.
+func (c *portableConn) watchStream() {
+	for buf := make([]byte, 1); ; {
+		_ = c.accepted.SetReadDeadline(time.Now().Add(c.mount.heartbeat())) // the read reports a closed connection
+		if c.ending.Load() {
+			return
+		}
+		switch n, err := c.accepted.Read(buf); {
+		case n > 0:
+			c.core.Close(phx.EndedProtocol, "")
+		case isTimeout(err):
+			c.beat()
+			c.core.Mu.Lock()
+			c.core.CloseIfStuck(c.settings())
+			c.core.Mu.Unlock()
+		case errors.Is(err, io.EOF):
+			c.core.Close(phx.EndedByClient, "")
+		case err != nil:
+			c.abort()
+		}
+	}
 }
 
 // readFrames handles frames until the connection ends. Each frame must be complete

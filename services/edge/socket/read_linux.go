@@ -108,6 +108,9 @@ func (l *loop) receive(c *nativeConn) (data []byte, full bool, err error) {
 // input parses data and delivers its messages. It reports whether to continue reading.
 // owned means that input may keep data.
 func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
+	if c.streams && len(data) > 0 && !c.inputDone {
+		l.refuse(c, nil)
+	}
 	limits := c.mount.limits()
 	var inflater *wsframe.Inflater
 	if c.deflate {
@@ -162,7 +165,9 @@ func (l *loop) refuse(c *nativeConn, err error) {
 func (l *loop) end(c *nativeConn) {
 	c.inputDone = true
 	c.core.Mu.Lock()
-	c.peerDone = true
+	if c.peerDone = true; c.streams { // its client has no other way to close
+		c.core.BeginClose(phx.EndedByClient, "")
+	}
 	wait := c.core.Phase() == duplex.Closing && !c.flushed() && !c.broken
 	c.core.Mu.Unlock()
 	if wait {

@@ -33,6 +33,7 @@ const (
 	refusedUnexpectedTLS                // TLS at a port without it
 	refusedProtocol                     // not HTTP/1.1
 	refusedTimeout                      // the first request began, but did not end within [Limits.Handshake]
+	refusedStream                       // not a valid request for server-sent events, or the mount serves none
 	refusals                            // number of reasons
 )
 
@@ -62,6 +63,7 @@ var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknogl
 	refusedPlaintext:     {"plaintext", ofConnection, "this port requires TLS; use wss:// or https://, also from a proxy"},
 	refusedUnexpectedTLS: {"unexpected_tls", ofConnection, "this port has no TLS; use ws:// or http://, or set public-tls-cert"},
 	refusedProtocol:      {"not_http", ofConnection, "the client sent no complete and valid HTTP/1.1 request; it was interrupted, or a proxy uses HTTP/2 toward edges"},
+	refusedStream:        {"sse_request", ofSocket, "the request for server-sent events is invalid"},
 	refusedTimeout:       {"handshake_timeout", ofConnection, "the request was incomplete after handshake-timeout; check the network of the client, and the load of the edge"},
 }
 
@@ -107,6 +109,9 @@ func (s *Server) recordEnding(c *Conn) {
 	switch c.core.Cause() {
 	case phx.EndedProtocol:
 		cause = "the client sent an invalid WebSocket frame; check its library, and the proxies on the way"
+		if c.streams {
+			cause = "the client sent data after its request for server-sent events"
+		}
 	case phx.EndedPayload:
 		if cause = "the client sent text that is not UTF-8"; c.deflate {
 			cause += ", or keeps its compression context although it must not; turn compress off for such clients"

@@ -18,21 +18,26 @@ import (
 
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
+	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
-// upgrade is a request that becomes a WebSocket.
+// upgrade is a request that becomes a WebSocket or a stream.
 type upgrade struct {
 	request *handshake.Request
 	mount   *mount
 	open    func(transport.Conn) transport.Handler
-	deflate string // the response to the offer of compression; empty without compression
+	deflate string       // the response to the offer of compression; empty without compression
+	stream  *sse.Request // nil for a WebSocket
 }
 
 // init sets up the connection of an upgrade.
 func (u *upgrade) init(c *Conn, d duplex.Driver) {
 	c.id, c.mount, c.addr, c.deflate = u.request.Connection, u.mount, u.request.Remote.Addr(), u.deflate != ""
 	c.core.Init(d)
+	if u.stream != nil {
+		u.initStream(c)
+	}
 }
 
 // refusal is the response to a rejected upgrade.
@@ -94,11 +99,8 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if c.Method() != http.MethodGet {
 		return nil, "", &refusal{handshake.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method()}
 	}
-	if s.leaving() {
-		return nil, "", &refusal{handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"}, refusedDraining, ""}
-	}
-	if acceptedConnOf(c).surplus {
-		return nil, "", &refusal{Full(), refusedFull, ""}
+	if no := s.checkCapacity(c); no != nil {
+		return nil, "", no
 	}
 	if reason := upgradeProblem(c); reason != "" {
 		no := badRequest(reason)
@@ -122,22 +124,33 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if !ok {
 		return nil, "", refuse(http.StatusForbidden, refusedSubprotocol)
 	}
-	if !s.opts.Addresses.below(r.Remote.Addr()) {
-		return nil, "", &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress, ""}
-	}
 	up := &upgrade{request: r, mount: m}
 	if m.Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
 		up.deflate = handshake.AcceptDeflate(lines(c, fiber.HeaderSecWebSocketExtensions))
 	}
-	if no := s.admit(up); no != nil {
+	if no := s.admit(c, up); no != nil {
 		return nil, "", no
 	}
-	acceptedConnOf(c).upgrade = up
 	return up, protocol, nil
 }
 
-// admit calls Admit of the mount.
-func (s *Server) admit(up *upgrade) *refusal {
+// checkCapacity returns a refusal if the server takes no new clients.
+func (s *Server) checkCapacity(c *fiber.Ctx) *refusal {
+	switch {
+	case s.leaving():
+		return &refusal{handshake.Refusal{Status: http.StatusServiceUnavailable, Body: "this edge is draining, try another one"}, refusedDraining, ""}
+	case acceptedConnOf(c).surplus:
+		return &refusal{Full(), refusedFull, ""}
+	}
+	return nil
+}
+
+// admit checks the address and calls Admit of the mount. Without a refusal, the connection has
+// its upgrade afterwards.
+func (s *Server) admit(c *fiber.Ctx, up *upgrade) *refusal {
+	if !s.opts.Addresses.below(up.request.Remote.Addr()) {
+		return &refusal{handshake.Refusal{Status: http.StatusTooManyRequests, Body: "too many sockets from this address"}, refusedAddress, ""}
+	}
 	ctx, cancel := context.WithTimeout(s.runCtx, s.opts.Limits.Handshake)
 	defer cancel()
 	open, no := up.mount.Admit(ctx, up.request)
@@ -147,7 +160,7 @@ func (s *Server) admit(up *upgrade) *refusal {
 	case open == nil:
 		return refuse(http.StatusInternalServerError, refusedAdmission)
 	}
-	up.open = open
+	up.open, acceptedConnOf(c).upgrade = open, up
 	return nil
 }
 

@@ -289,6 +289,9 @@ func (s *Server) createHandler(c *Conn, open func(transport.Conn) transport.Hand
 func (s *Server) end(c *Conn) {
 	s.opts.Addresses.Leave(c.addr)
 	s.recordEnding(c)
+	if c.streams {
+		s.count.streams.Add(-1)
+	}
 	s.count.closed[c.core.Cause()].Add(1)
 	s.count.open.Add(-1)
 	s.count.closing.Add(-1)

@@ -15,7 +15,7 @@ import (
 // writeTimeout is the timeout for responses to plain HTTP requests.
 const writeTimeout = 60 * time.Second
 
-// routes builds the HTTP server: WebSockets at the mounts, and the fallback handler for
+// routes builds the HTTP server: WebSockets and streams at the mounts, and the fallback handler for
 // all other paths.
 func (s *Server) routes() *fasthttp.Server {
 	app := fiber.New(fiber.Config{
@@ -38,6 +38,7 @@ func (s *Server) routes() *fasthttp.Server {
 	app.Use(s.handleRequest)
 	for _, m := range s.mounts {
 		app.All(m.Path+suffix, s.screen(m), upgrade)
+		app.All(m.Path+streamSuffix, s.serveStream(m))
 	}
 	fallback := s.fallback()
 	app.Use(func(c *fiber.Ctx) error {

@@ -109,6 +109,9 @@ func (c *Client) Moving() bool { return c.moving }
 // User returns the user of the socket; empty if it is unknown.
 func (c *Client) User() string { return c.userOf(nil) }
 
+// TokenExpires returns the end of the socket's token; zero for never.
+func (c *Client) TokenExpires() time.Time { return c.who().token.Expires() }
+
 // Joined yields the topic and the user of each joined channel.
 func (c *Client) Joined(yield func(topic, user string) bool) {
 	for _, ch := range c.channels {

@@ -1,0 +1,164 @@
+package sse
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+)
+
+// MaxTopics limits the topics of a stream, so that its id fits into the 8 KiB that many proxies
+// allow for a header.
+const MaxTopics = 200
+
+// Parameters of the request that are not passed to joins.
+const (
+	topicParam = "topic"
+	idParam    = "last_event_id"
+)
+
+const mediaType = "text/event-stream"
+
+// Minimum times until EventSource connects again. It has no backoff.
+const (
+	retryAfterMove = 250 * time.Millisecond
+	retryOtherwise = time.Second
+)
+
+// Request is a request for a stream, until it has a response.
+type Request struct {
+	topics  topics
+	params  []byte // of the joins, as a JSON object
+	id      []byte // with which the client came, as from [topics.appendID]; nil for none
+	headers http.Header
+}
+
+// NewRequest returns a request that can only be refused until [Request.Parse] accepts it.
+func NewRequest(headers http.Header) *Request { return &Request{headers: headers} }
+
+// Parse reads the topics and their cursors. It returns the response if no stream follows.
+func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refusal {
+	bad := func(status int, format string, args ...any) handshake.Refusal {
+		return handshake.Refusal{Status: status, Body: fmt.Sprintf(format, args...)}
+	}
+	switch names := hello.Params[topicParam]; {
+	case method == http.MethodOptions:
+		return handshake.Refusal{Status: http.StatusNoContent}
+	case method != http.MethodGet:
+		return bad(http.StatusMethodNotAllowed, "use GET")
+	case r.headers.Get("Sec-Fetch-Mode") == "no-cors": // such as an image of any site, with cookies but without an origin
+		return bad(http.StatusForbidden, handshake.ReasonOrigin)
+	case len(names) == 0:
+		return bad(http.StatusBadRequest, "the parameter topic is required")
+	case len(names) > MaxTopics:
+		return bad(http.StatusBadRequest, "a stream can have at most %d topics, got %d", MaxTopics, len(names))
+	}
+	for _, name := range hello.Params[topicParam] {
+		if err := channel.ValidateTopic(name); err != nil {
+			return bad(http.StatusBadRequest, "%v", err)
+		}
+		if t := newTopic(name); r.topics.find([]byte(t.name)) == nil {
+			r.topics = append(r.topics, t)
+		}
+	}
+	header := r.headers.Get("Last-Event-Id")
+	if id := cmp.Or(header, hello.Params.Get(idParam)); id != "" { // a reconnect repeats the parameter
+		r.topics.resume(id, header != "")
+		r.id = r.topics.appendID(nil)
+	}
+	if r.topics.open() == 0 {
+		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
+	}
+	r.params = []byte("{")
+	for name, values := range hello.Params {
+		if name != topicParam && name != idParam && name != "_skein" {
+			r.params = fmt.Appendf(r.params, "%s:%s,", phx.Text(name), phx.Text(values[len(values)-1]))
+		}
+	}
+	return handshake.Refusal{}
+}
+
+// join returns the message that joins a topic at the client's cursor.
+func (r *Request) join(t topic) []byte {
+	since := phx.Null
+	if t.at.Epoch != 0 {
+		since = phx.Text(t.at.String())
+	}
+	return fmt.Appendf(nil, `["1","1",%s,"phx_join",%s"_skein":{"since":%s}}]`, t.name, r.params, since)
+}
+
+// Refuse returns the complete HTTP response for a refusal.
+func (r *Request) Refuse(no handshake.Refusal) []byte {
+	return r.refuse(no.Status, phx.Null, no.Body)
+}
+
+// refuse is Refuse for a topic. EventSource never connects again after an error status, so a
+// temporary failure is a short stream for it.
+func (r *Request) refuse(status int, name phx.Term, reason string) []byte {
+	h := r.header(reason != handshake.ReasonOrigin)
+	temporary := status >= http.StatusInternalServerError
+	switch {
+	case status == http.StatusNoContent:
+		h.Set("Access-Control-Allow-Headers", strings.Join(r.headers.Values("Access-Control-Request-Headers"), ", "))
+		h.Set("Access-Control-Allow-Methods", http.MethodGet)
+		h.Set("Access-Control-Max-Age", "3600")
+		return response(status, h, nil)
+	case status == http.StatusMethodNotAllowed:
+		h.Set("Allow", "GET, OPTIONS")
+	case temporary:
+		reason = cmp.Or(reason, channel.ErrUnavailable.Error())
+		if strings.Contains(strings.Join(r.headers.Values("Accept"), ","), mediaType) {
+			text := notice(name, eventDisconnected, because(reason))
+			if r.id != nil { // some clients forget their id after a stream without one
+				text = append(text[:len(text)-1], r.id...)
+			}
+			return append(r.accept(), text...)
+		}
+		h.Set("Retry-After", "1")
+	}
+	body := fmt.Appendf(nil, `{"topic":%s,"reason":%s}`+"\n", name, phx.Text(cmp.Or(reason, "rejected")))
+	h.Set("Content-Type", "application/json")
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	return response(status, h, body)
+}
+
+// accept returns the start of a stream. The end of the connection ends the body, so events need no
+// chunks.
+func (r *Request) accept() []byte {
+	h := r.header(true)
+	h.Set("Content-Type", mediaType)
+	h.Set("X-Accel-Buffering", "no") // for nginx
+	return response(http.StatusOK, h, retry(retryOtherwise))
+}
+
+// header returns the headers of all responses. Only a page whose origin was rejected cannot read
+// them: responses that precede this check say nothing about the user.
+func (r *Request) header(readable bool) http.Header {
+	h := http.Header{
+		"Cache-Control": {"no-cache, no-store, no-transform"}, "Connection": {"close"}, "Vary": {"Origin"}, "X-Content-Type-Options": {"nosniff"},
+	}
+	if origin := r.headers.Get("Origin"); readable && origin != "" {
+		h.Set("Access-Control-Allow-Origin", origin)
+		h.Set("Access-Control-Allow-Credentials", "true")
+	}
+	return h
+}
+
+func response(status int, h http.Header, body []byte) []byte {
+	b := bytes.NewBuffer(fmt.Appendf(nil, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status)))
+	_ = h.Write(b) // a buffer does not fail
+	return append(append(b.Bytes(), "\r\n"...), body...)
+}
+
+// retry returns the field with a time of up to twice the minimum, so that clients do not return together.
+func retry(minimum time.Duration) []byte {
+	return fmt.Appendf(nil, "retry: %d\n", (minimum + rand.N(minimum)).Milliseconds()) //nolint:gosec // only spreads the load
+}
