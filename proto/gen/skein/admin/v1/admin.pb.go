@@ -481,6 +481,9 @@ type ListConnectionsResponse struct {
 	Unresponsive []*UnresponsiveEdge `protobuf:"bytes,4,rep,name=unresponsive,proto3" json:"unresponsive,omitempty"`
 	// NextPageToken requests the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,5,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Endings lists the latest rejections and endings of the requested user, also of closed
+	// connections, the newest first. Only the first page of a request with a user has them.
+	Endings       []*Ending `protobuf:"bytes,6,rep,name=endings,proto3" json:"endings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,6 +551,13 @@ func (x *ListConnectionsResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListConnectionsResponse) GetEndings() []*Ending {
+	if x != nil {
+		return x.Endings
+	}
+	return nil
 }
 
 // UnresponsiveEdge is an edge that did not respond.
@@ -1297,13 +1307,14 @@ const file_skein_admin_v1_admin_proto_rawDesc = "" +
 	"\x04edge\x18\x04 \x01(\tR\x04edge\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\xf9\x01\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\"\xab\x02\n" +
 	"\x17ListConnectionsResponse\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12@\n" +
 	"\vconnections\x18\x02 \x03(\v2\x1e.skein.admin.v1.ConnectionInfoR\vconnections\x12\x14\n" +
 	"\x05edges\x18\x03 \x01(\rR\x05edges\x12D\n" +
 	"\funresponsive\x18\x04 \x03(\v2 .skein.admin.v1.UnresponsiveEdgeR\funresponsive\x12&\n" +
-	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\">\n" +
+	"\x0fnext_page_token\x18\x05 \x01(\tR\rnextPageToken\x120\n" +
+	"\aendings\x18\x06 \x03(\v2\x16.skein.admin.v1.EndingR\aendings\">\n" +
 	"\x10UnresponsiveEdge\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\";\n" +
@@ -1405,9 +1416,10 @@ var file_skein_admin_v1_admin_proto_goTypes = []any{
 	(*Member)(nil),                  // 20: skein.admin.v1.Member
 	(*NodeInfo)(nil),                // 21: skein.admin.v1.NodeInfo
 	(*ConnectionInfo)(nil),          // 22: skein.admin.v1.ConnectionInfo
-	(*durationpb.Duration)(nil),     // 23: google.protobuf.Duration
-	(*LogLevel)(nil),                // 24: skein.admin.v1.LogLevel
-	(*Sampling)(nil),                // 25: skein.admin.v1.Sampling
+	(*Ending)(nil),                  // 23: skein.admin.v1.Ending
+	(*durationpb.Duration)(nil),     // 24: google.protobuf.Duration
+	(*LogLevel)(nil),                // 25: skein.admin.v1.LogLevel
+	(*Sampling)(nil),                // 26: skein.admin.v1.Sampling
 }
 var file_skein_admin_v1_admin_proto_depIdxs = []int32{
 	20, // 0: skein.admin.v1.ListMembersResponse.members:type_name -> skein.admin.v1.Member
@@ -1415,34 +1427,35 @@ var file_skein_admin_v1_admin_proto_depIdxs = []int32{
 	21, // 2: skein.admin.v1.GetNodeResponse.node:type_name -> skein.admin.v1.NodeInfo
 	22, // 3: skein.admin.v1.ListConnectionsResponse.connections:type_name -> skein.admin.v1.ConnectionInfo
 	8,  // 4: skein.admin.v1.ListConnectionsResponse.unresponsive:type_name -> skein.admin.v1.UnresponsiveEdge
-	22, // 5: skein.admin.v1.GetConnectionResponse.connection:type_name -> skein.admin.v1.ConnectionInfo
-	13, // 6: skein.admin.v1.TracePublishResponse.receivers:type_name -> skein.admin.v1.TraceReceiver
-	0,  // 7: skein.admin.v1.TraceReceiver.reason:type_name -> skein.admin.v1.TraceReason
-	23, // 8: skein.admin.v1.SetLogLevelRequest.duration:type_name -> google.protobuf.Duration
-	24, // 9: skein.admin.v1.SetLogLevelResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	23, // 10: skein.admin.v1.SetSamplingRequest.duration:type_name -> google.protobuf.Duration
-	25, // 11: skein.admin.v1.SetSamplingResponse.sampling:type_name -> skein.admin.v1.Sampling
-	1,  // 12: skein.admin.v1.AdminService.ListMembers:input_type -> skein.admin.v1.ListMembersRequest
-	4,  // 13: skein.admin.v1.AdminService.GetNode:input_type -> skein.admin.v1.GetNodeRequest
-	6,  // 14: skein.admin.v1.AdminService.ListConnections:input_type -> skein.admin.v1.ListConnectionsRequest
-	9,  // 15: skein.admin.v1.AdminService.GetConnection:input_type -> skein.admin.v1.GetConnectionRequest
-	11, // 16: skein.admin.v1.AdminService.TracePublish:input_type -> skein.admin.v1.TracePublishRequest
-	14, // 17: skein.admin.v1.AdminService.SetLogLevel:input_type -> skein.admin.v1.SetLogLevelRequest
-	16, // 18: skein.admin.v1.AdminService.SetSampling:input_type -> skein.admin.v1.SetSamplingRequest
-	18, // 19: skein.admin.v1.AdminService.ListTopics:input_type -> skein.admin.v1.ListTopicsRequest
-	2,  // 20: skein.admin.v1.AdminService.ListMembers:output_type -> skein.admin.v1.ListMembersResponse
-	5,  // 21: skein.admin.v1.AdminService.GetNode:output_type -> skein.admin.v1.GetNodeResponse
-	7,  // 22: skein.admin.v1.AdminService.ListConnections:output_type -> skein.admin.v1.ListConnectionsResponse
-	10, // 23: skein.admin.v1.AdminService.GetConnection:output_type -> skein.admin.v1.GetConnectionResponse
-	12, // 24: skein.admin.v1.AdminService.TracePublish:output_type -> skein.admin.v1.TracePublishResponse
-	15, // 25: skein.admin.v1.AdminService.SetLogLevel:output_type -> skein.admin.v1.SetLogLevelResponse
-	17, // 26: skein.admin.v1.AdminService.SetSampling:output_type -> skein.admin.v1.SetSamplingResponse
-	19, // 27: skein.admin.v1.AdminService.ListTopics:output_type -> skein.admin.v1.ListTopicsResponse
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	23, // 5: skein.admin.v1.ListConnectionsResponse.endings:type_name -> skein.admin.v1.Ending
+	22, // 6: skein.admin.v1.GetConnectionResponse.connection:type_name -> skein.admin.v1.ConnectionInfo
+	13, // 7: skein.admin.v1.TracePublishResponse.receivers:type_name -> skein.admin.v1.TraceReceiver
+	0,  // 8: skein.admin.v1.TraceReceiver.reason:type_name -> skein.admin.v1.TraceReason
+	24, // 9: skein.admin.v1.SetLogLevelRequest.duration:type_name -> google.protobuf.Duration
+	25, // 10: skein.admin.v1.SetLogLevelResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	24, // 11: skein.admin.v1.SetSamplingRequest.duration:type_name -> google.protobuf.Duration
+	26, // 12: skein.admin.v1.SetSamplingResponse.sampling:type_name -> skein.admin.v1.Sampling
+	1,  // 13: skein.admin.v1.AdminService.ListMembers:input_type -> skein.admin.v1.ListMembersRequest
+	4,  // 14: skein.admin.v1.AdminService.GetNode:input_type -> skein.admin.v1.GetNodeRequest
+	6,  // 15: skein.admin.v1.AdminService.ListConnections:input_type -> skein.admin.v1.ListConnectionsRequest
+	9,  // 16: skein.admin.v1.AdminService.GetConnection:input_type -> skein.admin.v1.GetConnectionRequest
+	11, // 17: skein.admin.v1.AdminService.TracePublish:input_type -> skein.admin.v1.TracePublishRequest
+	14, // 18: skein.admin.v1.AdminService.SetLogLevel:input_type -> skein.admin.v1.SetLogLevelRequest
+	16, // 19: skein.admin.v1.AdminService.SetSampling:input_type -> skein.admin.v1.SetSamplingRequest
+	18, // 20: skein.admin.v1.AdminService.ListTopics:input_type -> skein.admin.v1.ListTopicsRequest
+	2,  // 21: skein.admin.v1.AdminService.ListMembers:output_type -> skein.admin.v1.ListMembersResponse
+	5,  // 22: skein.admin.v1.AdminService.GetNode:output_type -> skein.admin.v1.GetNodeResponse
+	7,  // 23: skein.admin.v1.AdminService.ListConnections:output_type -> skein.admin.v1.ListConnectionsResponse
+	10, // 24: skein.admin.v1.AdminService.GetConnection:output_type -> skein.admin.v1.GetConnectionResponse
+	12, // 25: skein.admin.v1.AdminService.TracePublish:output_type -> skein.admin.v1.TracePublishResponse
+	15, // 26: skein.admin.v1.AdminService.SetLogLevel:output_type -> skein.admin.v1.SetLogLevelResponse
+	17, // 27: skein.admin.v1.AdminService.SetSampling:output_type -> skein.admin.v1.SetSamplingResponse
+	19, // 28: skein.admin.v1.AdminService.ListTopics:output_type -> skein.admin.v1.ListTopicsResponse
+	21, // [21:29] is the sub-list for method output_type
+	13, // [13:21] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_admin_proto_init() }

@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -176,11 +177,121 @@ func (x *ConnectionInfo) GetTopics() []string {
 	return nil
 }
 
+// Ending is an event after which a user received no messages of a topic or of a connection.
+type Ending struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Time of the event, or of its latest repetition.
+	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// Kind is "connection_rejected", "join_rejected", "channel_ended", "channel_left" or
+	// "socket_closed".
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// Topic of the join or the channel; empty for the other kinds.
+	Topic string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Reason in a few words, such as "token expired" or "slow".
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Detail explains the reason, or has the text of a backend; may be empty.
+	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Count is how often this has happened at the edge, at least 1.
+	Count uint32 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	// Edge that has recorded the event.
+	Edge string `protobuf:"bytes,7,opt,name=edge,proto3" json:"edge,omitempty"`
+	// ConnectionId of the latest repetition; empty for a rejected connection.
+	ConnectionId  string `protobuf:"bytes,8,opt,name=connection_id,json=connectionId,proto3" json:"connection_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ending) Reset() {
+	*x = Ending{}
+	mi := &file_skein_admin_v1_connection_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ending) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ending) ProtoMessage() {}
+
+func (x *Ending) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_connection_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ending.ProtoReflect.Descriptor instead.
+func (*Ending) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_connection_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Ending) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Ending) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Ending) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Ending) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Ending) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *Ending) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Ending) GetEdge() string {
+	if x != nil {
+		return x.Edge
+	}
+	return ""
+}
+
+func (x *Ending) GetConnectionId() string {
+	if x != nil {
+		return x.ConnectionId
+	}
+	return ""
+}
+
 var File_skein_admin_v1_connection_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_connection_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskein/admin/v1/connection.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa6\x03\n" +
+	"\x1fskein/admin/v1/connection.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa6\x03\n" +
 	"\x0eConnectionInfo\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12#\n" +
 	"\rconnection_id\x18\x02 \x01(\tR\fconnectionId\x12\x12\n" +
@@ -196,7 +307,16 @@ const file_skein_admin_v1_connection_proto_rawDesc = "" +
 	" \x01(\rR\rpendingPushes\x12\x18\n" +
 	"\aclosing\x18\v \x01(\bR\aclosing\x12\x1a\n" +
 	"\bchannels\x18\f \x01(\rR\bchannels\x12\x16\n" +
-	"\x06topics\x18\r \x03(\tR\x06topicsB>Z<github.com/skein-mesh/skein/proto/gen/skein/admin/v1;adminv1b\x06proto3"
+	"\x06topics\x18\r \x03(\tR\x06topics\"\xe1\x01\n" +
+	"\x06Ending\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\rR\x05count\x12\x12\n" +
+	"\x04edge\x18\a \x01(\tR\x04edge\x12#\n" +
+	"\rconnection_id\x18\b \x01(\tR\fconnectionIdB>Z<github.com/skein-mesh/skein/proto/gen/skein/admin/v1;adminv1b\x06proto3"
 
 var (
 	file_skein_admin_v1_connection_proto_rawDescOnce sync.Once
@@ -210,19 +330,22 @@ func file_skein_admin_v1_connection_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_connection_proto_rawDescData
 }
 
-var file_skein_admin_v1_connection_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_skein_admin_v1_connection_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_skein_admin_v1_connection_proto_goTypes = []any{
-	(*ConnectionInfo)(nil),      // 0: skein.admin.v1.ConnectionInfo
-	(*durationpb.Duration)(nil), // 1: google.protobuf.Duration
+	(*ConnectionInfo)(nil),        // 0: skein.admin.v1.ConnectionInfo
+	(*Ending)(nil),                // 1: skein.admin.v1.Ending
+	(*durationpb.Duration)(nil),   // 2: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
 }
 var file_skein_admin_v1_connection_proto_depIdxs = []int32{
-	1, // 0: skein.admin.v1.ConnectionInfo.age:type_name -> google.protobuf.Duration
-	1, // 1: skein.admin.v1.ConnectionInfo.idle_time:type_name -> google.protobuf.Duration
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 0: skein.admin.v1.ConnectionInfo.age:type_name -> google.protobuf.Duration
+	2, // 1: skein.admin.v1.ConnectionInfo.idle_time:type_name -> google.protobuf.Duration
+	3, // 2: skein.admin.v1.Ending.time:type_name -> google.protobuf.Timestamp
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_connection_proto_init() }
@@ -236,7 +359,7 @@ func file_skein_admin_v1_connection_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_connection_proto_rawDesc), len(file_skein_admin_v1_connection_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -132,7 +132,9 @@ type Inspected struct {
 	// Matched is the number of matching connections.
 	Matched uint64 `protobuf:"varint,1,opt,name=matched,proto3" json:"matched,omitempty"`
 	// Connections that match: those with the largest outboxes, or the lowest ids.
-	Connections   []*v1.ConnectionInfo `protobuf:"bytes,2,rep,name=connections,proto3" json:"connections,omitempty"`
+	Connections []*v1.ConnectionInfo `protobuf:"bytes,2,rep,name=connections,proto3" json:"connections,omitempty"`
+	// Endings of the requested user, the newest first. They are missing after the first page.
+	Endings       []*v1.Ending `protobuf:"bytes,3,rep,name=endings,proto3" json:"endings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +179,13 @@ func (x *Inspected) GetMatched() uint64 {
 func (x *Inspected) GetConnections() []*v1.ConnectionInfo {
 	if x != nil {
 		return x.Connections
+	}
+	return nil
+}
+
+func (x *Inspected) GetEndings() []*v1.Ending {
+	if x != nil {
+		return x.Endings
 	}
 	return nil
 }
@@ -404,10 +413,11 @@ const file_skein_mesh_v1_inspect_proto_rawDesc = "" +
 	"\x0fmin_queue_bytes\x18\x04 \x01(\x04R\rminQueueBytes\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x16\n" +
 	"\x06topics\x18\x06 \x01(\bR\x06topics\x12/\n" +
-	"\x05after\x18\a \x01(\v2\x19.skein.mesh.v1.ConnectionR\x05after\"g\n" +
+	"\x05after\x18\a \x01(\v2\x19.skein.mesh.v1.ConnectionR\x05after\"\x99\x01\n" +
 	"\tInspected\x12\x18\n" +
 	"\amatched\x18\x01 \x01(\x04R\amatched\x12@\n" +
-	"\vconnections\x18\x02 \x03(\v2\x1e.skein.admin.v1.ConnectionInfoR\vconnections\"[\n" +
+	"\vconnections\x18\x02 \x03(\v2\x1e.skein.admin.v1.ConnectionInfoR\vconnections\x120\n" +
+	"\aendings\x18\x03 \x03(\v2\x16.skein.admin.v1.EndingR\aendings\"[\n" +
 	"\vSetLogLevel\x12<\n" +
 	"\arequest\x18\x01 \x01(\v2\".skein.admin.v1.SetLogLevelRequestR\arequest\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\"\x18\n" +
@@ -442,21 +452,23 @@ var file_skein_mesh_v1_inspect_proto_goTypes = []any{
 	(*SamplingSet)(nil),           // 5: skein.mesh.v1.SamplingSet
 	(*Connection)(nil),            // 6: skein.mesh.v1.Connection
 	(*v1.ConnectionInfo)(nil),     // 7: skein.admin.v1.ConnectionInfo
-	(*v1.SetLogLevelRequest)(nil), // 8: skein.admin.v1.SetLogLevelRequest
-	(*v1.SetSamplingRequest)(nil), // 9: skein.admin.v1.SetSamplingRequest
-	(*v1.Sampling)(nil),           // 10: skein.admin.v1.Sampling
+	(*v1.Ending)(nil),             // 8: skein.admin.v1.Ending
+	(*v1.SetLogLevelRequest)(nil), // 9: skein.admin.v1.SetLogLevelRequest
+	(*v1.SetSamplingRequest)(nil), // 10: skein.admin.v1.SetSamplingRequest
+	(*v1.Sampling)(nil),           // 11: skein.admin.v1.Sampling
 }
 var file_skein_mesh_v1_inspect_proto_depIdxs = []int32{
 	6,  // 0: skein.mesh.v1.Inspect.after:type_name -> skein.mesh.v1.Connection
 	7,  // 1: skein.mesh.v1.Inspected.connections:type_name -> skein.admin.v1.ConnectionInfo
-	8,  // 2: skein.mesh.v1.SetLogLevel.request:type_name -> skein.admin.v1.SetLogLevelRequest
-	9,  // 3: skein.mesh.v1.SetSampling.request:type_name -> skein.admin.v1.SetSamplingRequest
-	10, // 4: skein.mesh.v1.SamplingSet.sampling:type_name -> skein.admin.v1.Sampling
-	5,  // [5:5] is the sub-list for method output_type
-	5,  // [5:5] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	8,  // 2: skein.mesh.v1.Inspected.endings:type_name -> skein.admin.v1.Ending
+	9,  // 3: skein.mesh.v1.SetLogLevel.request:type_name -> skein.admin.v1.SetLogLevelRequest
+	10, // 4: skein.mesh.v1.SetSampling.request:type_name -> skein.admin.v1.SetSamplingRequest
+	11, // 5: skein.mesh.v1.SamplingSet.sampling:type_name -> skein.admin.v1.Sampling
+	6,  // [6:6] is the sub-list for method output_type
+	6,  // [6:6] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_inspect_proto_init() }
