@@ -14,6 +14,7 @@ type Set struct {
 	history  bool // at least one namespace has a history
 	exact    map[string]*Namespace
 	patterns []*Namespace // in the order of precedence
+	index    index        // of patterns
 }
 
 // Default returns the namespaces of a fleet without configuration: every topic can be
@@ -45,6 +46,9 @@ func NewSet(all []Namespace) (*Set, error) {
 		x, y := shape(a.Topics), shape(b.Topics)
 		return cmp.Or(cmp.Compare(strings.Index(y, "*"), strings.Index(x, "*")), cmp.Compare(len(y), len(x)), strings.Compare(x, y))
 	})
+	for rank, n := range s.patterns {
+		s.index.add(n.Topics, rank)
+	}
 	return s, nil
 }
 
@@ -77,10 +81,9 @@ func (s *Set) find(topic string) *Namespace {
 	if n := s.exact[topic]; n != nil {
 		return n
 	}
-	for _, n := range s.patterns {
-		if n.Match(topic) {
-			return n
-		}
+	found := search{patterns: s.patterns, topic: topic, best: len(s.patterns)}
+	if found.visit(&s.index, topic); found.best < len(s.patterns) {
+		return s.patterns[found.best]
 	}
 	return nil
 }
