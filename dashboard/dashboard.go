@@ -71,7 +71,7 @@ func New(o settings.Dashboard, deps Deps) (*Dashboard, error) {
 		return nil, err
 	}
 	d.router = routerv1.NewRouterServiceClient(conn)
-	d.sessions = newSessions(d.disconnect)
+	d.sessions = newSessions(d.disconnect, deps.Security.Keys)
 	d.login = newLogin(o, deps, d.sessions)
 	d.topics = newFeeds(d.feed)
 	return d, nil
@@ -82,7 +82,26 @@ func (d *Dashboard) Run(ctx context.Context) error {
 	server := rpc.NewServer(telemetry.Nop(), d.deps.Log, grpc.MaxRecvMsgSize(rpc.MaxMessageSize))
 	handlerv1.RegisterChannelHandlerServer(server, &handler{Dashboard: d})
 	backend := lifecycle.Func(func(ctx context.Context) error { return rpc.Serve(ctx, server, d.memory) })
-	return lifecycle.Run(ctx, append([]lifecycle.Component{backend, d.topics}, d.private.components...)...)
+	return lifecycle.Run(ctx, slices.Concat([]lifecycle.Component{backend, d.topics}, d.private.components, []lifecycle.Component{lifecycle.Func(d.followKeys)})...)
+}
+
+// followKeys ends the sessions whose API keys a reload has removed or restricted.
+func (d *Dashboard) followKeys(ctx context.Context) error {
+	replaced := make(chan struct{}, 1)
+	defer d.deps.Security.WatchKeys(func() {
+		select {
+		case replaced <- struct{}{}:
+		default:
+		}
+	})()
+	for {
+		d.sessions.endInvalid(ctx)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-replaced:
+		}
+	}
 }
 
 func (d *Dashboard) serveHTTP(w http.ResponseWriter, r *http.Request) { d.login.ServeHTTP(w, r) }

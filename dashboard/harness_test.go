@@ -94,6 +94,8 @@ type server struct {
 	address string
 	fleet   *fakeFleet
 	log     *logtest.Buffer
+
+	security rpc.Security
 }
 
 // start runs a dashboard until the test ends.
@@ -116,6 +118,7 @@ func startAt(t *testing.T, listener net.Listener, o settings.Dashboard, keys ...
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.security = security
 	memory, presence := rpc.ListenMemory(), rpc.NewServer(tel, tel.Log)
 	fleetv1.RegisterOverviewServiceServer(presence, s.fleet)
 	fleetv1.RegisterRebalanceServiceServer(presence, s.fleet)

@@ -24,8 +24,7 @@ type login struct {
 	options  settings.Dashboard
 	deps     Deps
 	sessions *sessions
-	methods  string // as in session.json
-	open     string // secret of the session of all users if there is no login
+	open     string // secret of the session of all users if there was no login at the start
 	provider *provider
 
 	mu     sync.Mutex // guards ticket
@@ -35,17 +34,11 @@ type login struct {
 // newLogin returns the handler for all requests except sockets.
 func newLogin(o settings.Dashboard, deps Deps, s *sessions) *login {
 	l := &login{options: o, deps: deps, sessions: s, ticket: deps.Ticket}
-	var methods []string
-	if deps.Security.Keys().Len() > 0 {
-		methods = append(methods, "key")
-	}
 	if o.Issuer != "" {
-		methods = append(methods, "oidc")
 		l.provider = newProvider(o, deps.Log)
 	}
-	l.methods = strings.Join(methods, ",")
-	if l.methods == "" && deps.Ticket == "" {
-		l.methods, l.open = "none", s.start(session{scopes: apikey.Scopes()}, 0)
+	if l.methods() == "" && deps.Ticket == "" {
+		l.open = s.start(session{scopes: apikey.Scopes(), anonymous: true}, 0)
 	}
 
 	mux := http.NewServeMux()
@@ -70,6 +63,21 @@ func newLogin(o settings.Dashboard, deps Deps, s *sessions) *login {
 	return l
 }
 
+// methods returns the ways to log in, as in session.json.
+func (l *login) methods() string {
+	var methods []string
+	if l.deps.Security.Keys().Len() > 0 {
+		methods = append(methods, "key")
+	}
+	if l.provider != nil {
+		methods = append(methods, "oidc")
+	}
+	if methods == nil && l.open != "" && l.sessions.byToken(derive(l.open)) != nil {
+		return "none"
+	}
+	return strings.Join(methods, ",")
+}
+
 // sessionInfo is session.json.
 type sessionInfo struct {
 	Login  string   `json:"login"`
@@ -89,13 +97,17 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 	}
 	if s == nil {
 		reason := ""
-		if l.methods == "" {
+		switch {
+		case l.methods() != "":
+		case l.deps.Ticket != "":
 			reason = "open the URL that skein dashboard printed; it works once"
+		default:
+			reason = "the API keys were removed; add one, or restart presence to use the dashboard without a login"
 		}
-		respond(w, http.StatusUnauthorized, sessionInfo{Login: l.methods, Reason: reason})
+		respond(w, http.StatusUnauthorized, sessionInfo{Login: l.methods(), Reason: reason})
 		return
 	}
-	respond(w, http.StatusOK, sessionInfo{Login: l.methods, User: s.user, Scopes: s.scopes, Token: token, Fleet: l.deps.Name, Demo: l.deps.Demo})
+	respond(w, http.StatusOK, sessionInfo{Login: l.methods(), User: s.user, Scopes: s.scopes, Token: token, Fleet: l.deps.Name, Demo: l.deps.Demo})
 }
 
 // useKey logs in with an API key.
@@ -104,7 +116,7 @@ func (l *login) useKey(w http.ResponseWriter, r *http.Request) {
 		Key string `json:"key"`
 	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxLogin)).Decode(&request); err != nil {
-		respond(w, http.StatusBadRequest, sessionInfo{Login: l.methods, Reason: `the request must be {"key": "..."}`})
+		respond(w, http.StatusBadRequest, sessionInfo{Login: l.methods(), Reason: `the request must be {"key": "..."}`})
 		return
 	}
 	key, known := l.deps.Security.Keys().Find(request.Key)
@@ -124,7 +136,7 @@ func (l *login) useKey(w http.ResponseWriter, r *http.Request) {
 // refuse rejects a login.
 func (l *login) refuse(w http.ResponseWriter, r *http.Request, why refusal.Reason, status int, text string) {
 	l.deps.Security.Refusals().Add(r.Context(), why, r.RemoteAddr, "dashboard login refused", "error", text)
-	respond(w, status, sessionInfo{Login: l.methods, Reason: text})
+	respond(w, status, sessionInfo{Login: l.methods(), Reason: text})
 }
 
 // start begins a session in the browser.

@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,9 +30,21 @@ type session struct {
 	user   string // empty without a login
 	scopes []string
 	key    string // API key for calls to the fleet; empty for the credentials of the process
+
+	anonymous bool // all users share it while there is no login
 }
 
 func (s *session) may(scope apikey.Scope) bool { return apikey.Allow(s.scopes, scope) }
+
+// valid reports whether these keys allow all that the session may do.
+func (s *session) valid(keys *apikey.Keys) bool {
+	if s.key == "" {
+		return !s.anonymous || keys.Len() == 0
+	}
+	key, known := keys.Find(s.key)
+	lost := func(scope string) bool { return !apikey.Allow(key.Scopes, apikey.Scope(scope)) }
+	return known && len(key.Topics) == 0 && !slices.ContainsFunc(s.scopes, lost)
+}
 
 // credentials adds the name and the API key of the user to calls. The name is also needed with
 // a key, because servers ignore the key if this process has a certificate.
@@ -52,13 +66,14 @@ func derive(secret string) string {
 // sessions contains the users who have logged in. All methods may be called concurrently.
 type sessions struct {
 	ended func(ctx context.Context, id string) // closes the pages of a session
+	keys  func() *apikey.Keys
 
 	mu   sync.Mutex // guards byID
 	byID map[string]*session
 }
 
-func newSessions(ended func(ctx context.Context, id string)) *sessions {
-	return &sessions{ended: ended, byID: map[string]*session{}}
+func newSessions(ended func(ctx context.Context, id string), keys func() *apikey.Keys) *sessions {
+	return &sessions{ended: ended, keys: keys, byID: map[string]*session{}}
 }
 
 // start adds a session, and returns its secret. It ends after a time, unless that is 0.
@@ -92,7 +107,22 @@ func (s *sessions) byToken(token string) *session { return s.get(derive(token)) 
 func (s *sessions) get(id string) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.byID[id]
+	if found := s.byID[id]; found != nil && found.valid(s.keys()) {
+		return found
+	}
+	return nil
+}
+
+// endInvalid ends the sessions that the current keys do not allow.
+func (s *sessions) endInvalid(ctx context.Context) {
+	s.mu.Lock()
+	all := slices.Collect(maps.Values(s.byID))
+	s.mu.Unlock()
+	for _, one := range all {
+		if !one.valid(s.keys()) {
+			s.end(ctx, one.id)
+		}
+	}
 }
 
 // cookieName contains the port, because browsers send cookies to all ports of a host.

@@ -14,8 +14,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // Scope is a permission of a key, or the permission that a call requires.
@@ -53,14 +51,14 @@ const (
 type Key struct {
 	Name   string   `conf:"name" usage:"name of the key in logs and errors, such as the name of the backend"`
 	SHA256 string   `conf:"sha256" usage:"SHA-256 hash of the key in 64 hexadecimal digits; skein keys api creates a key and its hash"`
-	File   string   `conf:"file" usage:"file that contains the key, as an alternative to sha256; it is read once, at the start" secret:"file"`
+	File   string   `conf:"file" usage:"file that contains the key, as an alternative to sha256; each reload reads it again. While you replace the key, it has one key in each line" secret:"file"`
 	Scopes []string `conf:"scopes" usage:"permissions of the key: publish, subscribe, inspect, disconnect, or admin for all of them"`
 	Topics []string `conf:"topics" usage:"topics that the key may use, such as lobby or room:*; omit it for all topics. A key with topics can only make calls that name a topic"`
 }
 
 // List contains the API keys of a service.
 type List struct {
-	APIKeys []Key `conf:"api-keys" usage:"API keys of backends, as a list of mappings; without keys, every caller that can connect may make all calls"`
+	APIKeys []Key `conf:"api-keys" reload:"true" usage:"API keys of backends, as a list of mappings; without keys, every caller that can connect may make all calls"`
 }
 
 // Validate returns all errors in l. It does not read the key files.
@@ -122,30 +120,26 @@ type Keys struct{ known map[hash]Key }
 func Load(l List) (*Keys, error) {
 	keys := &Keys{known: map[hash]Key{}}
 	for _, k := range l.APIKeys {
-		h, err := load(k)
+		hashes, err := load(k)
 		if err != nil {
 			return nil, fmt.Errorf("api-keys: key %q: %w", k.Name, err)
 		}
-		if other, taken := keys.known[h]; taken {
-			return nil, fmt.Errorf("api-keys: %q and %q are the same key", other.Name, k.Name)
+		for _, h := range hashes {
+			if other, taken := keys.known[h]; taken && other.Name != k.Name {
+				return nil, fmt.Errorf("api-keys: %q and %q are the same key", other.Name, k.Name)
+			}
+			keys.known[h] = k
 		}
-		keys.known[h] = k
 	}
 	return keys, nil
 }
 
-func load(k Key) (hash, error) {
-	if k.File == "" {
-		return parseHash(k.SHA256)
+func load(k Key) ([]hash, error) {
+	if k.File != "" {
+		return readFile(k.File)
 	}
-	key, err := keyfile.Secret(k.File)
-	if err != nil {
-		return hash{}, err //nolint:wrapcheck // it names the file
-	}
-	if len(key) < minKey || len(key) > maxKey || strings.ContainsAny(key, " \t") {
-		return hash{}, fmt.Errorf("file %s must contain one key of %d to %d bytes", k.File, minKey, maxKey)
-	}
-	return hashOf(key), nil
+	h, err := parseHash(k.SHA256)
+	return []hash{h}, err
 }
 
 // Len returns the number of keys.
@@ -197,6 +191,11 @@ func Make() (key, sha string) {
 	raw := make([]byte, 32)
 	_, _ = rand.Read(raw) // never fails
 	key = "skein_" + base64.RawURLEncoding.EncodeToString(raw)
+	return key, SHA256(key)
+}
+
+// SHA256 returns the hash of a key, as [Key] has it.
+func SHA256(key string) string {
 	h := hashOf(key)
-	return key, hex.EncodeToString(h[:])
+	return hex.EncodeToString(h[:])
 }

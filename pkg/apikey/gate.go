@@ -62,7 +62,7 @@ func (r Rules) Has(method string) bool {
 // Gate checks every call of a server. Its methods may be called concurrently.
 type Gate struct {
 	rules    Rules
-	keys     *Keys
+	keys     *Current
 	tls      bool
 	refusals *refusal.Log
 }
@@ -71,7 +71,14 @@ type Gate struct {
 // every process that reaches the port may make the calls between services and, unless
 // there are keys, all other calls.
 func NewGate(rules Rules, keys *Keys, tls bool, refusals *refusal.Log) *Gate {
-	return &Gate{rules: rules, keys: keys, tls: tls, refusals: refusals}
+	current := &Current{}
+	current.Replace(keys)
+	return current.Gate(rules, tls, refusals)
+}
+
+// Gate is [NewGate] with the keys that c has at the time of each call.
+func (c *Current) Gate(rules Rules, tls bool, refusals *refusal.Log) *Gate {
+	return &Gate{rules: rules, keys: c, tls: tls, refusals: refusals}
 }
 
 // unknownTime is how long callers without a certificate or a known key have for a
@@ -87,7 +94,7 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	if _, certified := certificate(ctx); certified || g.open(rule) {
 		return ctx, nil
 	}
-	if key, ok := bearer(ctx); ok && g.keys.Has(key) {
+	if key, ok := bearer(ctx); ok && g.keys.Keys().Has(key) {
 		return ctx, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, unknownTime)
@@ -97,7 +104,7 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 
 // open reports whether callers need neither a certificate nor a key for a call.
 func (g *Gate) open(rule Rule) bool {
-	return !g.tls && (g.keys.Len() == 0 || rule.Scope == Mesh)
+	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh)
 }
 
 // Unary is a [grpc.UnaryServerInterceptor].
@@ -110,34 +117,6 @@ func (g *Gate) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, h
 		return nil, err
 	}
 	return handler(context.WithValue(ctx, callerKey{}, pass.caller), req)
-}
-
-// Stream is a [grpc.StreamServerInterceptor].
-func (g *Gate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	pass, err := g.admit(ss.Context(), info.FullMethod)
-	if err != nil {
-		return err
-	}
-	return handler(srv, &stream{ss, context.WithValue(ss.Context(), callerKey{}, pass.caller), pass})
-}
-
-// stream checks each request of a stream.
-type stream struct {
-	grpc.ServerStream
-
-	ctx  context.Context
-	pass pass
-}
-
-// Context implements [grpc.ServerStream].
-func (s *stream) Context() context.Context { return s.ctx }
-
-// RecvMsg implements [grpc.ServerStream].
-func (s *stream) RecvMsg(m any) error {
-	if err := s.ServerStream.RecvMsg(m); err != nil {
-		return err //nolint:wrapcheck // gRPC needs the original error, such as io.EOF
-	}
-	return s.pass.check(s.ctx, m)
 }
 
 type callerKey struct{}
@@ -178,7 +157,7 @@ func (g *Gate) admit(ctx context.Context, method string) (pass, error) {
 	if !ok {
 		return p, g.refuse(ctx, refusal.NoKey, p, codes.Unauthenticated, "an API key is needed: send metadata authorization: Bearer KEY")
 	}
-	key, known := g.keys.Find(sent)
+	key, known := g.keys.Keys().Find(sent)
 	if !known {
 		return p, g.refuse(ctx, refusal.UnknownKey, p, codes.Unauthenticated, "the API key is not known here")
 	}

@@ -15,7 +15,8 @@ import (
 // nothing, and is for connections within a process; see [Secure].
 type Security struct {
 	tls      *tlsfiles.Files // nil for plaintext
-	keys     *apikey.Keys    // nil for none
+	keys     *apikey.Current // nil in the zero value
+	own      *apikey.Key     // is accepted whenever other keys are; nil for none
 	ownKey   string          // see [SecuritySettings]
 	insecure bool            // plaintext connections to other machines are allowed
 	refusals *refusal.Log    // nil in the zero value
@@ -29,6 +30,10 @@ type SecuritySettings struct {
 	Insecure bool   // plaintext connections to other machines are allowed
 	OwnKey   string // API key for the calls of this process without TLS; empty forwards the keys of callers
 	Cluster  string // name of the cluster; processes with other names are rejected. Empty calls and accepts all
+
+	// AcceptOwnKey adds OwnKey with the scope admin to a list that has keys, for services that call
+	// each other within one process.
+	AcceptOwnKey bool
 }
 
 // Secure reads the files in the settings.
@@ -37,7 +42,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 	if err != nil {
 		return Security{}, err
 	}
-	security := Security{ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
+	security := Security{keys: &apikey.Current{}, ownKey: s.OwnKey, insecure: s.Insecure, refusals: refusals, cluster: clusterCheck{s.Cluster, refusals}}
 	if s.TLS.Enabled() {
 		if security.tls, err = tlsfiles.Load(s.TLS, tel.Log); err != nil {
 			return Security{}, err
@@ -46,10 +51,16 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 			return Security{}, err
 		}
 	}
-	if len(s.Keys.APIKeys) > 0 {
-		security.keys, err = apikey.Load(s.Keys)
+	if s.AcceptOwnKey {
+		hash := apikey.SHA256(s.OwnKey)
+		security.own = &apikey.Key{Name: "skein-dev-" + hash[:8], SHA256: hash, Scopes: []string{string(apikey.Admin)}}
 	}
-	return security, err
+	replace, err := security.PrepareKeys(s.Keys)
+	if err != nil {
+		return Security{}, err
+	}
+	replace()
+	return security, nil
 }
 
 // Server returns the options of a server whose calls have rules. With TLS and without API
@@ -57,7 +68,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
 	options := append(s.Gate(rules), s.cluster.server()...)
 	if s.tls != nil {
-		options = append(options, grpc.Creds(s.tls.ServerCredentials(s.keys.Len() == 0, s.refusals)))
+		options = append(options, grpc.Creds(byKeys{s.tls.ServerCredentials(true, s.refusals), s.tls.ServerCredentials(false, s.refusals), s.keys}))
 	}
 	return options
 }
@@ -78,23 +89,23 @@ func (s Security) Gate(rules apikey.Rules) []grpc.ServerOption {
 	if s.refusals == nil {
 		return nil
 	}
-	gate := apikey.NewGate(rules, s.keys, s.tls != nil, s.refusals)
+	gate := s.keys.Gate(rules, s.tls != nil, s.refusals)
 	return []grpc.ServerOption{grpc.InTapHandle(gate.Tap), grpc.ChainUnaryInterceptor(gate.Unary), grpc.ChainStreamInterceptor(gate.Stream)}
 }
 
 // Open reports whether calls that [Security.Gate] checks need no API key.
-func (s Security) Open() bool { return s.refusals == nil || s.tls == nil && s.keys.Len() == 0 }
+func (s Security) Open() bool { return s.refusals == nil || s.tls == nil && s.Keys().Len() == 0 }
 
 // Knows reports whether the value of an Authorization header contains a configured key.
 // The gate checks which calls this key may make.
 func (s Security) Knows(authorization string) bool {
 	key, _ := apikey.Bearer(authorization)
-	return s.keys.Has(key)
+	return s.Keys().Has(key)
 }
 
-// Keys returns the API keys of callers; nil for none. The gate checks which calls a key may
+// Keys returns the current API keys of callers; nil for none. The gate checks which calls a key may
 // make.
-func (s Security) Keys() *apikey.Keys { return s.keys }
+func (s Security) Keys() *apikey.Keys { return s.keys.Keys() }
 
 // Client returns the options for connections to other servers of the fleet, for [Dial].
 func (s Security) Client() []grpc.DialOption {
@@ -106,11 +117,9 @@ func (s Security) Client() []grpc.DialOption {
 	}
 	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, s.refusals)))
 	if s.ownKey != "" {
-		options = append(options, apikey.Send(s.ownKey))
-	} else if s.keys.Len() > 0 {
-		options = append(options, apikey.Forward()...)
+		return append(options, apikey.Send(s.ownKey))
 	}
-	return options
+	return append(options, apikey.Forward()...) // also without keys, because the other process may get them first
 }
 
 // Trusted reports whether other servers of the fleet accept calls that this process makes

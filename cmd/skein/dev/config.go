@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -84,7 +83,11 @@ func (c *Config) router() router.Config {
 	return r
 }
 
-func (c *Config) presence() presence.Config { return orDefault(c.Presence, presence.Default) }
+func (c *Config) presence() presence.Config {
+	p := orDefault(c.Presence, presence.Default)
+	p.List = c.Router.List // both replace the same keys when they reload
+	return p
+}
 
 // orDefault completes a Config that does not come from [Default].
 func orDefault[C any](cfg C, defaults func() C) C {
@@ -97,10 +100,6 @@ func orDefault[C any](cfg C, defaults func() C) C {
 // security requires the API keys from backends. The services have no certificates here, so
 // they call each other with a further key that never leaves the process.
 func (c *Config) security(tel *telemetry.Telemetry) (rpc.Security, error) {
-	if len(c.Router.APIKeys) == 0 {
-		return rpc.Security{}, nil
-	}
-	key, hash := apikey.Make()
-	keys := append(slices.Clone(c.Router.APIKeys), apikey.Key{Name: "skein-dev-" + hash[:8], SHA256: hash, Scopes: []string{"admin"}})
-	return rpc.Secure(rpc.SecuritySettings{Keys: apikey.List{APIKeys: keys}, OwnKey: key, Insecure: true}, tel)
+	key, _ := apikey.Make()
+	return rpc.Secure(rpc.SecuritySettings{Keys: c.Router.List, OwnKey: key, AcceptOwnKey: true, Insecure: true}, tel)
 }
