@@ -16,7 +16,7 @@ type Kubernetes = kubernetes.Settings
 // Config contains the options of one presence instance.
 type Config struct {
 	daemon.Config
-	balance.Settings
+	balance.Settings `reload:"true"`
 	Kubernetes
 	bridge.Options
 	settings.Dashboard

@@ -89,6 +89,8 @@ type Presence struct {
 	server  *grpc.Server
 	health  *health.Server
 	serving atomic.Bool
+	node    *node.Node
+	config  *atomic.Pointer[Config] // a reload replaces it
 }
 
 // New returns an instance. cfg must be valid. The instance is idle until Run.
@@ -113,9 +115,11 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		Certificates: deps.Security.Certificates,
 	})
 	process.Warn(conf.Warnings(&cfg))
+	config := &atomic.Pointer[Config]{}
+	config.Store(&cfg)
 	service, err := rpc.New(rpc.Deps{
 		Members: deps.Membership, Bridge: sites, Dial: deps.Dial, Trusted: deps.Security.Trusted, Polled: polled, Log: deps.Telemetry.Log, Meter: deps.Telemetry.Meter,
-		NewPlanner: func() rpc.Planner { return balance.New(cfg.Settings, self.ID) },
+		NewPlanner: func() rpc.Planner { return reloadingPlanner{balance.New(config.Load().Settings, self.ID), config} },
 		Node:       process,
 		Watchdog:   deps.Telemetry.Loops,
 	})
@@ -144,7 +148,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Register != nil {
 		deps.Register(server)
 	}
-	return &Presence{deps: deps, service: service, costs: costs, server: server, health: health}, nil
+	return &Presence{deps: deps, service: service, costs: costs, server: server, health: health, node: process, config: config}, nil
 }
 
 // Run serves until ctx ends. Then it announces through gossip that it leaves, ends every

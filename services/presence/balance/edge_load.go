@@ -10,9 +10,8 @@ import (
 // their usage has been low for a while. Different limits and waits for both directions
 // prevent that connections move back and forth.
 type pressure struct {
-	settings Settings
-	edges    map[string]*edgeLoad
-	all      bool // every edge is overloaded, so moving connections does not help
+	edges map[string]*edgeLoad
+	all   bool // every edge is overloaded, so moving connections does not help
 }
 
 // edgeLoad is the CPU and memory usage of one edge.
@@ -43,7 +42,7 @@ const (
 
 // step processes a sample. While connections are moving, factors do not change, because
 // an edge may be overloaded only until its surplus has moved.
-func (p *pressure) step(edges []*fleetv1.Edge, moving bool) {
+func (p *pressure) step(edges []*fleetv1.Edge, moving bool, settings Settings) {
 	kept := make(map[string]*edgeLoad, len(edges))
 	sum := 0.0
 	for _, e := range edges {
@@ -51,7 +50,7 @@ func (p *pressure) step(edges []*fleetv1.Edge, moving bool) {
 		if s == nil || s.incarnation != e.GetIncarnation() {
 			s = &edgeLoad{incarnation: e.GetIncarnation(), factor: 1}
 		}
-		s.update(e, p.settings)
+		s.update(e, settings)
 		kept[e.GetId()] = s
 		sum += s.use
 	}

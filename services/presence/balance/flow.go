@@ -9,9 +9,8 @@ import (
 // flow tracks recent moves and new connections. It estimates how many moved clients have
 // reconnected, and whether load balancers follow the weights.
 type flow struct {
-	window time.Duration
-	last   map[string]counters // by edge id
-	ticks  []tick              // oldest first; all but the first are within the window
+	last  map[string]counters // by edge id
+	ticks []tick              // oldest first; all but the first are within the window
 
 	// Measurement of how load balancers follow the weights.
 	high, low float64 // new connections of edges with a high weight, and with the minimum weight; since the last result
@@ -39,7 +38,7 @@ type tick struct {
 const lateReturn = 2 * time.Second
 
 // step processes a sample.
-func (f *flow) step(at time.Time, edges []*fleetv1.Edge) {
+func (f *flow) step(at time.Time, edges []*fleetv1.Edge, window time.Duration) {
 	t := tick{at: at, connections: map[string]int{}, moved: map[string]int{}, opened: map[string]int{}}
 	latest := make(map[string]counters, len(edges))
 	for _, e := range edges {
@@ -62,7 +61,7 @@ func (f *flow) step(at time.Time, edges []*fleetv1.Edge) {
 	}
 	f.last = latest
 	f.ticks = append(f.ticks, t)
-	for len(f.ticks) > 1 && at.Sub(f.ticks[1].at) > f.window {
+	for len(f.ticks) > 1 && at.Sub(f.ticks[1].at) > window {
 		f.ticks = f.ticks[1:]
 	}
 }

@@ -42,11 +42,11 @@ type Planner struct {
 
 // New returns a planner for the instance with the given id. Settings must be valid.
 func New(settings Settings, self string) *Planner {
-	return &Planner{
-		settings: settings, self: self,
-		flow: flow{window: settings.ReconnectWait}, pressure: pressure{settings: settings},
-	}
+	return &Planner{settings: settings, self: self}
 }
+
+// Configure replaces the settings, which must be valid. A run in progress continues with them.
+func (p *Planner) Configure(settings Settings) { p.settings = settings }
 
 // Apply starts a run in the next step, even if it has few moves.
 func (p *Planner) Apply() { p.applied = true }
@@ -55,8 +55,8 @@ func (p *Planner) Apply() { p.applied = true }
 // until the set of edges has been the same in several samples, because some edges may not
 // have reported yet.
 func (p *Planner) Step(s Sample) Decision {
-	p.flow.step(s.At, s.Edges)
-	p.pressure.step(s.Edges, p.plan != nil)
+	p.flow.step(s.At, s.Edges, p.settings.ReconnectWait)
+	p.pressure.step(s.Edges, p.plan != nil, p.settings)
 	f := newFleet(s, p.pressure.factor)
 	p.members.step(f)
 	p.plan.mark(f)
