@@ -24,7 +24,7 @@ type Config struct {
 	HTTP string `conf:"http" usage:"host:port of the JSON API for backends over HTTP, with TLS if tls-cert is set; empty disables it"`
 
 	daemon.Config
-	namespace.Settings
+	namespace.Settings `reload:"true"`
 	Limits
 
 	HistoryStore string `conf:"history-store" usage:"where message histories are kept: memory of the routers, or redis://host:6379/0, rediss:// with TLS, redis+sentinel://host:26379/master/0, redis+cluster://host:6379. With Redis or Valkey they survive crashes of routers"`
@@ -33,9 +33,10 @@ type Config struct {
 	bridge.Options
 
 	HandlerCA         string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
-	HandlerSecret     []string `conf:"handler-secret" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
-	HandlerHeaders    []string `conf:"handler-headers" secret:"true" usage:"headers for every call of every handler, each as Name: value, such as the API key of a gateway; gRPC handlers receive them as metadata"`
-	HandlerFinalSlash bool     `conf:"handler-final-slash" usage:"end the paths of HTTP handlers with a slash, such as /join/; set it if your framework redirects to these paths"`
+	HandlerSecret     []string `conf:"handler-secret" reload:"true" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
+	HandlerSecretFile string   `conf:"handler-secret-file" reload:"true" secret:"file" usage:"file with further secrets like handler-secret, one in each line; each reload reads it again"`
+	HandlerHeaders    []string `conf:"handler-headers" reload:"true" secret:"true" usage:"headers for every call of every handler, each as Name: value, such as the API key of a gateway; gRPC handlers receive them as metadata"`
+	HandlerFinalSlash bool     `conf:"handler-final-slash" reload:"true" usage:"end the paths of HTTP handlers with a slash, such as /join/; set it if your framework redirects to these paths"`
 }
 
 // Limits has the maximum sizes of queues and the maximum number of concurrent calls.
@@ -45,7 +46,7 @@ type Limits struct {
 	SubscriberBytes conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes     conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
 	HistoryMemory   conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
-	HandlerCalls    int       `conf:"handler-calls" usage:"maximum number of concurrent calls to each handler; further calls are rejected"`
+	HandlerCalls    int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; further calls are rejected"`
 }
 
 // Default returns a configuration that works on one machine.

@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -13,20 +14,51 @@ import (
 	"github.com/skein-mesh/skein/pkg/resources"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/sites"
 )
 
 // exchangeOptions returns the options of the exchange that follow from the namespaces.
 func (c Config) exchangeOptions(topics *namespace.Set, stored bool) exchange.Options {
-	rules := &meshv1.HistoryRules{Topics: xxhash.Sum64String(topics.HistoryTopics())}
-	if stored {
-		rules.Store = xxhash.Sum64String(c.storeName())
-	}
 	return exchange.Options{
 		Parallel:     true,
 		History:      topics.HistoryLimits(),
 		HistoryBytes: cmp.Or(int64(c.HistoryMemory), int64(resources.MemoryLimit()/2)), //nolint:gosec // half of it fits
-		HistoryRules: rules,
+		HistoryRules: c.historyRules(topics, stored),
 	}
+}
+
+// historyRules returns the summary that routers compare.
+//
+// With a store, it differs from that of releases without reloads even if the options are equal. These
+// never learn of a reload, so they must always report the messages that bypass the store.
+func (c Config) historyRules(topics *namespace.Set, stored bool) *meshv1.HistoryRules {
+	if !stored {
+		return &meshv1.HistoryRules{Topics: xxhash.Sum64String(topics.HistoryTopics())}
+	}
+	return &meshv1.HistoryRules{Topics: xxhash.Sum64String("reloads: " + topics.HistoryTopics()), Store: xxhash.Sum64String(c.storeName())}
+}
+
+// invalidateTime is the maximum time for which a reload searches the store.
+const invalidateTime = time.Minute
+
+// invalidateLeftovers ends the cursors of the topics that are about to get a history. The store may
+// have one from an earlier configuration, which lacks the messages since then. Owners with other rules
+// may use these histories already.
+func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) error {
+	current := r.topics()
+	store, ok := r.deps.Histories.(sites.Store)
+	if !ok || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
+	defer cancel()
+	err := store.Invalidate(ctx, func(topic string) bool {
+		return current.History(topic) == nil && next.History(topic) != nil && r.exchange.OwnerAgrees(topic)
+	})
+	if err != nil {
+		return fmt.Errorf("history-store: topics cannot get a history while the store fails; reload again when it works: %w", err)
+	}
+	return nil
 }
 
 // storeName returns history-store without credentials and parameters, which may differ between

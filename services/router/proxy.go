@@ -2,6 +2,7 @@ package router
 
 import (
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -14,7 +15,8 @@ import (
 // proxy returns the configuration of the calls to backends.
 func (c Config) proxy() handlers.Config {
 	return handlers.Config{
-		Settings: c.Settings, Calls: c.HandlerCalls, Secrets: c.HandlerSecret, Headers: c.HandlerHeaders, FinalSlash: c.HandlerFinalSlash,
+		Settings: c.Settings, Calls: c.HandlerCalls, Secrets: c.HandlerSecret, SecretFile: c.HandlerSecretFile,
+		Headers: c.HandlerHeaders, FinalSlash: c.HandlerFinalSlash,
 	}
 }
 
@@ -25,7 +27,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 		return nil, err
 	}
 	if d.Handlers != nil {
-		deps.Dial = d.Handlers
+		deps.Dial, deps.DialWith = d.Handlers, nil
 	}
 	if d.backends != nil {
 		deps.Publish = d.backends.PublishForHandler
@@ -36,7 +38,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 // toHandlers returns how to connect to backends. With handler-tls-ca, gRPC uses TLS, and
 // backends of both transports can request the certificate of this router.
 func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, error) {
-	deps := handlers.Deps{Limiter: d.Limiter, Meter: d.Telemetry.Meter, Log: d.Telemetry.Log}
+	deps := handlers.Deps{Limiter: d.Limiter, Meter: d.Telemetry.Meter, Log: d.Telemetry.Log, Routes: d.routes}
 	if cfg.HandlerCA != "" {
 		files, err := tlsfiles.LoadBackend(cfg.TLS, cfg.HandlerCA, d.Telemetry.Log)
 		if err != nil {
@@ -48,9 +50,10 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 		deps.TLS, deps.Certificates = files.BackendConfig, files.Expiries
 		extra = append(extra, grpc.WithTransportCredentials(files.BackendCredentials(d.Security.Refusals())))
 	}
-	headers, err := cfg.proxy().DialOptions()
-	deps.Dial = handlers.Dial(d.Telemetry, append(extra, headers...)...)
-	return deps, err
+	deps.DialWith = func(target string, headers grpc.DialOption) (*grpc.ClientConn, error) {
+		return handlers.Dial(d.Telemetry, append(slices.Clip(extra), headers)...)(target)
+	}
+	return deps, nil
 }
 
 // registerProxy adds the services with which edges and presence instances reach backends.

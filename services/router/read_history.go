@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/mesh"
@@ -22,11 +21,11 @@ const historyTimeout = 5 * time.Second
 type historyReader struct {
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
-	limits   func(topic string) *namespace.History
+	has      func(topic string) bool
 }
 
 // Has implements [api.Histories].
-func (r *historyReader) Has(topic string) bool { return r.limits(topic) != nil }
+func (r *historyReader) Has(topic string) bool { return r.has(topic) }
 
 // storeFailed begins the message of an error that no other attempt would avoid.
 const storeFailed = "the history store failed: "

@@ -19,7 +19,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -58,12 +57,16 @@ type Deps struct {
 	// DialRedis connects to the history store and the bridge; nil for TCP.
 	DialRedis func(ctx context.Context, address string) (net.Conn, error)
 
-	backends *api.Server // publishes the broadcasts of handlers; set by New
+	// Set by New.
+	backends *api.Server // publishes the broadcasts of handlers
+	routes   func() *handlers.Routes
 }
 
 // Router is one router process.
 type Router struct {
 	deps     Deps
+	settings atomic.Pointer[settings]
+	node     *node.Node
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
@@ -92,12 +95,14 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, err
 	}
 	self, tel := deps.Membership.Self(), deps.Telemetry
-	topics, err := namespace.NewSet(cfg.Effective())
+	first, err := newSettings(cfg, nil)
 	if err != nil {
 		return nil, err
 	}
-	options := cfg.exchangeOptions(topics, deps.Histories != nil)
-	x, sites, err := newExchange(cfg, deps, options)
+	r := &Router{deps: deps}
+	r.settings.Store(first)
+	options := cfg.exchangeOptions(first.topics, deps.Histories != nil)
+	x, sites, err := newExchange(cfg, deps, options, r.hasHistory)
 	if err != nil {
 		return nil, err
 	}
@@ -107,21 +112,22 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err := observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
-	r := &Router{deps: deps, exchange: x, mesh: m, edges: edges, sites: sites}
+	r.exchange, r.mesh, r.edges, r.sites = x, m, edges, sites
 	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), addressee.Check(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
-	histories := &historyReader{x, m, topics.History}
-	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Namespaces: topics})
-	deps.backends = r.backends
+	histories := &historyReader{x, m, r.hasHistory}
+	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
+	deps.backends, deps.routes = r.backends, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
 		return nil, err
 	}
 	routerv1.RegisterRouterServiceServer(r.server, r.backends)
 	routerv1.RegisterOutboxServiceServer(r.server, r.backends.Outbox())
-	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithRules(topics, cfg.BackendEvents)
+	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithCurrentRules(r.presenceRules)
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
-	operators := admin.New(r.newNode(cfg, topics), x, edges, m)
+	r.node = r.newNode(cfg)
+	operators := admin.New(r.node, x, edges, m)
 	adminv1.RegisterAdminServiceServer(r.server, operators)
 	adminv1.RegisterConfigServiceServer(r.server, operators)
 	r.registerProxy()
@@ -135,14 +141,17 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	return r, nil
 }
 
+// sharedHistories names the option that skein doctor compares between routers and edges.
+const sharedHistories = "topics with a history"
+
 // newNode returns what this router reports about itself to operators.
-func (r *Router) newNode(cfg Config, topics *namespace.Set) *node.Node {
+func (r *Router) newNode(cfg Config) *node.Node {
 	deps, self := r.deps, r.deps.Membership.Self()
 	process := node.New(node.Options{
 		ID: self.ID, Incarnation: self.Incarnation, Service: "router", Version: self.Version, Telemetry: deps.Telemetry, StartsTraces: true, Membership: deps.Membership,
 		Refusals: deps.Security.Refusals().List, Certificates: deps.Security.Certificates,
 	})
-	process.Share("topics with a history", topics.HistoryTopics())
+	process.Share(sharedHistories, r.topics().HistoryTopics())
 	process.Share("history-store", cfg.storeName())
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(r.handlers.Findings)

@@ -31,7 +31,7 @@ type otherSites struct {
 }
 
 // newExchange returns an exchange, and its connection to other sites if there are any.
-func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange, *otherSites, error) {
+func newExchange(cfg Config, deps Deps, o exchange.Options, hasHistory func(topic string) bool) (*exchange.Exchange, *otherSites, error) {
 	self, tel := deps.Membership.Self(), deps.Telemetry
 	o.ID, o.Now, o.BufferBytes, o.Suspended, o.Trace, o.Store = self.ID, time.Now, int(cfg.BufferBytes), suspended, spans{tel.Tracer}, deps.Histories
 	b, err := bridge.New(bridge.Config{Options: cfg.Options, Service: "site", Process: sites.Process(self), Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
@@ -45,7 +45,7 @@ func newExchange(cfg Config, deps Deps, o exchange.Options) (*exchange.Exchange,
 	store, _ := deps.Histories.(sites.Store) // a store without these methods must be shared by all sites
 	s.state = sites.New(sites.Config{
 		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: store, Log: tel.Log,
-		HasHistory: func(topic string) bool { return o.History != nil && o.History(topic) != nil },
+		HasHistory: hasHistory,
 	})
 	o.Bridge = struct {
 		*sites.Sites

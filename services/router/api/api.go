@@ -40,6 +40,7 @@ type Server struct {
 	tracer    telemetry.Tracer
 	edges     Edges
 	histories Histories
+	topics    func() *namespace.Set // its result may be nil
 
 	mu       sync.Mutex // guards the fields below
 	refusing bool
@@ -48,7 +49,14 @@ type Server struct {
 
 // New returns the API of an exchange.
 func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetry.Tracer, c Config) *Server {
-	return &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories}
+	return &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories, topics: func() *namespace.Set { return c.Namespaces }}
+}
+
+// WithNamespaces makes s use the current namespaces instead of [Config.Namespaces], and returns s.
+// Call it before s serves.
+func (s *Server) WithNamespaces(current func() *namespace.Set) *Server {
+	s.topics = current
+	return s
 }
 
 // Refuse rejects all further publishes, because this router will not receive their

@@ -58,17 +58,17 @@ func (s *Server) classify(b *meshv1.Broadcast, latestKey, sender string) (skipsH
 
 // namespaceOf returns nil if a topic has no namespace, or if the router knows none.
 func (s *Server) namespaceOf(topic string) *namespace.Namespace {
-	if s.config.Namespaces == nil {
-		return nil
+	if topics := s.topics(); topics != nil {
+		return topics.Of(topic)
 	}
-	return s.config.Namespaces.Of(topic)
+	return nil
 }
 
 // warning returns why probably no client receives the messages of a topic, or nil. This is
 // no error, because backends can subscribe to every topic.
 func (s *Server) warning(topic string) *string {
-	switch {
-	case s.config.Namespaces != nil && s.config.Namespaces.Of(topic) == nil:
+	switch topics := s.topics(); {
+	case topics != nil && topics.Of(topic) == nil:
 		return new(fmt.Sprintf("topic %q has no namespace, so no client can join it", topic))
 	case strings.HasSuffix(topic, "*") || strings.Contains(topic, "{"):
 		return new(fmt.Sprintf("topic %q is one name and not a pattern; publish to each topic", topic))

@@ -40,6 +40,7 @@ type Exchange struct {
 	audience  fanout.Audience
 	left      bool // this router is leaving and has handed over its interest entries
 	releasing bool // the release of the current view waits for appends
+	reloaded  bool // the rules for histories have changed since the start
 
 	// These need no lock.
 	budget  publish.Budget

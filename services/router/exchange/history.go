@@ -3,6 +3,7 @@ package exchange
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
@@ -27,4 +28,34 @@ func (x *Exchange) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryReque
 func (x *Exchange) History(req *meshv1.ReadHistoryRequest) (page *meshv1.ReadHistoryResponse, owner string) {
 	page, owner, _ = x.ReadHistory(context.Background(), req) //nolint:forbidigo // the signature has no context
 	return page, owner
+}
+
+// SetHistories replaces History and HistoryRules of [Options]. All streams continue, and so do the
+// histories of the topics that still have one.
+func (x *Exchange) SetHistories(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) {
+	x.begin()
+	defer x.commit()
+	if x.logs.Reload(limits, rules) {
+		x.reloaded = true
+		x.peers.SendAll(rulesOf(rules))
+	}
+}
+
+// rulesOf returns the message that replaces the rules in the hello of a stream.
+func rulesOf(rules *meshv1.HistoryRules) *meshv1.PeerRequest {
+	return &meshv1.PeerRequest{Hello: &meshv1.Hello{Histories: rules}}
+}
+
+// OwnerAgrees reports whether the owner of a topic keeps the same histories as this router.
+func (x *Exchange) OwnerAgrees(topic string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.logs.OwnerAgrees(topic)
+}
+
+// HistoryRules returns the current rules, for the hello of a stream.
+func (x *Exchange) HistoryRules() *meshv1.HistoryRules {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.logs.Rules()
 }

@@ -3,6 +3,8 @@ package exchange
 import (
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/peers"
 )
@@ -20,6 +22,9 @@ func (x *Exchange) LinkUp(id string, link Link) {
 	defer x.commit()
 	x.linkDown(id)
 	x.peers.SetLink(id, link, x.opts.Now())
+	if x.reloaded { // possibly after the hello of this link
+		link.Control(rulesOf(x.logs.Rules()))
+	}
 	x.audience.Backends.LinkUp(id)
 	x.audience.Routers.LinkUp(id)
 	x.audience.Edges.LinkUp(id)
@@ -117,6 +122,10 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 		x.wake()
 	}
 	x.logs.Handle(in.id, m)
+	if rules := m.GetHello().GetHistories(); rules != nil && !proto.Equal(rules, x.peers[in.id].Hello.GetHistories()) {
+		x.peers.SetHistories(in.id, rules) // last, because the notes of m can be older
+		x.logs.PeerReloaded(in.id)
+	}
 }
 
 // Released reports that the receivers have processed all messages that the peer ordered

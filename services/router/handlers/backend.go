@@ -82,12 +82,13 @@ type transport interface {
 type grpcTransport struct {
 	*grpc.ClientConn
 
-	headers webhook.Headers // that the connection sends
+	routes func() *Routes // with the headers that the connection sends
 }
 
 // Invoke implements transport. Like an HTTP connection, it marks the calls that were not sent.
 func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	var p peer.Peer
+	headers := t.routes().requests.Headers
 	err := t.ClientConn.Invoke(ctx, method, args, reply, append(opts, grpc.Peer(&p))...)
 	if err == nil {
 		return nil
@@ -96,7 +97,7 @@ func (t grpcTransport) Invoke(ctx context.Context, method string, args, reply an
 	if status.Code(err) == codes.Unavailable && p.Addr == nil {
 		return webhook.UnsentError{Message: s.GetMessage()}
 	}
-	s.Message = t.headers.Hide(s.GetMessage())
+	s.Message = headers.Hide(s.GetMessage())
 	return status.ErrorProto(s)
 }
 
@@ -129,7 +130,7 @@ type backend struct {
 	// Static after construction.
 	target string // without passwords
 	dial   func() (transport, error)
-	limit  int
+	limit  func() int
 	health *backendHealth
 
 	mu       sync.Mutex // guards the fields below
@@ -141,10 +142,11 @@ type backend struct {
 // enter begins a call. The caller must call leave after the call, unless enter returns
 // an error.
 func (b *backend) enter() (transport, error) {
+	limit := b.limit()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.inFlight >= b.limit {
-		return nil, status.Errorf(codes.ResourceExhausted, "handler %s: limit of %d concurrent calls reached; add backend instances or raise handler-calls", b.target, b.limit)
+	if b.inFlight >= limit {
+		return nil, status.Errorf(codes.ResourceExhausted, "handler %s: limit of %d concurrent calls reached; add backend instances or raise handler-calls", b.target, limit)
 	}
 	conn, err := b.openConn()
 	if err != nil {

@@ -15,27 +15,21 @@ package handlers
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"log/slog"
-	"maps"
-	"slices"
-	"time"
 
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/joincall"
 	"github.com/skein-mesh/skein/internal/pushcall"
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
-	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // DefaultCalls is the default of [Config.Calls].
@@ -47,8 +41,9 @@ type Config struct {
 
 	Calls      int      // maximum number of concurrent calls to one target; further calls are rejected
 	Secrets    []string // sign the requests to HTTP handlers
-	Headers    []string // "Name: value" for all requests; gRPC connections need [Config.DialOptions]
+	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith] or [Config.DialOptions]
 	FinalSlash bool     // the paths of HTTP handlers end with a slash
+	SecretFile string   // has further secrets; empty for none
 }
 
 // Deps are the dependencies of a proxy.
@@ -63,6 +58,11 @@ type Deps struct {
 	// Publish publishes a broadcast of a handler with its keys. It calls done once,
 	// with the owner of the topic or an error of package channel. Without it, edges publish.
 	Publish func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
+	// DialWith takes the place of Dial. The option sends the current headers.
+	DialWith func(target string, headers grpc.DialOption) (*grpc.ClientConn, error)
+	// Routes returns the current routes. Calls in flight finish with their backend, and a connection
+	// stays while its target has calls or is configured.
+	Routes func() *Routes
 }
 
 // Proxy implements skein.handler.v1 by calling backends. All methods may be called
@@ -77,90 +77,54 @@ type Proxy struct {
 	handlerv1.UnimplementedEventServiceServer
 
 	// Static after construction.
-	namespaces     *namespace.Set
-	backends       map[string]*backend // by target
-	connectHandler string              // target; empty for none
-	eventsHandler  string              // target; empty for none
-	connectTimeout time.Duration
-	metrics        *metrics
-	publish        func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
-	log            *slog.Logger
-	certificates   func() []tlsfiles.Expiry // nil for none
+	routes       func() *Routes
+	backends     *backends
+	metrics      *metrics
+	publish      func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
+	log          *slog.Logger
+	certificates func() []tlsfiles.Expiry // nil for none
 
 	calls gate
 }
 
 // New returns a proxy. It connects to a backend at the first call or health check. cfg
-// must be valid.
+// must be valid, unless [Deps.Routes] takes its place.
 func New(cfg Config, deps Deps) (*Proxy, error) {
-	set, err := namespace.NewSet(cfg.Effective())
-	if err != nil {
-		return nil, err
+	if deps.Routes == nil {
+		topics, err := namespace.NewSet(cfg.Effective())
+		if err != nil {
+			return nil, err
+		}
+		fixed, err := NewRoutes(cfg, topics, nil)
+		if err != nil {
+			return nil, err
+		}
+		deps.Routes = func() *Routes { return fixed }
 	}
 	m, err := newMetrics(deps.Meter)
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{
-		namespaces: set, backends: map[string]*backend{},
-		connectHandler: cfg.ConnectHandler, connectTimeout: cfg.ConnectTimeout, eventsHandler: cfg.EventsHandler, metrics: m,
+	return &Proxy{
+		routes: deps.Routes, backends: &backends{deps: deps, byTarget: map[string]*held{}}, metrics: m,
 		publish: deps.Publish, log: deps.Log, certificates: deps.Certificates,
-	}
-	secrets, err := cfg.secrets()
-	if err != nil {
-		return nil, err
-	}
-	headers, err := cfg.headers()
-	if err != nil {
-		return nil, err
-	}
-	for target, uses := range cfg.uses() {
-		shown := conf.Redact(target)
-		dial := func() (transport, error) {
-			if base, ok := httpURL(target); ok {
-				return webhook.New(base, webhook.Config{
-					Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, TLS: deps.TLS, Dial: deps.Limiter.Dial,
-					Calls: cfg.Calls, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
-				}), nil
-			}
-			conn, err := deps.Dial(target)
-			return grpcTransport{conn, headers}, err
-		}
-		p.backends[target] = &backend{target: shown, dial: dial, limit: cfg.Calls, health: &backendHealth{target: shown, topics: uses, log: deps.Log}}
-	}
-	return p, nil
+	}, nil
 }
 
 // Run checks the health of the backends until ctx ends, and then closes the connections
 // to them. Call [Proxy.Finish] first: calls in flight fail, and later calls return
 // UNAVAILABLE.
 func (p *Proxy) Run(ctx context.Context) error {
-	var watches []lifecycle.Component
-	for _, b := range p.backends {
-		watches = append(watches, lifecycle.Func(b.watch))
-	}
-	err := lifecycle.Run(ctx, watches...)
-	for _, b := range p.backends {
-		b.close()
-	}
-	return err
+	p.backends.run(ctx)
+	return nil
 }
 
 // Findings returns the backends that fail, for operators.
-func (p *Proxy) Findings() []*adminv1.Finding {
-	var all []*adminv1.Finding
-	for _, target := range slices.Sorted(maps.Keys(p.backends)) {
-		all = append(all, p.backends[target].health.findings()...)
-		if f := p.backends[target].blocked(); f != nil {
-			all = append(all, f)
-		}
-	}
-	return all
-}
+func (p *Proxy) Findings() []*adminv1.Finding { return p.backends.findings() }
 
 // Connect implements skein.handler.v1.
 func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return forward(ctx, p.connectRoute("connect"), req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+	return forward(ctx, call{p, p.routes().connect("connect")}, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
 		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
 			return &handlerv1.ConnectResponse{Rejection: r}
@@ -170,7 +134,13 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 
 // Join implements skein.handler.v1.
 func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	resp, err := forward(ctx, p.topicRoute("join", req.GetCaller()), req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+	var to route
+	if atEdge, sent := joincall.Of(ctx); sent {
+		to = p.routes().join(req.GetCaller().GetTopic(), atEdge)
+	} else {
+		to = p.routes().topic("join", req.GetCaller().GetTopic())
+	}
+	resp, err := forward(ctx, call{p, to}, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check:  checkJoin,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
 	})
@@ -182,53 +152,27 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 
 // Leave implements skein.handler.v1.
 func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	return forward(ctx, p.topicRoute("leave", req.GetCaller()), req, client.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+	return forward(ctx, call{p, p.routes().topic("leave", req.GetCaller().GetTopic())}, req, client.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
 }
 
 // CheckOrigin implements skein.handler.v1.
 func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
-	return forward(ctx, p.connectRoute("check_origin"), req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+	return forward(ctx, call{p, p.routes().connect("check_origin")}, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
 		reject: func(r *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
 			return &handlerv1.CheckOriginResponse{Rejection: r}
 		},
 	})
 }
 
-// eventsTimeout is the time that a backend has for a batch of events.
-const eventsTimeout = 10 * time.Second
-
 // HandleEvents implements skein.handler.v1. Presence instances call it.
 func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
-	r := route{calls: &p.calls, metrics: p.metrics, method: "events", backend: p.backends[p.eventsHandler], missing: "events_handler", timeout: eventsTimeout}
-	return forward(ctx, r, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+	return forward(ctx, call{p, p.routes().events()}, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 }
 
-// route selects the backend and the timeout of one call.
-type route struct {
-	calls   *gate
-	metrics *metrics
-	method  string
-	backend *backend // nil if none is configured
-	missing string   // the missing setting, if backend is nil
-	timeout time.Duration
-}
-
-func (p *Proxy) connectRoute(method string) route {
-	return route{
-		calls: &p.calls, metrics: p.metrics, method: method, backend: p.backends[p.connectHandler],
-		missing: "connect_handler", timeout: p.connectTimeout,
-	}
-}
-
-func (p *Proxy) topicRoute(method string, c *handlerv1.Caller) route {
-	r := route{calls: &p.calls, metrics: p.metrics, method: method}
-	if n := p.namespaces.Of(c.GetTopic()); n != nil {
-		r.backend, r.timeout = p.backends[n.Handler], n.Timeout
-	}
-	if r.backend == nil {
-		r.missing = fmt.Sprintf("a handler for topic %q", c.GetTopic())
-	}
-	return r
+// call is one call of a proxy.
+type call struct {
+	*Proxy
+	route
 }
 
 // response defines how to handle the response of a method. Both fields may be nil.
@@ -240,11 +184,11 @@ type response[Req, Resp any] struct {
 // forward calls the backend of a route. The call ends at the timeout of the route or at
 // the deadline of ctx, whichever is earlier.
 func forward[Req, Resp any](
-	ctx context.Context, r route, req *Req,
-	call func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
+	ctx context.Context, r call, req *Req,
+	invoke func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
 	handle response[Req, Resp],
 ) (*Resp, error) {
-	if r.backend == nil {
+	if r.target == "" {
 		r.metrics.count(ctx, r.method, "", unconfigured)
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
@@ -253,18 +197,20 @@ func forward[Req, Resp any](
 		return nil, errStopping
 	}
 	defer r.calls.leave()
-	conn, err := r.backend.enter()
+	b, release := r.backends.hold(r.target)
+	defer release()
+	conn, err := b.enter()
 	if err != nil {
 		outcome := outcomeOf(ctx, err)
-		r.metrics.count(ctx, r.method, r.backend.target, outcome)
-		r.backend.health.called(ctx, outcome, err)
+		r.metrics.count(ctx, r.method, b.target, outcome)
+		b.health.called(ctx, outcome, err)
 		return nil, err
 	}
-	defer r.backend.leave()
-	done := r.metrics.begin(ctx, r.method, r.backend.target)
+	defer b.leave()
+	done := r.metrics.begin(ctx, r.method, b.target)
 	within, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	resp, err := call(client{handlerv1.NewChannelHandlerClient(resending{conn, r.timeout}), handlerv1.NewEventServiceClient(conn)}, within, req)
+	resp, err := invoke(client{handlerv1.NewChannelHandlerClient(resending{conn, r.timeout}), handlerv1.NewEventServiceClient(conn)}, within, req)
 	if r := rejectionOf(err); r != nil && handle.reject != nil {
 		resp, err = handle.reject(r), nil
 	}
@@ -273,12 +219,12 @@ func forward[Req, Resp any](
 	}
 	outcome := outcomeOf(ctx, err)
 	done(outcome)
-	r.backend.health.called(ctx, outcome, err)
+	b.health.called(ctx, outcome, err)
 	if (outcome == crashed || outcome == invalidResponse) && handle.reject != nil { // no client waits for the other methods
-		r.backend.health.crashed(err)
+		b.health.crashed(err)
 	}
 	if err != nil {
-		return nil, outcome.explain(r.backend.target, err)
+		return nil, outcome.explain(b.target, err)
 	}
 	return resp, nil
 }

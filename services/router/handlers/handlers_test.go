@@ -360,7 +360,7 @@ func TestNoCallsAfterClose(t *testing.T) {
 		f := &fake{}
 		w.serve("chat:1", f)
 		w.expect(w.call(t.Context(), "push", "room:1"), codes.OK)
-		w.backends["passthrough:///chat:1"].close()
+		w.backend("passthrough:///chat:1").close()
 		w.expect(w.call(t.Context(), "push", "room:1"), codes.Unavailable)
 		if f.count("push") != 1 {
 			t.Error("the backend got a call")

@@ -143,6 +143,12 @@ func inWorld(t *testing.T, calls int, all []namespace.Namespace, test func(t *te
 	})
 }
 
+func (w *world) backend(target string) *backend {
+	b, release := w.backends.hold(target)
+	release()
+	return b
+}
+
 func chat(target string) []namespace.Namespace {
 	return []namespace.Namespace{{Topics: "room:*", Join: namespace.JoinHandler, Handler: target, Timeout: 2 * time.Second}}
 }

@@ -21,26 +21,39 @@ func (c Config) headers() (webhook.Headers, error) {
 // DialOptions returns the options for [Dial] that send [Config.Headers] to gRPC backends.
 func (c Config) DialOptions() ([]grpc.DialOption, error) {
 	headers, err := c.headers()
-	fixed := fixedMetadata{}
-	for name, values := range headers {
-		if name != "Host" && name != "User-Agent" { // gRPC sets its own
-			fixed[strings.ToLower(name)] = values[0]
-		}
-	}
+	fixed := metadataOf(headers)
 	if len(fixed) == 0 {
 		return nil, err
 	}
-	return []grpc.DialOption{grpc.WithPerRPCCredentials(fixed)}, nil
+	return []grpc.DialOption{grpc.WithPerRPCCredentials(sentMetadata(func() map[string]string { return fixed }))}, nil
 }
 
-// fixedMetadata has the form of credentials, because these also reach the health checks that gRPC
+func metadataOf(headers webhook.Headers) map[string]string {
+	metadata := map[string]string{}
+	for name, values := range headers {
+		if name != "Host" && name != "User-Agent" { // gRPC sets its own
+			metadata[strings.ToLower(name)] = values[0]
+		}
+	}
+	return metadata
+}
+
+// dial connects to a gRPC backend.
+func (d Deps) dial(target string, routes func() *Routes) (*grpc.ClientConn, error) {
+	if d.DialWith == nil {
+		return d.Dial(target)
+	}
+	return d.DialWith(target, grpc.WithPerRPCCredentials(sentMetadata(func() map[string]string { return routes().metadata })))
+}
+
+// sentMetadata has the form of credentials, because these also reach the health checks that gRPC
 // makes by itself.
-type fixedMetadata map[string]string
+type sentMetadata func() map[string]string
 
 // GetRequestMetadata implements credentials.PerRPCCredentials.
-func (m fixedMetadata) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return m, nil
+func (m sentMetadata) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return m(), nil
 }
 
 // RequireTransportSecurity implements credentials.PerRPCCredentials.
-func (fixedMetadata) RequireTransportSecurity() bool { return false }
+func (sentMetadata) RequireTransportSecurity() bool { return false }

@@ -32,7 +32,7 @@ type tally struct{ succeeded, failed int }
 type backendHealth struct {
 	// Static after construction.
 	target string
-	topics []string // of the namespaces that use the backend, as configured
+	topics func() []string // of the namespaces that use the backend, as configured
 	log    *slog.Logger
 
 	mu        sync.Mutex // guards the fields below
@@ -113,9 +113,9 @@ func (h *backendHealth) update(ctx context.Context) {
 	switch {
 	case fails && h.since.IsZero():
 		h.since = time.Now()
-		h.log.WarnContext(ctx, "handler fails", "handler", h.target, "topics", h.topics, "error", h.problem)
+		h.log.WarnContext(ctx, "handler fails", "handler", h.target, "topics", h.topics(), "error", h.problem)
 	case !fails && !h.since.IsZero():
-		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics, "after", time.Since(h.since))
+		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics(), "after", time.Since(h.since))
 		h.since = time.Time{}
 	}
 }
@@ -133,7 +133,7 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 	return []*adminv1.Finding{{
 		Check: "handler-crashes", Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
-			h.target, strings.Join(h.topics, ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
+			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
 		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
 		Advice:  "Correct the handler. The router logs each of these calls.",
 	}}
@@ -144,7 +144,7 @@ func (h *backendHealth) down() *adminv1.Finding {
 	return &adminv1.Finding{
 		Check: "handler-down", Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
-			h.target, strings.Join(h.topics, ", "), time.Since(h.since).Round(time.Second), h.problem),
+			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
 		Meaning: "Clients cannot join these topics, or their pushes fail. Channels that are joined stay joined.",
 		Advice:  "Check that the backend runs, that routers reach its address, and its log. The metric skein_router_handler_calls_total counts its calls by outcome.",
 	}
@@ -161,13 +161,13 @@ func reasonOf(err error) string {
 // watch checks the backend periodically until ctx ends. A backend of several
 // instances gets two checks in a row before one counts as failed, because one
 // instance alone may be down.
-func (b *backend) watch(ctx context.Context) error {
+func (b *backend) watch(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-ticker.C:
 		}
 		err := b.check(ctx)

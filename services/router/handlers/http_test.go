@@ -265,7 +265,7 @@ func TestHangingWebBackendDelaysNoOther(t *testing.T) {
 
 func TestHTTPHealthCheckSendsNoRequest(t *testing.T) {
 	w, server := withWeb(t, func(http.ResponseWriter, *http.Request) { t.Error("got a request") })
-	conn, _ := w.backends[w.connectHandler].connection()
+	conn, _ := w.backend(w.routes().settings.ConnectHandler).connection()
 	w.expect(conn.Check(t.Context()), codes.OK)
 	server.Close()
 	w.expect(conn.Check(t.Context()), codes.Unavailable)

@@ -52,7 +52,7 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 }
 
 func (p *Proxy) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	resp, err := forward(ctx, p.topicRoute("push", req.GetCaller()), req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+	resp, err := forward(ctx, call{p, p.routes().topic("push", req.GetCaller().GetTopic())}, req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
 		check:  checkPush,
 		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
 	})

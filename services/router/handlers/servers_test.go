@@ -42,7 +42,7 @@ func proxyFor(t *testing.T, target string, cfg Config, deps Deps) *world {
 	if w.Proxy, err = New(cfg, deps); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(w.backends[target].close)
+	t.Cleanup(w.backend(target).close)
 	return w
 }
 
@@ -333,7 +333,7 @@ func TestConnectionsToHandlersCountAsDescriptors(t *testing.T) {
 		<-arrived
 	}
 	w.expect(w.call(t.Context(), "push", "room:1"), codes.ResourceExhausted)
-	conn, _ := w.backends[w.connectHandler].connection()
+	conn, _ := w.backend(w.routes().settings.ConnectHandler).connection()
 	w.expect(conn.Check(t.Context()), codes.OK)
 	close(release)
 	slow.Wait()

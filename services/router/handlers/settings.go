@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"strings"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
@@ -29,6 +31,23 @@ func (c Config) secrets() (webhook.Secrets, error) {
 	return keys, nil
 }
 
+// allSecrets adds the secrets of the file.
+func (c Config) allSecrets() (webhook.Secrets, error) {
+	given, err := c.secrets()
+	if err != nil || c.SecretFile == "" {
+		return given, err
+	}
+	lines, err := keyfile.Lines(c.SecretFile)
+	if err != nil {
+		return nil, fmt.Errorf("handler-secret-file: %w", err)
+	}
+	read, err := webhook.ParseSecrets([]string{strings.Join(lines, "\n")})
+	if err != nil {
+		return nil, fmt.Errorf("handler-secret-file: %s: %w", c.SecretFile, err)
+	}
+	return append(given, read...), nil
+}
+
 // uses returns what each target decides about, for operators.
 func (c Config) uses() map[string][]string {
 	uses := map[string][]string{c.ConnectHandler: {"new sockets"}}
@@ -51,14 +70,15 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 		}
 	}
 	var all []conf.Warning
+	signs := len(c.Secrets) > 0 || c.SecretFile != ""
 	warn := func(applies bool, option, text, fix string) {
 		if applies {
 			all = append(all, conf.Warning{Option: option, Text: text, Fix: fix})
 		}
 	}
-	warn(remote && len(c.Secrets) == 0, "handler-secret", "it is empty, so HTTP handlers cannot distinguish routers from other callers",
+	warn(remote && !signs, "handler-secret", "it is empty, so HTTP handlers cannot distinguish routers from other callers",
 		"Set it, and verify the signatures in the backend.")
-	warn(!anyURL && len(c.Secrets) > 0, "handler-secret", "it signs only HTTP requests, and no handler is a URL",
+	warn(!anyURL && signs, "handler-secret", "it signs only HTTP requests, and no handler is a URL",
 		"Remove it, and protect gRPC handlers with handler-tls-ca.")
 	warn(plain && withCA, "handler-tls-ca", "handlers with http:// are called without TLS", "Use https://.")
 	return all

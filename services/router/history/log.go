@@ -49,6 +49,9 @@ func NewLog(limits namespace.History, now time.Time) *Log {
 	return &Log{limits: limits, last: channel.Position{Epoch: NewEpoch()}, used: now}
 }
 
+// SetLimits replaces the limits. [Log.Trim] applies them.
+func (l *Log) SetLimits(limits namespace.History) { l.limits = limits }
+
 // NewEpoch returns a number that no other log has.
 func NewEpoch() uint64 { return rand.Uint64() | 1 } //nolint:gosec // it must be unique, not secret
 

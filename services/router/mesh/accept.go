@@ -31,7 +31,7 @@ func (m *Mesh) Peer(stream meshv1.MeshService_PeerServer) error {
 	a := &accepted{exchange: m.exchange, log: m.config.Log, out: queue.New(math.MaxInt, response.cost), end: cancel}
 	defer a.close()
 	err := pump.Stream[response, meshv1.PeerResponse, meshv1.PeerRequest]{
-		First:     &meshv1.PeerResponse{Hello: m.config.Self},
+		First:     &meshv1.PeerResponse{Hello: m.hello()},
 		Queue:     a.out,
 		Size:      func(response) int { return responseSize },
 		Pack:      packResponse,
@@ -94,7 +94,7 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 
 // hasState reports whether m has more than publishes, deliveries and a release.
 func hasState(m *meshv1.PeerRequest) bool {
-	return m.GetSubscriptions() != nil || m.GetEdges() != nil || len(m.GetInterests()) > 0 || m.GetMissed() ||
+	return m.GetSubscriptions() != nil || m.GetEdges() != nil || len(m.GetInterests()) > 0 || m.GetMissed() || m.GetHello() != nil ||
 		len(m.GetHistories()) > 0 || len(m.GetHistoryResponses()) > 0 || m.GetHistoryQuery() != nil || m.GetNoHistories() != 0 || len(m.GetHistoryNotes()) > 0
 }
 

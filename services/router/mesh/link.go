@@ -57,7 +57,7 @@ func (l *link) stream(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	l.out.Store(out)
 	defer l.out.Store(nil)
 	err := pump.Stream[outItem, meshv1.PeerRequest, meshv1.PeerResponse]{
-		First:     &meshv1.PeerRequest{Hello: l.mesh.config.Self},
+		First:     &meshv1.PeerRequest{Hello: l.mesh.hello()},
 		Queue:     out.queue,
 		Size:      outItem.size,
 		Pack:      out.pack,
@@ -208,7 +208,7 @@ func cutRequest(items []outItem) int {
 }
 
 // packRequest puts items into one message. The peer processes the fields in a fixed
-// order. Of several edge lists, releases or queries, only the last one is sent.
+// order. Of several hellos, edge lists, releases or queries, only the last one is sent.
 func packRequest(items []outItem) *meshv1.PeerRequest {
 	m := &meshv1.PeerRequest{}
 	for _, it := range items {
@@ -218,6 +218,9 @@ func packRequest(items []outItem) *meshv1.PeerRequest {
 		case it.delivery != nil:
 			m.Deliveries = append(m.Deliveries, it.delivery)
 		default:
+			if it.control.GetHello() != nil {
+				m.Hello = it.control.GetHello()
+			}
 			if it.control.GetSubscriptions() != nil {
 				m.Subscriptions = it.control.GetSubscriptions()
 			}

@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
@@ -66,6 +67,15 @@ func (m *Mesh) Run(ctx context.Context) error {
 		case <-m.config.Membership.Changed():
 		}
 	}
+}
+
+// hello returns the first message of a stream, with the current rules for histories.
+func (m *Mesh) hello() *meshv1.Hello {
+	hello := proto.CloneOf(m.config.Self)
+	if rules := m.exchange.HistoryRules(); rules != nil {
+		hello.Histories = rules
+	}
+	return hello
 }
 
 func (m *Mesh) succeeds(o cluster.Member) bool {

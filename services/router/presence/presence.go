@@ -28,7 +28,7 @@ type Server struct {
 	// Static after construction.
 	members func() []cluster.Member
 	dial    func(address string) (*grpc.ClientConn, error)
-	rules   *rules
+	rules   rules
 
 	mu    sync.Mutex                  // guards conns
 	conns map[string]*grpc.ClientConn // by address

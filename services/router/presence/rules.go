@@ -9,38 +9,45 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
 
-// rules rejects calls whose result would always be empty. A nil pointer rejects nothing.
-type rules struct {
-	topics *namespace.Set
-	events namespace.BackendEvents
-}
+// rules rejects calls whose result would always be empty. nil rejects nothing.
+type rules func() (*namespace.Set, namespace.BackendEvents)
 
 // WithRules makes s reject calls about topics that presence does not track, and returns s. Call it
 // before s serves.
 func (s *Server) WithRules(topics *namespace.Set, events namespace.BackendEvents) *Server {
-	s.rules = &rules{topics, events}
+	return s.WithCurrentRules(func() (*namespace.Set, namespace.BackendEvents) { return topics, events })
+}
+
+// WithCurrentRules is [Server.WithRules] for rules that can change.
+func (s *Server) WithCurrentRules(current func() (*namespace.Set, namespace.BackendEvents)) *Server {
+	s.rules = current
 	return s
 }
 
 // explainEmpty returns the reason why a list is empty, or nil if no user is online. Other results
 // are never rejected, because edges may have newer namespaces than this router.
-func (r *rules) explainEmpty(topic string) error {
+func (r rules) explainEmpty(topic string) error {
 	if r == nil {
 		return nil
 	}
 	if strings.HasSuffix(topic, "*") {
 		return status.Errorf(codes.InvalidArgument, "presence: %q is a pattern; name one topic, or set events_handler to follow all users", topic)
 	}
-	if n := r.topics.Of(topic); n == nil || !n.Presence.Enabled() && n.Dialect != namespace.DialectSupabase {
+	topics, _ := r()
+	if n := topics.Of(topic); n == nil || !n.Presence.Enabled() && n.Dialect != namespace.DialectSupabase {
 		return status.Errorf(codes.FailedPrecondition, "presence: topic %q has no presence list; set presence.key in its namespace, for edges and routers", topic)
 	}
 	return nil
 }
 
 // checkReported returns an error if edges do not report whether these topics are occupied.
-func (r *rules) checkReported(topics []string) error {
+func (r rules) checkReported(topics []string) error {
+	if r == nil {
+		return nil
+	}
+	_, events := r()
 	for _, topic := range topics {
-		if r != nil && !r.events.ReportsTopic(topic) {
+		if !events.ReportsTopic(topic) {
 			return status.Errorf(codes.FailedPrecondition, "presence: topic %.200q has no events; set events_handler, and add it to events_topics", topic)
 		}
 	}

@@ -5,6 +5,8 @@ package peers
 import (
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -61,6 +63,14 @@ func (s Set) SetLink(id string, link Link, now time.Time) {
 func (s Set) SetInbound(id string, hello *meshv1.Hello) {
 	p := s[id]
 	p.Hello, p.Edges = hello, nil
+	s.put(id, p)
+}
+
+// SetHistories records the rules of a peer that has reloaded them.
+func (s Set) SetHistories(id string, rules *meshv1.HistoryRules) {
+	p := s[id]
+	p.Hello = proto.CloneOf(p.Hello)
+	p.Hello.Histories = rules
 	s.put(id, p)
 }
 

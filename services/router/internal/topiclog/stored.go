@@ -75,8 +75,11 @@ func (s *stored) open(topic string, limits namespace.History) *calls {
 	g := ring.Group(topic)
 	t := s.groups[g][topic]
 	if t == nil {
-		t = &calls{topic: topic, group: g, limits: limits}
+		t = &calls{topic: topic, group: g}
 		set(&s.groups[g], topic, t)
+	}
+	if limits.Enabled() {
+		t.limits = limits
 	}
 	return t
 }
@@ -103,11 +106,16 @@ func (s *stored) Append(r publish.Request, limits namespace.History) {
 
 // advance begins the next append of t. Each topic has at most one in progress.
 func (s *stored) advance(t *calls) {
-	for !t.appending && len(t.waiting) > 0 && s.passes(t.waiting[0]) {
+	ended := !s.c.former.until.IsZero() && s.c.limits(t.topic) == nil // a reload has removed the history
+	for !t.appending && len(t.waiting) > 0 && (ended || s.passes(t.waiting[0])) {
 		r := t.waiting[0]
 		t.waiting = t.waiting[1:]
 		s.c.Budget.Return(r)
-		s.c.Deliver(r, r.GetBroadcast())
+		if ended {
+			s.c.deliverUnlogged(r)
+		} else {
+			s.c.Deliver(r, r.GetBroadcast())
+		}
 	}
 	if t.appending || len(t.waiting) == 0 {
 		s.tidy(t)

@@ -92,6 +92,8 @@ type Config struct {
 	Lock    func(group int, do func()) // for the responses of the store
 	Deliver func(publish.Request, *meshv1.Broadcast)
 	Done    func(publish.Request, publish.Outcome)
+
+	former former
 }
 
 func (c *Config) limits(topic string) *namespace.History {
@@ -99,6 +101,15 @@ func (c *Config) limits(topic string) *namespace.History {
 		return nil
 	}
 	return c.Limits(topic)
+}
+
+// deliverUnlogged delivers a publish of a topic without a history.
+func (c *Config) deliverUnlogged(r publish.Request) {
+	b := r.GetBroadcast()
+	if b.GetEpoch() != 0 { // the position belongs to the log of another site
+		b = history.Stamp(b, channel.Position{})
+	}
+	c.Deliver(r, b)
 }
 
 // Logs is the append stage of a router.
@@ -146,10 +157,10 @@ func (l *Logs) Append(r publish.Request) {
 	switch {
 	case r.GetSite() != "" && l.siteKeys.repeated(r):
 		l.c.Done(r, publish.Outcome{Owner: l.c.Owners.Self})
-	case limits == nil && b.GetEpoch() != 0: // the position belongs to the log of another site
-		l.c.Deliver(r, history.Stamp(b, channel.Position{}))
+	case limits == nil && !l.c.former.until.IsZero() && l.log.Appends(r.Topic()): // it must not overtake the last appends
+		l.log.Append(r, namespace.History{})
 	case limits == nil:
-		l.c.Deliver(r, b)
+		l.c.deliverUnlogged(r)
 	case history.Size(b) > int(limits.Bytes) && r.GetSite() == "" && !b.GetSkipHistory(): // another site has acknowledged its messages
 		l.c.Done(r, publish.Outcome{Error: publish.TooLarge, Reason: fmt.Sprintf(
 			"the message needs %d bytes, but history.bytes of its namespace is %s; raise this limit, or publish a smaller message", history.Size(b), limits.Bytes)})
@@ -206,7 +217,7 @@ func (l *Logs) Handle(from string, m *meshv1.PeerRequest) {
 		if whole, ok := note.GetNote().(*meshv1.HistoryNote_BypassedGroup); ok && whole.BypassedGroup < ring.Groups {
 			l.Interrupt(int(whole.BypassedGroup))
 		}
-		if limits := l.c.limits(note.GetTopic()); limits != nil && l.bypass.breaks(note) {
+		if limits := l.c.limits(note.GetTopic()); limits != nil && l.bypass.breaks(note) && !l.c.unused(note.GetTopic(), from) {
 			l.Transfer.out.drop(note.GetTopic())
 			l.log.Break(note.GetTopic(), *limits)
 		}

@@ -92,7 +92,8 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 	topic := part.GetTopic()
 	accepted = t.c.Owners.Owns(topic) && t.out.get(topic) == nil
 	limits := t.c.limits(topic)
-	if limits == nil || t.c.Store != nil { // this router would not continue the log
+	if limits == nil || t.c.Store != nil || t.c.missedLately(topic) { // this router would not continue the log
+		delete(t.in.source(from).parts, topic)
 		if accepted && part.GetLast() {
 			t.out.lost++
 			t.bypass.ordered(ring.Group(topic), &meshv1.Broadcast{Topic: topic}) // a router that was cut off may return with another log
@@ -113,6 +114,7 @@ func (t *Transfer) receive(from string, part *meshv1.HistoryPart) (accepted bool
 // published meanwhile.
 func (t *Transfer) adopt(topic string, log *history.Log) {
 	group, limits := ring.Group(topic), *t.c.limits(topic)
+	log.SetLimits(limits) // a reload may have changed them on its way
 	k := t.memory.put(topic, log)
 	t.heads.outdate(group)
 	if t.c.Sites == nil {

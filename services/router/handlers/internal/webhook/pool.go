@@ -37,7 +37,7 @@ type pool struct {
 	// Static after construction.
 	tls  func() *tls.Config // may be nil
 	dial DialFunc           // nil for TCP
-	size int
+	size func() int
 
 	reuse reuse
 
@@ -48,11 +48,12 @@ type pool struct {
 
 // current returns the transport for a call. The connections of earlier ones end after idleTime.
 func (p *pool) current() *http.Transport {
+	size := p.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now := time.Now(); now.After(p.expires) {
+	if now := time.Now(); now.After(p.expires) || p.transport.MaxConnsPerHost != size {
 		p.expires, p.transport = now.Add(renewTime), p.newTransport()
-		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = p.size, p.size, idleTime
+		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = size, size, idleTime
 	}
 	return p.transport
 }

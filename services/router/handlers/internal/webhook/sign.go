@@ -14,22 +14,53 @@ import (
 // minSecret is the minimum size of a key in the Standard Webhooks specification, in bytes.
 const minSecret = 24
 
+// prefix begins a secret in that specification.
+const prefix = "whsec_"
+
 // Secrets are the keys that sign requests. There are two while one replaces the other.
 type Secrets [][]byte
 
-// ParseSecrets reads secrets in base64, with or without the prefix whsec_. Its errors contain
-// no part of a secret.
+// ParseSecrets reads secrets in base64, with or without the prefix whsec_. A text can contain
+// several. Its errors contain no part of a secret.
 func ParseSecrets(texts []string) (Secrets, error) {
 	var keys Secrets
-	for i, text := range texts {
-		encoded := strings.TrimPrefix(strings.TrimSpace(text), "whsec_")
-		key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "="))
-		if err != nil || len(key) < minSecret {
-			return nil, fmt.Errorf("secret %d is not whsec_ and at least %d bytes in base64; create one with: echo whsec_$(openssl rand -base64 32)", i+1, minSecret)
+	number := 0
+	for _, text := range texts {
+		for encoded := range strings.SplitSeq(strings.TrimPrefix(strings.TrimSpace(text), prefix), prefix) {
+			found := readings(strings.TrimRight(encoded, ", \t\r\n"))
+			if number++; found == nil {
+				return nil, fmt.Errorf("secret %d is not whsec_ and at least %d bytes in base64; create one with: echo whsec_$(openssl rand -base64 32)", number, minSecret)
+			}
+			keys = append(keys, found...)
 		}
-		keys = append(keys, key)
 	}
 	return keys, nil
+}
+
+// readings returns the keys that a text without prefixes can mean. Several lines can be one long
+// secret, as openssl wraps it, or a secret each. A request has a signature for each reading.
+func readings(text string) (keys Secrets) {
+	if key := decodeSecret(text); key != nil {
+		keys = Secrets{key}
+	}
+	var each Secrets
+	for _, line := range strings.Fields(text) {
+		key := decodeSecret(line)
+		if key == nil || line == text {
+			return keys
+		}
+		each = append(each, key)
+	}
+	return append(keys, each...)
+}
+
+// decodeSecret returns nil if the text is no key.
+func decodeSecret(text string) []byte {
+	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(text, "="))
+	if err != nil || len(key) < minSecret {
+		return nil
+	}
+	return key
 }
 
 // sign sets the headers of Standard Webhooks.

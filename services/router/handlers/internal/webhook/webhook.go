@@ -31,14 +31,19 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
+// Settings are the options that can change between two calls.
+type Settings struct {
+	Secrets    Secrets
+	Headers    Headers
+	FinalSlash bool // paths end with a slash
+	Calls      int  // maximum number of concurrent calls, which the caller enforces
+}
+
 // Config configures the calls to one backend.
 type Config struct {
-	Secrets     Secrets
-	Headers     Headers
-	FinalSlash  bool               // paths end with a slash
+	Settings    func() *Settings   // returns the current ones
 	Dial        DialFunc           // opens the connections of calls; nil for TCP
 	TLS         func() *tls.Config // returns the current certificates; nil trusts the authorities of the system
-	Calls       int                // maximum number of concurrent calls, which the caller enforces
 	MaxResponse int64              // bytes
 	Log         *slog.Logger
 }
@@ -49,6 +54,8 @@ type endpoint struct {
 	once     bool   // a call has only one attempt
 	durable  bool   // its sender repeats it, so the same body keeps its id
 	optional bool   // the backend may respond with 404
+
+	settings *Settings // of one call
 }
 
 var endpoints = map[string]endpoint{ //nolint:gochecknoglobals // a constant table
@@ -72,7 +79,8 @@ type Conn struct {
 
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.
 func New(base *url.URL, cfg Config) *Conn {
-	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: cfg.Calls}, large: make(chan struct{}, largeResponses)}
+	size := func() int { return cfg.Settings().Calls }
+	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, large: make(chan struct{}, largeResponses)}
 }
 
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
@@ -86,7 +94,7 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	}
 	ctx, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
 	defer span.End()
-	if c.cfg.FinalSlash {
+	if at.settings = c.cfg.Settings(); at.settings.FinalSlash {
 		at.path += "/"
 	}
 	body := appendMessage(make([]byte, 0, 512), req.ProtoReflect())
@@ -105,7 +113,7 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 	h.Set("Content-Type", "application/json")
 	h.Set("Accept", "application/json") // otherwise Laravel and Rails redirect to their login page
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
-	maps.Copy(h, c.cfg.Headers) // after the headers of the client, which must not replace these
+	maps.Copy(h, at.settings.Headers) // after the headers of the client, which must not replace these
 	if user := c.base.User; user != nil {
 		password, _ := user.Password()
 		(&http.Request{Header: h}).SetBasicAuth(user.Username(), password)
@@ -114,7 +122,7 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 	if at.durable {
 		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
 	}
-	c.cfg.Secrets.sign(h, id, time.Now(), body)
+	at.settings.Secrets.sign(h, id, time.Now(), body)
 	return h
 }
 
@@ -143,7 +151,7 @@ func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body [
 		return status.Errorf(codes.Internal, "POST %s: %v", at.path, err)
 	}
 	req.Header = header
-	if host := c.cfg.Headers["Host"]; host != nil {
+	if host := at.settings.Headers["Host"]; host != nil {
 		req.Host = host[0]
 	}
 	var result error

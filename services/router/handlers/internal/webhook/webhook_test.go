@@ -52,7 +52,7 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 
 func TestConnectionsAreRenewed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var p pool
+		p := pool{size: func() int { return 0 }}
 		first := p.current()
 		time.Sleep(renewTime) // virtual time
 		kept := p.current() == first

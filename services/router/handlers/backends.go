@@ -1,0 +1,136 @@
+package handlers
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+)
+
+// backends has the connections and the health of the targets. They outlive a change of the routes.
+type backends struct {
+	deps Deps // with Routes
+
+	mu       sync.Mutex // guards the fields below
+	byTarget map[string]*held
+	closed   bool
+}
+
+// held is a backend with the reasons to keep it. Guarded by the mutex of backends.
+type held struct {
+	*backend
+
+	calls int
+	used  bool               // since the last round of follow
+	stop  context.CancelFunc // ends its health checks; nil without them
+}
+
+// hold returns the backend of a target. It stays open until release is called.
+func (bs *backends) hold(target string) (_ *backend, release func()) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	h := bs.open(target)
+	h.calls++
+	return h.backend, func() {
+		bs.mu.Lock()
+		defer bs.mu.Unlock()
+		h.calls, h.used = h.calls-1, true
+	}
+}
+
+// open returns the entry of a target. The caller holds mu.
+func (bs *backends) open(target string) *held {
+	if bs.byTarget[target] == nil {
+		bs.byTarget[target] = &held{backend: bs.newBackend(target)}
+	}
+	return bs.byTarget[target]
+}
+
+func (bs *backends) newBackend(target string) *backend {
+	deps, shown := bs.deps, conf.Redact(target)
+	routes := func() *Routes { return deps.Routes().of(target) }
+	dial := func() (transport, error) {
+		if base, ok := httpURL(target); ok {
+			return webhook.New(base, webhook.Config{
+				Settings: func() *webhook.Settings { return &routes().requests },
+				TLS:      deps.TLS, Dial: deps.Limiter.Dial, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
+			}), nil
+		}
+		conn, err := deps.dial(target, routes)
+		return grpcTransport{conn, routes}, err
+	}
+	return &backend{
+		target: shown, dial: dial, limit: func() int { return deps.Routes().requests.Calls }, closed: bs.closed,
+		health: &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
+	}
+}
+
+// run follows the routes until ctx ends, and then closes all connections.
+func (bs *backends) run(ctx context.Context) {
+	var watches sync.WaitGroup
+	ticker := time.NewTicker(checkInterval)
+	defer ticker.Stop()
+	for ctx.Err() == nil {
+		for _, b := range bs.follow(ctx, &watches) {
+			b.close()
+		}
+		select {
+		case <-ctx.Done():
+		case <-ticker.C:
+		}
+	}
+	watches.Wait()
+	bs.mu.Lock()
+	bs.closed = true
+	all := slices.Collect(maps.Values(bs.byTarget))
+	bs.mu.Unlock()
+	for _, h := range all {
+		h.close()
+	}
+}
+
+// follow checks the health of exactly the configured backends. It removes and returns the others
+// when they have no calls any more.
+func (bs *backends) follow(ctx context.Context, watches *sync.WaitGroup) (removed []*backend) {
+	uses := bs.deps.Routes().uses
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	for target := range uses {
+		if h := bs.open(target); h.stop == nil {
+			watching, stop := context.WithCancel(ctx)
+			h.stop = stop
+			watches.Go(func() { h.watch(watching) })
+		}
+	}
+	for target, h := range bs.byTarget {
+		if uses[target] == nil && h.stop != nil {
+			h.stop()
+			h.stop = nil
+		}
+		if h.stop == nil && h.calls == 0 && !h.used {
+			delete(bs.byTarget, target)
+			removed = append(removed, h.backend)
+		}
+		h.used = false
+	}
+	return removed
+}
+
+// findings describes the configured backends that fail.
+func (bs *backends) findings() (all []*adminv1.Finding) {
+	for _, target := range slices.Sorted(maps.Keys(bs.deps.Routes().uses)) {
+		bs.mu.Lock()
+		b := bs.open(target).backend
+		bs.mu.Unlock()
+		all = append(all, b.health.findings()...)
+		if f := b.blocked(); f != nil {
+			all = append(all, f)
+		}
+	}
+	return all
+}

@@ -1,0 +1,134 @@
+package handlers
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/joincall"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+)
+
+const (
+	// formerTime is how long a handler that a reload has removed serves the edges and presence
+	// instances that still need it, because they reload later or have calls in their queues.
+	formerTime = 10 * time.Minute
+	// maxFormer is the number of reloads within that time whose handlers are kept.
+	maxFormer = 16
+	// eventsTimeout is the time that a backend has for a batch of events.
+	eventsTimeout = 10 * time.Second
+)
+
+// Routes says which backend receives a call, and how. It is immutable.
+type Routes struct {
+	settings namespace.Settings
+	topics   *namespace.Set
+	patterns map[string]bool     // of the namespaces
+	uses     map[string][]string // by target
+	requests webhook.Settings
+	metadata map[string]string // the headers for gRPC
+
+	former []*Routes // the latest first; they have no former ones
+	ends   time.Time // of former routes
+}
+
+// NewRoutes reads the secrets of a valid configuration. topics are its effective namespaces. previous
+// are the routes that the result will replace, or nil.
+func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, error) {
+	secrets, err := cfg.allSecrets()
+	if err != nil {
+		return nil, err
+	}
+	headers, err := cfg.headers()
+	if err != nil {
+		return nil, err
+	}
+	r := &Routes{
+		settings: cfg.Settings, topics: topics, patterns: map[string]bool{}, uses: cfg.uses(), metadata: metadataOf(headers),
+		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls},
+	}
+	for _, n := range topics.All() {
+		r.patterns[n.Topics] = true
+	}
+	if previous == nil {
+		return r, nil
+	}
+	if !reflect.DeepEqual(previous.settings, r.settings) {
+		replaced := *previous
+		replaced.former, replaced.ends = nil, time.Now().Add(formerTime)
+		r.former = []*Routes{&replaced}
+	}
+	r.former = slices.DeleteFunc(append(r.former, previous.former...), (*Routes).ended)
+	r.former = r.former[:min(len(r.former), maxFormer)]
+	return r, nil
+}
+
+func (r *Routes) ended() bool { return time.Now().After(r.ends) }
+
+// latest returns r or the latest former routes that fit, or else nil.
+func (r *Routes) latest(fits func(*Routes) bool) *Routes {
+	if fits(r) {
+		return r
+	}
+	for _, f := range r.former {
+		if !f.ended() && fits(f) {
+			return f
+		}
+	}
+	return nil
+}
+
+// of returns the routes whose secrets and headers belong to a target. Those of a later
+// configuration must not reach a backend that it has removed.
+func (r *Routes) of(target string) *Routes {
+	if found := r.latest(func(r *Routes) bool { return r.uses[target] != nil }); found != nil {
+		return found
+	}
+	return &Routes{requests: webhook.Settings{Calls: r.requests.Calls}}
+}
+
+// route selects the backend and the timeout of one call.
+type route struct {
+	method  string
+	target  string // empty if none is configured
+	missing string // the missing setting, if target is empty
+	timeout time.Duration
+}
+
+func (r *Routes) connect(method string) route {
+	if found := r.latest(func(r *Routes) bool { return r.settings.ConnectHandler != "" }); found != nil {
+		return route{method: method, target: found.settings.ConnectHandler, timeout: found.settings.ConnectTimeout}
+	}
+	return route{method: method, missing: "connect_handler"}
+}
+
+func (r *Routes) events() route {
+	if found := r.latest(func(r *Routes) bool { return r.settings.EventsHandler != "" }); found != nil {
+		return route{method: "events", target: found.settings.EventsHandler, timeout: eventsTimeout}
+	}
+	return route{method: "events", missing: "events_handler"}
+}
+
+func (r *Routes) topic(method, topic string) route {
+	var n *namespace.Namespace
+	handles := func(r *Routes) bool {
+		n = r.topics.Of(topic)
+		return n != nil && n.CallsHandler()
+	}
+	if r.latest(handles) != nil {
+		return route{method: method, target: n.Handler, timeout: n.Timeout}
+	}
+	return route{method: method, missing: fmt.Sprintf("handler for topic %q", topic)}
+}
+
+// join is topic for a join whose edge has found it in a namespace. If that one is unknown here, only
+// its own handler may decide.
+func (r *Routes) join(topic string, atEdge joincall.Namespace) route {
+	to := r.topic("join", topic)
+	if to.target == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
+		return to
+	}
+	return route{method: to.method, missing: fmt.Sprintf("namespace %q", atEdge.Topics)}
+}

@@ -1,0 +1,79 @@
+package topiclog
+
+import (
+	"maps"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// former has the rules before the latest reload that changed which topics have a history.
+type former struct {
+	limits func(topic string) *namespace.History // may be nil
+	rules  *meshv1.HistoryRules
+	until  time.Time // zero if there was no such reload
+	view   uint64    // number of the view at that time
+}
+
+// gained reports whether that reload may have given a topic its history.
+func (f *former) gained(topic string) bool {
+	return !f.until.IsZero() && (f.limits == nil || f.limits(topic) == nil)
+}
+
+// Reload replaces Limits and Rules of [Config]. Logs continue with their new limits, or end if their
+// topics have no history any more. It reports whether the rules have changed.
+func (l *Logs) Reload(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) (changed bool) {
+	c, before := l.c, *l.c
+	c.Limits, c.Rules = limits, rules
+	for g := range l.memory.groups {
+		for topic, k := range l.memory.groups[g].logs {
+			if now := c.limits(topic); now == nil {
+				l.memory.remove(k)
+			} else {
+				k.SetLimits(*now) // the next append, read or tick applies them
+			}
+		}
+		for topic, m := range l.Transfer.out.groups[g] {
+			if c.limits(topic) == nil {
+				l.Transfer.out.remove(m)
+			}
+		}
+		maps.DeleteFunc(l.bypass.topics[g], func(topic string, _ uint64) bool { return (before.limits(topic) == nil) != (c.limits(topic) == nil) })
+	}
+	if proto.Equal(before.Rules, rules) {
+		return false
+	}
+	c.former = former{limits: before.Limits, rules: before.Rules, until: c.Now(), view: c.Owners.Views}
+	l.bypass.tick(c.Now())
+	l.heads.outdateAll()
+	c.Wake()
+	return true
+}
+
+// Rules returns the current rules.
+func (l *Logs) Rules() *meshv1.HistoryRules { return l.c.Rules }
+
+// PeerReloaded follows a change of the rules of a peer.
+func (l *Logs) PeerReloaded(id string) { l.bypass.connected(id) }
+
+// OwnerAgrees reports whether the owner of a topic has the rules of this router.
+func (l *Logs) OwnerAgrees(topic string) bool {
+	owner := l.c.Owners.Ring.Owner(topic)
+	return owner == l.c.Owners.Self || proto.Equal(l.c.Peers[owner].Hello.GetHistories(), l.c.Rules)
+}
+
+// unused reports whether no router can have issued a position of a topic that a peer has bypassed:
+// the topic got its history here while that peer had it without one, and no owner has changed since.
+// A gap would only hit the subscribers that follow the log as soon as the peer reloads too.
+func (c *Config) unused(topic, peer string) bool {
+	return c.former.gained(topic) && c.former.view == c.Owners.Views && proto.Equal(c.Peers[peer].Hello.GetHistories(), c.former.rules)
+}
+
+// missedLately reports whether a log that arrives may lack messages that this router has received
+// before the topic got its history here.
+func (c *Config) missedLately(topic string) bool {
+	return c.Now().Sub(c.former.until) < WaitTime && c.former.gained(topic)
+}
