@@ -82,6 +82,8 @@ var (
 	ErrOverloaded = errors.New("overloaded")
 	// ErrHistoryBytes means that a broadcast does not fit into the history of its topic.
 	ErrHistoryBytes = errors.New("message is larger than history.bytes")
+	// ErrNoHistory means that the owner of a topic keeps no history of it, because it has other namespaces.
+	ErrNoHistory = errors.New("no history")
 	// ErrTimeout means that a handler did not respond in time. It may have processed the
 	// request.
 	ErrTimeout = errors.New("timeout")

@@ -19,6 +19,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/joincall"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -191,7 +193,10 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 // Join implements [session.Backend].
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
-	send(c, c.spec("join", ns, who, params), req, client.Join, converted(joinResponse, done))
+	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) { //nolint:revive // the form of a method
+		return to.Join(joincall.In(ctx, ns.Topics, ns.Handler), req, opts...)
+	}
+	send(c, c.spec("join", ns, who, params), req, join, converted(joinResponse, done))
 }
 
 // converted returns a callback that converts the response for sessions.
@@ -242,6 +247,10 @@ func send[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp
 		watch.ends(outcome)
 		if outcome == unconfigured {
 			c.warnMisconfigured(ctx, o, err)
+		}
+		if outcome == unconfigured && o.method == historyMethod {
+			done(resp, channel.ErrNoHistory)
+			return
 		}
 		done(resp, outcome.err())
 	})

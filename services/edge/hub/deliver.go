@@ -135,13 +135,13 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 }
 
 // gap handles the notice that broadcasts without a position are lost. In a topic with a history,
-// these are only the events that it skips.
+// these are only the events that it skips. A read fails if a reload has removed that history.
 func (h *Hub) gap(name string) {
 	sh := h.shard(name)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if t := sh.topics[name]; t != nil && t.confirmed && t.feed == nil {
-		h.fail(sh, t)
+	if t := sh.topics[name]; t != nil && t.confirmed {
+		h.interrupt(sh, t)
 	}
 }
 

@@ -272,15 +272,19 @@ func (h *Hub) failShard(sh *shard, match func(topic string) bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, t := range sh.topics {
-		if !t.confirmed || !match(t.name) {
-			continue
+		if t.confirmed && match(t.name) {
+			h.interrupt(sh, t)
 		}
-		if t.feed != nil { // the history has what is missing
-			t.feed.Interrupt()
-			t.feed.readMissing()
-		} else {
-			h.fail(sh, t)
-		}
+	}
+}
+
+// interrupt handles that a confirmed topic may lack broadcasts.
+func (h *Hub) interrupt(sh *shard, t *topic) {
+	if t.feed != nil { // the history has what is missing
+		t.feed.Interrupt()
+		t.feed.readMissing()
+	} else {
+		h.fail(sh, t)
 	}
 }
 

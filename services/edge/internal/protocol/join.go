@@ -362,6 +362,10 @@ func (e JoinReplied) apply(s *step) {
 
 func (j *join) paged(s *step, e Page) {
 	switch {
+	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil: // the router reloads earlier or later, so the join has no cursor
+		j.Resume, j.Format.Cursor = Resume{}, false
+		s.do(Unsubscribe{j.c})
+		j.subscribe(s, subscribing, nil)
 	case e.Err != nil:
 		j.fail(s, e.Err)
 	case j.stage == readingHead:
