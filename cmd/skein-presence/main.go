@@ -14,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/dashboard"
 	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/daemon"
@@ -40,10 +41,11 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
+	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
-	cfg := presence.Default()
 	src := conf.Source{Name: name, About: "Tracks online users and rebalances the client connections of the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
-	if err := conf.Load(&cfg, src); err != nil {
+	reloader, cfg, err := reload.Load(presence.Default, src, func(c presence.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
+	if err != nil {
 		return err
 	}
 	if check {
@@ -60,27 +62,18 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	if err != nil {
 		return err
 	}
-	options := cfg.Dashboard
-	if options.Address == "" {
-		return d.Run(ctx, s)
+	if err := reloader.Attach(d.Telemetry, reload.Whole[presence.Config](s)); err != nil {
+		return err
+	}
+	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
+	if cfg.Dashboard.Address == "" {
+		return d.Run(ctx, daemon.With(s, reloads))
 	}
 	page, err := newDashboard(ctx, cfg, d)
 	if err != nil {
 		return err
 	}
-	return d.Run(ctx, withDashboard{s, page})
-}
-
-// withDashboard is an instance that also serves the dashboard.
-type withDashboard struct {
-	*presence.Presence
-
-	dashboard lifecycle.Component
-}
-
-// Run serves until ctx ends.
-func (w withDashboard) Run(ctx context.Context) error {
-	return lifecycle.Run(ctx, w.Presence, w.dashboard)
+	return d.Run(ctx, daemon.With(s, page, reloads))
 }
 
 func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (lifecycle.Component, error) {

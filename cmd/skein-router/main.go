@@ -11,6 +11,7 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
 	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/daemon"
@@ -35,10 +36,11 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
+	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
-	cfg := router.Default()
 	src := conf.Source{Name: name, About: "Orders the messages of topics and sends them to the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
-	if err := conf.Load(&cfg, src); err != nil {
+	reloader, cfg, err := reload.Load(router.Default, src, func(c router.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
+	if err != nil {
 		return err
 	}
 	if check {
@@ -62,5 +64,9 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	if err != nil {
 		return err
 	}
-	return d.Run(ctx, s)
+	if err := reloader.Attach(d.Telemetry, reload.Whole[router.Config](s)); err != nil {
+		return err
+	}
+	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
+	return d.Run(ctx, daemon.With(s, reloads))
 }

@@ -91,3 +91,17 @@ func (d *Daemon) Run(ctx context.Context, s Service) error {
 		"grpc", d.Members.Self().Address, "gossip", d.gossip, "admin", d.admin.Addr().String())
 	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), lifecycle.Func(cores.Run), d.Telemetry, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
 }
+
+// With returns a service that also runs further components. They start after s, and stop before it.
+func With(s Service, further ...lifecycle.Component) Service { return extended{s, further} }
+
+type extended struct {
+	Service
+
+	further []lifecycle.Component
+}
+
+// Run implements [lifecycle.Component].
+func (e extended) Run(ctx context.Context) error {
+	return lifecycle.Run(ctx, append([]lifecycle.Component{e.Service}, e.further...)...)
+}

@@ -8,6 +8,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -23,19 +26,40 @@ type Program func(ctx context.Context, args []string, getenv func(string) string
 func Test(t *testing.T, run Program) {
 	t.Run("starts and stops", func(t *testing.T) { startsAndStops(t, run) })
 	t.Run("invalid configuration returns exit code 2", func(t *testing.T) { rejectsInvalidConfiguration(t, run) })
+	t.Run("reloads a changed file", func(t *testing.T) { reloads(t, run) })
 	t.Run("help", func(t *testing.T) { printsHelp(t, run) })
 }
 
 func none(string) string { return "" }
 
-func startsAndStops(t *testing.T, run Program) {
+func startsAndStops(t *testing.T, run Program) { whileReady(t, run, nil, func(string) {}) }
+
+func reloads(t *testing.T, run Program) {
+	path := filepath.Join(t.TempDir(), "skein.yaml")
+	write := func(text string) {
+		if err := errors.Join(os.WriteFile(path+".new", []byte(text), 0o600), os.Rename(path+".new", path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("watch_config: true\n")
+	whileReady(t, run, []string{"--config", path}, func(admin string) {
+		write("watch_config: true\napi_keys: [{name: chat, scopes: [publish], sha256: " + strings.Repeat("ab", 32) + "}]\n")
+		applied := regexp.MustCompile(`skein_config_reloads_total\{.*result="applied".*\} 1\n`)
+		if !eventually(func() bool { _, page := get(t, "http://"+admin+"/metrics"); return applied.Match(page) }) {
+			t.Error("the process has not applied the file")
+		}
+	})
+}
+
+// whileReady runs the program with further arguments, and calls test with its admin address.
+func whileReady(t *testing.T, run Program, further []string, test func(admin string)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	logs, stderr := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
 		args := []string{"--id", "one", "--grpc", "127.0.0.1:0", "--gossip", "127.0.0.1:0", "--admin", "127.0.0.1:0"}
-		err := run(ctx, args, none, stderr)
+		err := run(ctx, append(args, further...), none, stderr)
 		_ = stderr.Close() // closing a pipe cannot fail
 		done <- err
 	}()
@@ -51,16 +75,17 @@ func startsAndStops(t *testing.T, run Program) {
 		admin = line.Admin
 	}
 	go func() { _, _ = io.Copy(io.Discard, logs) }()
-	if !eventually(func() bool { return get(t, "http://"+admin+"/readyz") == http.StatusOK }) {
+	if !eventually(func() bool { status, _ := get(t, "http://"+admin+"/readyz"); return status == http.StatusOK }) {
 		t.Error("the process did not become ready")
 	}
+	test(admin)
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
 
-func get(t *testing.T, url string) int {
+func get(t *testing.T, url string) (status int, body []byte) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -69,16 +94,17 @@ func get(t *testing.T, url string) int {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return 0
+		return 0, nil
 	}
+	body, _ = io.ReadAll(resp.Body) // the caller tries again
 	_ = resp.Body.Close()
-	return resp.StatusCode
+	return resp.StatusCode, body
 }
 
 func eventually(ok func() bool) bool {
-	tick := time.NewTicker(10 * time.Millisecond)
+	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.After(10 * time.Second); !ok(); {
+	for deadline := time.After(30 * time.Second); !ok(); {
 		select {
 		case <-tick.C:
 		case <-deadline:
