@@ -68,6 +68,7 @@ type process struct {
 type routerNode struct {
 	process
 	*router.Router
+	config router.Config
 	id     string
 	grpc   string
 	gossip *clustertest.Transport
@@ -84,6 +85,7 @@ type edgeNode struct {
 
 type presenceNode struct {
 	process
+	*presence.Presence
 	id     string
 	grpc   string // address
 	gossip *clustertest.Transport
@@ -256,7 +258,7 @@ func (c *fleet) addRouter(id string) *routerNode {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	node := &routerNode{process: c.start(host.Host(), m, r), Router: r, id: id, grpc: address, gossip: host, member: m}
+	node := &routerNode{process: c.start(host.Host(), m, r), Router: r, config: cfg, id: id, grpc: address, gossip: host, member: m}
 	c.routers = append(c.routers, node)
 	c.name()
 	return node
@@ -278,7 +280,7 @@ func (c *fleet) startPresence(id string) *presenceNode {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	node := &presenceNode{process: c.start(host.Host(), m, p), id: id, grpc: address, gossip: host, member: m}
+	node := &presenceNode{process: c.start(host.Host(), m, p), Presence: p, id: id, grpc: address, gossip: host, member: m}
 	c.presence = append(c.presence, node)
 	return node
 }
