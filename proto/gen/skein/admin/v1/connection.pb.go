@@ -32,7 +32,7 @@ type ConnectionInfo struct {
 	ConnectionId string `protobuf:"bytes,2,opt,name=connection_id,json=connectionId,proto3" json:"connection_id,omitempty"`
 	// User from the token or the connect handler; empty if unknown.
 	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	// Transport is "websocket" or "longpoll".
+	// Transport is "websocket", "longpoll" or "sse".
 	Transport string `protobuf:"bytes,4,opt,name=transport,proto3" json:"transport,omitempty"`
 	// Mount is the path of the socket, such as "/socket".
 	Mount string `protobuf:"bytes,5,opt,name=mount,proto3" json:"mount,omitempty"`

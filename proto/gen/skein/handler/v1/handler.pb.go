@@ -163,7 +163,7 @@ type ConnectInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Mount is the path of the socket, such as "/socket".
 	Mount string `protobuf:"bytes,1,opt,name=mount,proto3" json:"mount,omitempty"`
-	// Transport is "websocket" or "longpoll".
+	// Transport is "websocket", "longpoll", "sse", or "http" for a broadcast over HTTP.
 	Transport string `protobuf:"bytes,2,opt,name=transport,proto3" json:"transport,omitempty"`
 	// Uri of the request, such as "http://127.0.0.1:4000/socket/websocket?vsn=2.0.0".
 	Uri string `protobuf:"bytes,3,opt,name=uri,proto3" json:"uri,omitempty"`
