@@ -51,7 +51,8 @@ func (q *Queue) Push(f wsframe.Frame, l Limits) (fits, slow bool) {
 	return true, slow
 }
 
-// PushLast appends a frame without a check. Use it for the last frame of a connection.
+// PushLast appends a frame without a check. Use it for the last frame of a connection, and for
+// frames that have a limit of their own.
 func (q *Queue) PushLast(f wsframe.Frame) {
 	q.frames = append(q.frames, f)
 	q.cost += frameCost(f)
@@ -93,6 +94,9 @@ func (q *Queue) Take(dst []wsframe.Frame) ([]wsframe.Frame, int) {
 
 // Progress records that the client read n bytes.
 func (q *Queue) Progress(n int) { q.reader.Read(n) }
+
+// Delivered returns the sum of [Queue.Progress]. It begins at 0 again while the queue is above its limit.
+func (q *Queue) Delivered() int { return q.reader.read }
 
 // Written removes n written bytes from the front. The writer must not use the frames of
 // Take after that.

@@ -70,6 +70,8 @@ func (c *client) receive() {
 		switch op {
 		case wsframe.Text:
 			c.take(payload)
+		case wsframe.Ping:
+			c.write(wsframe.Pong, payload)
 		case wsframe.Close:
 			c.mu.Lock()
 			if len(payload) >= 2 {

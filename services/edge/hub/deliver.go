@@ -163,6 +163,9 @@ func excludes(b *channel.Broadcast, s Subscriber, edge string) bool {
 // Position returns the position of the broadcast in the history of its topic.
 func (m *Message) Position() channel.Position { return m.broadcast.Position }
 
+// Latest returns the key of a broadcast of which only the latest value counts, and otherwise 0.
+func (m *Message) Latest() uint64 { return m.broadcast.Latest }
+
 // Unrecorded reports whether the broadcast lacks a position although a history would store it.
 // This happens if the owner of the topic has a configuration without that history.
 func (m *Message) Unrecorded() bool {

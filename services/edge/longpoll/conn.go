@@ -11,6 +11,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -42,6 +43,7 @@ type Conn struct {
 var (
 	_ transport.Conn      = (*Conn)(nil)
 	_ transport.Outbox    = (*Conn)(nil)
+	_ latest.Outbox       = (*Conn)(nil)
 	_ transport.Attacher  = (*Conn)(nil)
 	_ transport.Suspender = (*Conn)(nil)
 )
@@ -78,6 +80,19 @@ func (c *Conn) Send(f wsframe.Frame) {
 		c.server.count.dropped[dropSlow].Add(int64(dropped))
 	}
 }
+
+// ExpectLatest implements [latest.Outbox].
+func (c *Conn) ExpectLatest() { c.core.ExpectLatest(&c.server.settings) }
+
+// SendLatest implements [latest.Outbox].
+func (c *Conn) SendLatest(v latest.Value) {
+	if c.core.SendLatest(&c.server.settings, v) {
+		c.server.opts.Slow(c)
+	}
+}
+
+// ForgetLatest implements [latest.Outbox].
+func (c *Conn) ForgetLatest(o latest.Owner) { c.core.ForgetLatest(o) }
 
 // HasRoom implements [transport.Outbox].
 func (c *Conn) HasRoom() bool { return c.core.HasRoom(&c.server.settings) }

@@ -8,6 +8,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/gate"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
@@ -48,6 +49,9 @@ func (s *Session) subscribe(e *protocol.Subscribe) {
 		c.filter.user = optional(e.User)
 	}
 	e.Channel.Host = c
+	if conn, ok := s.conn.(latest.Outbox); ok && e.Latest {
+		conn.ExpectLatest()
+	}
 	if h := s.shared.Hub; e.Replaces != nil && h.Replace(c.core.Topic(), channelOf(e.Replaces), c) {
 		c.Subscribed(nil)
 	} else {
@@ -70,14 +74,20 @@ func (c *Channel) Subscribed(err error) {
 // Deliver implements [hub.Subscriber].
 func (c *Channel) Deliver(m *hub.Message) {
 	f, ok := m.Frame(c.format)
-	if ok && c.filter == nil { // most deliveries
+	key := m.Latest()
+	switch {
+	case !ok:
+		c.session.shared.counts.add(protocol.Unfit)
+		key = 0
+	case c.filter != nil:
+	case key == 0: // most deliveries
 		c.session.conn.Send(f)
 		return
+	default:
+		(*outbox)(c).SendLatest(latest.Value{Key: key, Frame: f, Owner: (*outbox)(c)})
+		return
 	}
-	if !ok {
-		c.session.shared.counts.add(protocol.Unfit)
-	}
-	d := gate.Delivery{Frame: f, At: m.Position()}
+	d := gate.Delivery{Frame: f, At: m.Position(), Latest: key}
 	if c.Resumes && m.Unrecorded() {
 		d.At = gate.Unknown
 	}
@@ -190,8 +200,16 @@ func (c *Channel) reserve(shed bool) int {
 
 func (c *Channel) announce() { c.between(func() { c.filter.gate.Announce((*outbox)(c)) }) }
 
-func (c *Channel) unsubscribe() {
+// leave ends the deliveries, including those of values that wait.
+func (c *Channel) leave() {
 	c.session.shared.Hub.Leave(c.core.Topic(), c, nil)
+	if conn, ok := c.session.conn.(latest.Outbox); ok {
+		conn.ForgetLatest((*outbox)(c))
+	}
+}
+
+func (c *Channel) unsubscribe() {
+	c.leave()
 	if c.filter != nil {
 		c.session.shared.Budget.replays.release(c.filter.reserved)
 		c.filter = &filter{} // frees its buffers
@@ -235,6 +253,21 @@ type outbox Channel
 
 // Send implements [gate.Outbox].
 func (o *outbox) Send(f wsframe.Frame) { o.session.conn.Send(f) }
+
+// SendLatest implements [gate.Outbox].
+func (o *outbox) SendLatest(v latest.Value) {
+	if conn, ok := o.session.conn.(latest.Outbox); ok {
+		conn.SendLatest(v)
+	} else {
+		o.Send(v.Frame)
+	}
+}
+
+// Replaced implements [latest.Owner].
+func (o *outbox) Replaced() { o.session.shared.counts.add(protocol.LatestReplaced) }
+
+// Dropped implements [latest.Owner].
+func (o *outbox) Dropped() { o.session.shared.counts.add(protocol.LatestDropped) }
 
 // SendCursor implements [gate.Outbox].
 func (o *outbox) SendCursor(at channel.Position) { o.Send(o.core.Cursor(at, o.format.Cursor)) }

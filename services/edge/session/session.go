@@ -163,7 +163,7 @@ func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels 
 			return true, 0
 		}
 		if ban.Live {
-			s.shared.Hub.Leave(ban.Channel.Topic(), channelOf(ban.Channel), nil)
+			channelOf(ban.Channel).leave()
 		}
 	}
 	return false, len(bans)

@@ -9,6 +9,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -34,6 +35,7 @@ type Conn struct {
 var (
 	_ transport.Conn     = (*Conn)(nil)
 	_ transport.Outbox   = (*Conn)(nil)
+	_ latest.Outbox      = (*Conn)(nil)
 	_ transport.Attacher = (*Conn)(nil)
 )
 
@@ -65,6 +67,19 @@ func (c *Conn) Send(f wsframe.Frame) {
 		c.mount.server.opts.Slow(c)
 	}
 }
+
+// ExpectLatest implements [latest.Outbox].
+func (c *Conn) ExpectLatest() { c.core.ExpectLatest(c.settings()) }
+
+// SendLatest implements [latest.Outbox].
+func (c *Conn) SendLatest(v latest.Value) {
+	if c.core.SendLatest(c.settings(), v) {
+		c.mount.server.opts.Slow(c)
+	}
+}
+
+// ForgetLatest implements [latest.Outbox].
+func (c *Conn) ForgetLatest(o latest.Owner) { c.core.ForgetLatest(o) }
 
 // HasRoom implements [transport.Outbox].
 func (c *Conn) HasRoom() bool { return c.core.HasRoom(c.settings()) }

@@ -189,9 +189,7 @@ func (l *loop) attend(c *nativeConn) {
 	if parked {
 		return
 	}
-	unparsed := c.unparsed
-	c.unparsed = nil
-	if len(unparsed) > 0 && !l.input(c, unparsed, true) {
+	if unparsed := c.takeUnparsed(); len(unparsed) > 0 && !l.input(c, unparsed, true) {
 		return
 	}
 	l.read(c) // the loop ignored the events of data that arrived during the pause

@@ -41,7 +41,7 @@ type nativeConn struct {
 	inputDone bool // further data from the client is dropped
 	hangup    bool // the client has closed its side; read until the end
 	decoder   wsframe.Decoder
-	unparsed  []byte // received, but not parsed yet because of a pause or the handshake
+	unparsed  *[]byte // received, but not parsed yet because of a pause or the handshake; a pointer needs less memory
 
 	// Guarded by core.Mu.
 	ready         bool // the handler exists
@@ -98,15 +98,16 @@ func (n *native) adopt(g *acceptedConn) error {
 		return errors.Join(err, unix.Close(fd))
 	}
 	c := &nativeConn{
-		loop:     n.loops[slices.IndexFunc(n.loops, func(l *loop) bool { return l.requests == raw.Poller() })],
-		tls:      g.tls,
-		fd:       int32(fd), //nolint:gosec // a descriptor
-		unparsed: g.unread,
+		loop: n.loops[slices.IndexFunc(n.loops, func(l *loop) bool { return l.requests == raw.Poller() })],
+		tls:  g.tls,
+		fd:   int32(fd), //nolint:gosec // a descriptor
 	}
+	unread := g.unread
 	if c.tls != nil {
 		c.tls.Detach()
-		c.unparsed = append(c.unparsed, c.tls.Decrypt(nil, nil)...)
+		unread = append(unread, c.tls.Decrypt(nil, nil)...)
 	}
+	c.keepUnparsed(unread)
 	up.init(&c.Conn, c)
 	within := n.server.begin(g, &c.Conn)
 	c.loop.table.add(c)
@@ -115,12 +116,25 @@ func (n *native) adopt(g *acceptedConn) error {
 	return nil
 }
 
+func (c *nativeConn) keepUnparsed(data []byte) {
+	if len(data) > 0 {
+		c.unparsed = new(data)
+	}
+}
+
+func (c *nativeConn) takeUnparsed() (data []byte) {
+	if c.unparsed != nil {
+		data, c.unparsed = *c.unparsed, nil
+	}
+	return data
+}
+
 // open lets the loop read the connection. core.Mu prevents the loop from closing it meanwhile.
 func (c *nativeConn) open() {
 	c.core.Mu.Lock()
 	defer c.core.Mu.Unlock()
 	c.ready = true
-	c.core.Parked = len(c.unparsed) > 0 || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
+	c.core.Parked = c.unparsed != nil || c.tls != nil && c.tls.Err() != nil // no event reports what was already read
 	c.watch()
 	if c.core.Parked || c.broken || c.core.Phase() != duplex.Open {
 		c.Nudge()

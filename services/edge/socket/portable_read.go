@@ -131,6 +131,10 @@ func (c *portableConn) frame(d *wsframe.Decoder, data []byte) (rest []byte, ok b
 		defer c.engine.inflaters.Put(inflater)
 	}
 	m, rest, ok, err := d.Next(data, c.mount.limits(), inflater)
+	for err == nil && ok && m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
+		c.mount.server.count.framesIn.Add(1)
+		m, rest, ok, err = d.Next(rest, c.mount.limits(), inflater)
+	}
 	if err != nil || !ok {
 		return nil, false, err
 	}

@@ -74,9 +74,7 @@ func (l *loop) readRemainder(c *nativeConn) {
 	if !wanted {
 		return
 	}
-	unparsed := c.unparsed
-	c.unparsed = nil
-	l.input(c, unparsed, true)
+	l.input(c, c.takeUnparsed(), true)
 	for i := 0; i < lastReads && !c.inputDone; i++ {
 		data, _, err := l.receive(c)
 		if err != nil {
@@ -125,9 +123,11 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 		if !ok {
 			return true
 		}
-		c.lastFrame.Store(l.now)
 		l.frames++
-		data = rest
+		if data = rest; m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
+			continue
+		}
+		c.lastFrame.Store(l.now)
 		switch {
 		case m.Op == wsframe.Close:
 			c.inputDone = true
@@ -137,7 +137,7 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 			if !owned {
 				rest = bytes.Clone(rest)
 			}
-			c.unparsed = rest
+			c.keepUnparsed(rest)
 			return false
 		}
 	}

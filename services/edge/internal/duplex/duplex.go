@@ -5,7 +5,7 @@
 // # Writing
 //
 // After [Driver.Flush], the transport writes [Conn.Out]. It calls [Conn.Drained] when the
-// outbox is empty.
+// outbox is empty. That call may queue values of latest events, and then calls Flush.
 //
 // # Reading
 //
@@ -35,6 +35,7 @@ import (
 type Settings struct {
 	Backlog backlog.Limits
 	Log     *slog.Logger
+	Pings   bool // the transport writes ping frames, and passes pongs to [Conn.Pong]
 }
 
 // Driver is the transport's part of a connection. Its methods must not block, lock
@@ -70,6 +71,8 @@ type Conn struct {
 	Mu        sync.Mutex
 	handler   transport.Handler
 	Out       backlog.Queue
+	values    *values // nil before the first value of a latest event, and after the end
+	greeting  greeting
 	phase     Phase
 	cause     phx.Ending
 	intake    Intake
@@ -92,7 +95,7 @@ func (c *Conn) Send(s *Settings, f wsframe.Frame) (slow bool, dropped int) {
 		return false, 0
 	}
 	queued := c.Out.Len()
-	fits, slow := c.Out.Push(f, s.Backlog)
+	fits, slow := c.Out.Push(f, c.limits(s))
 	if !fits {
 		dropped = queued + 1 - c.Out.Len()
 		c.BeginClose(phx.EndedSlow, tooSlow)
@@ -136,6 +139,7 @@ func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {
 	}
 	c.phase, c.cause = Closing, why
 	c.advance(intakeAfter(why))
+	c.endValues(why == phx.EndedRestart)
 	c.driver.Closing(why, reason)
 	c.Schedule()
 	c.driver.Nudge()
@@ -145,7 +149,7 @@ func (c *Conn) BeginClose(why phx.Ending, reason string) (first bool) {
 // CloseIfStuck closes the connection if its client has stopped reading. It is needed while
 // no new frames are queued. Mu is held.
 func (c *Conn) CloseIfStuck(s *Settings) {
-	if c.phase == Open && !c.Out.Check(s.Backlog) {
+	if c.phase == Open && !c.Out.Check(c.limits(s)) {
 		c.BeginClose(phx.EndedSlow, tooSlow)
 	}
 }
@@ -155,6 +159,7 @@ func (c *Conn) CloseIfStuck(s *Settings) {
 func (c *Conn) Lose() (wasOpen bool) {
 	wasOpen, c.phase = c.phase == Open, Gone
 	c.advance(Remainder)
+	c.endValues(false)
 	return wasOpen
 }
 
@@ -168,7 +173,11 @@ func (c *Conn) Schedule() {
 
 // Drained records that the writer found the outbox empty, so that the next frame notifies
 // it. Mu is held.
-func (c *Conn) Drained() { c.scheduled = false }
+func (c *Conn) Drained() {
+	if c.scheduled = false; c.values != nil {
+		c.releaseValues()
+	}
+}
 
 // Phase returns the state of the writing side. Mu is held.
 func (c *Conn) Phase() Phase { return c.phase }
@@ -179,5 +188,8 @@ func (c *Conn) Cause() phx.Ending { return c.cause }
 // Describe sets the fields of i that do not depend on the transport. Mu is held.
 func (c *Conn) Describe(i *transport.Info) {
 	i.Closing, i.Queued = c.phase != Open, c.Out.Cost()
+	if c.values != nil {
+		i.Queued += c.values.Waiting()
+	}
 	i.NoPending = c.phase == Open && !c.paused && c.Out.Len() == 0
 }

@@ -1,6 +1,9 @@
 package gate
 
-import "github.com/skein-mesh/skein/internal/limits"
+import (
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
+)
 
 // Limits for the buffer of one join. An outbox that receives the whole buffer in one
 // step does not count as too slow.
@@ -15,6 +18,12 @@ type buffer struct {
 	bytes      int
 	large      int // bytes of large frames, which have their own room as in the outbox
 	full       bool
+	values     latest.Queue // they never make the join fail
+}
+
+func (b *buffer) addValue(v latest.Value) {
+	b.values.Replace()
+	b.values.Add(v, maxBufferedBytes)
 }
 
 // add buffers a delivery. If the buffer is full, the join fails and the client joins

@@ -9,6 +9,7 @@ package gate
 import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 )
 
 // Form is the way in which a client receives positions.
@@ -32,12 +33,19 @@ var Unknown = channel.Position{Offset: 1} //nolint:gochecknoglobals // Go has no
 type Delivery struct {
 	Frame   wsframe.Frame    // zero if the client does not receive the broadcast
 	At      channel.Position // zero if it needs none, such as a change of presences; [Unknown] if it lacks one
+	Latest  uint64           // key of a value of which only the latest counts; otherwise 0
 	Reached bool             // there is no broadcast: the history has reached the position
+}
+
+func (d Delivery) value(o latest.Owner) latest.Value {
+	return latest.Value{Key: d.Latest, Frame: d.Frame, Owner: o}
 }
 
 // Outbox is the client.
 type Outbox interface {
+	latest.Owner
 	Send(f wsframe.Frame)
+	SendLatest(v latest.Value)
 	SendCursor(at channel.Position)
 	// HasRoom reports whether the client can take a frame that could also wait in the gate.
 	HasRoom() bool
@@ -82,6 +90,9 @@ func (g *Gate) Open(out Outbox, form Form, start channel.Position, missed Missed
 		for _, d := range buffered.deliveries {
 			g.Receive(out, d)
 		}
+		for buffered.values.Len() > 0 && !g.lost {
+			out.SendLatest(buffered.values.Pop())
+		}
 	}
 	p := g.CatchUp(out, Missed{})
 	p.Sent = p.Sent || sent
@@ -98,7 +109,11 @@ func (g *Gate) Receive(out Outbox, d Delivery) Need {
 		if g.buffer == nil {
 			g.buffer = new(buffer)
 		}
-		g.buffer.add(d)
+		if d.Latest != 0 {
+			g.buffer.addValue(d.value(out))
+		} else {
+			g.buffer.add(d)
+		}
 	case g.lost:
 	case follows && d.At == Unknown:
 		// The history cannot report this gap, so the client's cursor has to. Without a
@@ -106,6 +121,8 @@ func (g *Gate) Receive(out Outbox, d Delivery) Need {
 		return g.lose(true)
 	case follows && d.At.Epoch != 0:
 		return g.follow(out, d)
+	case d.Latest != 0:
+		out.SendLatest(d.value(out))
 	case d.Frame.Len() > 0:
 		out.Send(d.Frame)
 	}

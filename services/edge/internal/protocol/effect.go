@@ -51,6 +51,7 @@ type (
 		Channel, Replaces *Channel
 		Format            hub.Format
 		Resumes           bool
+		Latest            bool // the namespace has latest events
 		User              string
 	}
 	// GoLive sends Frames and opens the gate, in one step between two broadcasts.

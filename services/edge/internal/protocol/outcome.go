@@ -30,6 +30,8 @@ const (
 	paced                           // pause of a client that sends more than the limit
 	malformed                       // invalid message: the socket was closed
 	dropped                         // message of a closed socket that was not handled within the limits
+	LatestReplaced                  // value of a latest event that a newer one replaced for one client
+	LatestDropped                   // value of a latest event for which one client had no room
 	Outcomes
 )
 
@@ -39,5 +41,6 @@ func (o Outcome) String() string {
 		"joined", "join_failed", "join_refused", "join_unauthorized", "join_unmatched", "pushed", "push_denied", "push_failed", "unreplied", "broadcast_failed",
 		"unmatched_topic", "too_many_channels", "stale_join_ref", "channel_crash", "channel_failed", "channel_stopped",
 		"disconnected", "token_refreshed", "token_not_refreshed", "token_expired", "binary_unfit", "rate_limited", "malformed", "dropped",
+		"latest_replaced", "latest_dropped",
 	}[o]
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/gate"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
@@ -52,6 +53,9 @@ type member struct {
 
 func (m *member) Send(f wsframe.Frame)           { m.receive(f) }
 func (m *member) SendCursor(at channel.Position) {}
+func (m *member) SendLatest(v latest.Value)      { m.receive(v.Frame) }
+func (m *member) Replaced()                      {}
+func (m *member) Dropped()                       {}
 func (m *member) HasRoom() bool                  { return true }
 
 func (w *world) step(e protocol.Input) {

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	backend "github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/pkg/namespace"
+)
+
+// boards returns namespaces with the latest event "cursor", one for each rule of pushes.
+func boards() (all []namespace.Namespace) {
+	for _, push := range []namespace.Push{namespace.PushRelay, namespace.PushRelayOthers, namespace.PushHandler, namespace.PushDeny} {
+		n := namespace.Namespace{Topics: string(push), Push: push, LatestEvents: []string{"cursor"}, History: namespace.History{Size: 100}}
+		if push == namespace.PushHandler {
+			n.Handler = handlerAddress
+		}
+		n.SetDefaults()
+		all = append(all, n)
+	}
+	return all
+}
+
+// Three cursors with large payloads have the bytes of 30 small ones. They move at the other site.
+func TestCursorsDoNotDelayTheChatOfASlowReader(t *testing.T) {
+	const cursors, moves = 3, 150
+	type mover func(s *site, from *client, topic, key, payload string)
+	push := func(_ *site, from *client, topic, _, payload string) { from.send(topic, "cursor", payload) }
+	handle := func(named bool) mover {
+		return func(_ *site, from *client, topic, key, payload string) {
+			if !named {
+				key = ""
+			}
+			from.send(topic, "0s", responseWith(fmt.Sprintf(`"latestKey":%q,"event":{"name":"cursor","payload":{"json":%q}}`, key, payload)))
+		}
+	}
+	publish := func(s *site, _ *client, topic, key, payload string) {
+		m := backend.Message{Topic: topic, Event: "cursor", Payload: json.RawMessage(payload), LatestKey: key}
+		if _, err := s.backend.PublishMessage(s.world.ctx, m); err != nil {
+			s.t.Error(err)
+		}
+	}
+	startPrograms(t).run(t, layout{size{edges: 2, routers: 2, history: 20, more: boards()}, twoSites}, func(w *world) {
+		here, there := w.sites[0], w.sites[1]
+		defer w.network.serveHandler(obedient{})()
+		time.Sleep(2 * time.Second) // virtual time: until the routers connect again
+		w.network.limit(here.edges[0].host, "10.9.9.9", 16_000)
+		for _, tt := range []struct {
+			name, topic string
+			senders     int
+			move        mover
+		}{
+			{"relay", "relay", cursors, push},
+			{"relay_others", "relay_others", cursors, push},
+			{"handler", "handler", cursors, handle(false)},
+			{"handler with keys", "handler", 1, handle(true)},
+			{"backend", "deny", 1, publish},
+			{"backend without latest_events", "plain", 1, publish},
+		} {
+			slow, fast := here.member(here.edges[0], tt.topic, "chat"), here.member(here.edges[1], tt.topic)
+			var senders []*client
+			for i := range tt.senders {
+				senders = append(senders, there.member(there.edges[i%2], tt.topic))
+			}
+			for n := 1; n <= moves; n++ {
+				time.Sleep(33 * time.Millisecond) // virtual time
+				for i := range cursors {
+					tt.move(there, senders[i%len(senders)], tt.topic, fmt.Sprint(i), fmt.Sprintf(`{"of":%d,"at":%d,"x":"%900s"}`, i, n, ""))
+				}
+			}
+			if _, err := there.backend.Publish(w.ctx, "chat", "m", nil); err != nil {
+				w.t.Fatal(err)
+			}
+			eventually(w.t, 3*time.Second, tt.name+": the chat arrives", func() bool { return len(slow.payloads("chat", "m")) > 0 })
+			time.Sleep(2 * time.Second) // virtual time
+			few, all := slow.payloads(tt.topic, "cursor"), fast.payloads(tt.topic, "cursor")
+			for i := range cursors {
+				if last := strings.Join(few[len(few)-cursors:], ""); !strings.Contains(last, fmt.Sprintf(`"of":%d,"at":%d,`, i, moves)) {
+					w.t.Errorf("%s: the last value of cursor %d is missing", tt.name, i)
+				}
+			}
+			if len(all) != cursors*moves || len(few) > len(all)/2 || !slow.alive() {
+				w.t.Errorf("%s: the readers received %d and %d values, close code %d", tt.name, len(few), len(all), slow.closeCode())
+			}
+			if tt.topic != "plain" {
+				if h, err := there.backend.History(w.ctx, backend.HistoryQuery{Topic: tt.topic}); err != nil || len(h.Messages) > 0 {
+					w.t.Errorf("%s: the history has %d messages: %v", tt.name, len(h.Messages), err)
+				}
+			}
+			for _, c := range append(senders, slow, fast) {
+				c.stop()
+			}
+		}
+	})
+}
