@@ -24,22 +24,36 @@ func boards() (all []namespace.Namespace) {
 	return all
 }
 
-// Three cursors with large payloads have the bytes of 30 small ones. They move at the other site.
+// Three cursors with large payloads have the bytes of 30 small ones at 30 updates per second. They move at the other site.
 func TestCursorsDoNotDelayTheChatOfASlowReader(t *testing.T) {
-	const cursors, moves = 3, 150
-	type mover func(s *site, from *client, topic, key, payload string)
-	push := func(_ *site, from *client, topic, _, payload string) { from.send(topic, "cursor", payload) }
-	handle := func(named bool) mover {
-		return func(_ *site, from *client, topic, key, payload string) {
-			if !named {
-				key = ""
-			}
-			from.send(topic, "0s", responseWith(fmt.Sprintf(`"latestKey":%q,"event":{"name":"cursor","payload":{"json":%q}}`, key, payload)))
+	const cursors, moves = 3, 30
+	type mover func(s *site, senders []*client, topic string, payloads []string)
+	push := func(_ *site, senders []*client, topic string, payloads []string) {
+		for i, from := range senders {
+			from.send(topic, "cursor", payloads[i])
 		}
 	}
-	publish := func(s *site, _ *client, topic, key, payload string) {
-		m := backend.Message{Topic: topic, Event: "cursor", Payload: json.RawMessage(payload), LatestKey: key}
-		if _, err := s.backend.PublishMessage(s.world.ctx, m); err != nil {
+	cursor := func(payload string) string {
+		return fmt.Sprintf(`"event":{"name":"cursor","payload":{"json":%q}}`, payload)
+	}
+	handle := func(_ *site, senders []*client, topic string, payloads []string) {
+		for i, from := range senders {
+			from.send(topic, "0s", responseWith(cursor(payloads[i])))
+		}
+	}
+	handleWithKeys := func(_ *site, senders []*client, topic string, payloads []string) {
+		var broadcasts []string
+		for i, payload := range payloads {
+			broadcasts = append(broadcasts, fmt.Sprintf(`"latestKey":"%d",%s`, i, cursor(payload)))
+		}
+		senders[0].send(topic, "0s", responseWith(broadcasts...))
+	}
+	publish := func(s *site, _ []*client, topic string, payloads []string) {
+		var batch []backend.Message
+		for i, payload := range payloads {
+			batch = append(batch, backend.Message{Topic: topic, Event: "cursor", Payload: json.RawMessage(payload), LatestKey: fmt.Sprint(i)})
+		}
+		if _, err := s.backend.PublishBatch(s.world.ctx, batch); err != nil {
 			s.t.Error(err)
 		}
 	}
@@ -55,10 +69,10 @@ func TestCursorsDoNotDelayTheChatOfASlowReader(t *testing.T) {
 		}{
 			{"relay", "relay", cursors, push},
 			{"relay_others", "relay_others", cursors, push},
-			{"handler", "handler", cursors, handle(false)},
-			{"handler with keys", "handler", 1, handle(true)},
-			{"backend", "deny", 1, publish},
-			{"backend without latest_events", "plain", 1, publish},
+			{"handler", "handler", cursors, handle},
+			{"handler with keys", "handler", 1, handleWithKeys},
+			{"backend", "deny", 0, publish},
+			{"backend without latest_events", "plain", 0, publish},
 		} {
 			slow, fast := here.member(here.edges[0], tt.topic, "chat"), here.member(here.edges[1], tt.topic)
 			var senders []*client
@@ -66,16 +80,18 @@ func TestCursorsDoNotDelayTheChatOfASlowReader(t *testing.T) {
 				senders = append(senders, there.member(there.edges[i%2], tt.topic))
 			}
 			for n := 1; n <= moves; n++ {
-				time.Sleep(33 * time.Millisecond) // virtual time
+				time.Sleep(200 * time.Millisecond) // virtual time
+				var payloads []string
 				for i := range cursors {
-					tt.move(there, senders[i%len(senders)], tt.topic, fmt.Sprint(i), fmt.Sprintf(`{"of":%d,"at":%d,"x":"%900s"}`, i, n, ""))
+					payloads = append(payloads, fmt.Sprintf(`{"of":%d,"at":%d,"x":"%5400s"}`, i, n, ""))
 				}
+				tt.move(there, senders, tt.topic, payloads)
 			}
 			if _, err := there.backend.Publish(w.ctx, "chat", "m", nil); err != nil {
 				w.t.Fatal(err)
 			}
 			eventually(w.t, 3*time.Second, tt.name+": the chat arrives", func() bool { return len(slow.payloads("chat", "m")) > 0 })
-			time.Sleep(2 * time.Second) // virtual time
+			time.Sleep(3 * time.Second) // virtual time
 			few, all := slow.payloads(tt.topic, "cursor"), fast.payloads(tt.topic, "cursor")
 			for i := range cursors {
 				if last := strings.Join(few[len(few)-cursors:], ""); !strings.Contains(last, fmt.Sprintf(`"of":%d,"at":%d,`, i, moves)) {
