@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/client"
+	skein "github.com/skein-mesh/skein/client"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
@@ -25,7 +25,7 @@ const (
 // board is a fleet in which cursors move, and one edge behind HAProxy.
 type board struct {
 	t       *testing.T
-	backend *client.Client
+	backend *skein.Client
 	direct  string // address of the edge
 	proxied string
 }
@@ -35,7 +35,7 @@ func startBoard(t *testing.T) *board {
 	rules := []string{"--namespaces", `[{topics: board, latest_events: [cursor]}]`}
 	f := plan{routerFlags: rules, edgeFlags: rules}.start(t)
 	f.startEdges(t, 1)
-	backend, err := client.New(f.routers, client.Options{})
+	backend, err := skein.New(f.routers, skein.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,13 +45,13 @@ func startBoard(t *testing.T) *board {
 
 // publish moves each cursor, or sends a chat message. Both have the number n.
 func (b *board) publish(event string, n int64) {
-	messages := []client.Message{{Topic: "board", Event: event, Payload: map[string]int64{"n": n}}}
+	messages := []skein.Message{{Topic: "board", Event: event, Payload: map[string]int64{"n": n}}}
 	if event == "cursor" {
 		messages = nil
 		for i := range cursors {
 			user := fmt.Sprint("user-", i)
 			payload := map[string]any{"from": user, "x": 123.5, "y": 456.5, "n": n}
-			messages = append(messages, client.Message{Topic: "board", Event: event, Payload: payload, LatestKey: user})
+			messages = append(messages, skein.Message{Topic: "board", Event: event, Payload: payload, LatestKey: user})
 		}
 	}
 	results, err := b.backend.PublishBatch(b.t.Context(), messages)
@@ -78,7 +78,7 @@ func (l *slowLink) Read(p []byte) (int, error) {
 
 // reader has joined the board, and the edge has its first pong.
 type reader struct {
-	*wsclient.Conn
+	*wsskein.Conn
 	t     *testing.T
 	bytes int
 }
@@ -92,7 +92,7 @@ func (b *board) join(address string, slow bool) *reader {
 	if slow {
 		conn = &slowLink{Conn: conn}
 	}
-	ws, response, err := wsclient.UpgradeOver(conn, address, wsclient.Path, nil)
+	ws, response, err := wsskein.UpgradeOver(conn, address, wsskein.Path, nil)
 	if ws == nil {
 		b.t.Fatalf("status %d: %v", response.Status, err)
 	}

@@ -82,7 +82,7 @@ func (c *Conn) Send(f wsframe.Frame) {
 }
 
 // ExpectLatest implements [latest.Outbox].
-func (c *Conn) ExpectLatest() { c.core.ExpectLatest(&c.server.settings) }
+func (c *Conn) ExpectLatest() { c.core.ExpectLatest() }
 
 // SendLatest implements [latest.Outbox].
 func (c *Conn) SendLatest(v latest.Value) {

@@ -69,7 +69,7 @@ func (c *Conn) Send(f wsframe.Frame) {
 }
 
 // ExpectLatest implements [latest.Outbox].
-func (c *Conn) ExpectLatest() { c.core.ExpectLatest(c.settings()) }
+func (c *Conn) ExpectLatest() { c.core.ExpectLatest() }
 
 // SendLatest implements [latest.Outbox].
 func (c *Conn) SendLatest(v latest.Value) {

@@ -37,6 +37,8 @@ func (u *upgrade) init(c *Conn, d duplex.Driver) {
 	c.core.Init(d)
 	if u.stream != nil {
 		u.initStream(c)
+	} else {
+		c.core.UsePings()
 	}
 }
 

@@ -75,7 +75,7 @@ func New(opts Options) *Server {
 		listener: opts.Listener,
 		accepted: map[*acceptedConn]struct{}{},
 	}
-	s.settings = duplex.Settings{Backlog: backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}, Log: opts.Log, Pings: true}
+	s.settings = duplex.Settings{Backlog: backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}, Log: opts.Log}
 	for _, m := range opts.Mounts {
 		m.MountConfig = m.withDefaults()
 		s.mounts = append(s.mounts, &mount{Mount: m, server: s})

@@ -35,7 +35,6 @@ import (
 type Settings struct {
 	Backlog backlog.Limits
 	Log     *slog.Logger
-	Pings   bool // the transport writes ping frames, and passes pongs to [Conn.Pong]
 }
 
 // Driver is the transport's part of a connection. Its methods must not block, lock

@@ -20,17 +20,22 @@ type values struct {
 type greeting uint8
 
 const (
-	notGreeted greeting = iota
+	noPings greeting = iota
+	notGreeted
 	greeted
 	answered
 )
 
+// UsePings declares that the transport writes ping frames, and passes pongs to [Conn.Pong]. Call it
+// after [Conn.Init].
+func (c *Conn) UsePings() { c.greeting = notGreeted }
+
 // ExpectLatest implements the method of [latest.Outbox]. Without its ping, a client that stalls at the
 // first value would look like one that answers no pings.
-func (c *Conn) ExpectLatest(s *Settings) {
+func (c *Conn) ExpectLatest() {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	if s.Pings && c.phase == Open && c.greeting == notGreeted {
+	if c.phase == Open && c.greeting == notGreeted {
 		c.greeting = greeted
 		c.Out.PushLast(latest.Greeting())
 		c.Schedule()
@@ -47,7 +52,7 @@ func (c *Conn) SendLatest(s *Settings, value latest.Value) (slow bool) {
 	now := s.Backlog.Now()
 	if c.values == nil {
 		c.values = &values{Pacer: latest.NewPacer(&c.Out), settings: s}
-		if s.Pings {
+		if c.greeting != noPings {
 			c.values.Measure(now, c.greeting == answered)
 		}
 	}

@@ -21,11 +21,6 @@ type buffer struct {
 	values     latest.Queue // they never make the join fail
 }
 
-func (b *buffer) addValue(v latest.Value) {
-	b.values.Replace()
-	b.values.Add(v, maxBufferedBytes)
-}
-
 // add buffers a delivery. If the buffer is full, the join fails and the client joins
 // again. Otherwise it would miss messages without knowing it.
 func (b *buffer) add(d Delivery) {

@@ -110,7 +110,7 @@ func (g *Gate) Receive(out Outbox, d Delivery) Need {
 			g.buffer = new(buffer)
 		}
 		if d.Latest != 0 {
-			g.buffer.addValue(d.value(out))
+			g.buffer.values.Hold(d.value(out))
 		} else {
 			g.buffer.add(d)
 		}

@@ -74,6 +74,15 @@ func (q *Queue) Add(v Value, limit int) {
 	}
 }
 
+// maxHeld limits the bytes of [Queue.Hold].
+const maxHeld = 256 << 10
+
+// Hold is Add for a client that has no reply to its join yet, and so needs only the latest values.
+func (q *Queue) Hold(v Value) {
+	q.Replace()
+	q.Add(v, maxHeld)
+}
+
 // put gives v the place of the value that it replaces, so that all keys take turns.
 func (q *Queue) put(v Value) {
 	q.cost += v.cost()

@@ -17,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -46,6 +47,7 @@ var heartbeat = wsframe.Raw([]byte(":\n\n")) //nolint:gochecknoglobals // Go has
 type Conn interface {
 	transport.Conn
 	transport.Outbox
+	latest.Outbox
 }
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
@@ -70,6 +72,7 @@ type opening struct {
 	expires time.Time
 	held    []wsframe.Frame
 	bytes   int // of held
+	values  latest.Queue
 }
 
 // New returns the stream of a request that [Request.Parse] has accepted.
@@ -160,6 +163,30 @@ func (s *Stream) Send(f wsframe.Frame) {
 	}
 }
 
+// SendLatest implements [latest.Outbox]. A value has no position, and so needs no id.
+func (s *Stream) SendLatest(v latest.Value) {
+	v.Frame = wsframe.Raw(phx.ParseStreamEvent(v.Frame).Text)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch o := s.opening; {
+	case s.ended:
+	case o == nil:
+		s.Conn.SendLatest(v)
+	default:
+		o.values.Hold(v)
+	}
+}
+
+// ForgetLatest implements [latest.Outbox].
+func (s *Stream) ForgetLatest(o latest.Owner) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.opening != nil {
+		s.opening.values.Forget(o)
+	}
+	s.Conn.ForgetLatest(o)
+}
+
 // control handles a frame that is only for this client.
 func (s *Stream) control(t *topic, e phx.StreamEvent) {
 	switch event, _ := phx.Term(e.Event).Text(); event {
@@ -211,6 +238,9 @@ func (s *Stream) respond() {
 	s.write(o.accept())
 	for _, f := range o.held {
 		s.Conn.Send(f)
+	}
+	for o.values.Len() > 0 {
+		s.Conn.SendLatest(o.values.Pop())
 	}
 	s.timer.Stop()
 	if s.timer = nil; !o.expires.IsZero() {
