@@ -78,7 +78,7 @@ func (l *slowLink) Read(p []byte) (int, error) {
 
 // reader has joined the board, and the edge has its first pong.
 type reader struct {
-	*wsskein.Conn
+	*wsclient.Conn
 	t     *testing.T
 	bytes int
 }
@@ -92,7 +92,7 @@ func (b *board) join(address string, slow bool) *reader {
 	if slow {
 		conn = &slowLink{Conn: conn}
 	}
-	ws, response, err := wsskein.UpgradeOver(conn, address, wsskein.Path, nil)
+	ws, response, err := wsclient.UpgradeOver(conn, address, wsclient.Path, nil)
 	if ws == nil {
 		b.t.Fatalf("status %d: %v", response.Status, err)
 	}
