@@ -212,7 +212,7 @@ func (p *Planner) because(f *fleet, moves int) string {
 			emptiest = n
 		}
 	}
-	text := fmt.Sprintf("%s has %d of %d connections", emptiest.GetId(), emptiest.count, emptiest.target)
+	text := fmt.Sprintf("%s is %d below its target", emptiest.GetId(), emptiest.deficit())
 	if p.plan == nil && moves <= p.worth(f) && !p.applied {
 		text += fmt.Sprintf("; a rebalance starts above %d moves", p.worth(f))
 	}

@@ -82,7 +82,11 @@ func title(p *fleetv1.Problem) string {
 		}
 		return role + " " + p.GetSubject() + " vanished"
 	}
-	text, _, _ := strings.Cut(p.GetText(), ": ")
+	end := ": "
+	if p.GetCheck() == "configuration" { // the text before the colon is only the name of the option
+		end = "; "
+	}
+	text, _, _ := strings.Cut(p.GetText(), end)
 	text, _, _ = strings.Cut(text, " (reported by ")
 	return text
 }

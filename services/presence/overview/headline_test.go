@@ -61,6 +61,12 @@ func TestHeadline(t *testing.T) {
 			}, nil,
 			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_TROUBLE, Title: "Edge e2 delivers messages 1.9 s late", Detail: "Meaning of edge-slow."},
 		},
+		"a warning about the configuration": {
+			func(o *fleetv1.Overview) {
+				o.Problems = []*fleetv1.Problem{found(fleetv1.Level_LEVEL_NOTICE, "configuration", "feed", `namespace "feed:*": every client may join (reported by e1)`)}
+			}, nil,
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: `Namespace "feed:*": every client may join`, Detail: "Meaning of configuration."},
+		},
 		"two problems on one host": {
 			func(o *fleetv1.Overview) { o.Problems = []*fleetv1.Problem{late, gone} }, nil,
 			&fleetv1.Headline{

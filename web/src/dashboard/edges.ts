@@ -45,7 +45,7 @@ export class Edges {
     const top = headroom * Math.max(1, ...edges.flatMap(({ connections = 0, target = 0 }) => [connections, target]));
     const targets = new Set(edges.filter(({ gone, state }) => !gone && state !== "EDGE_STATE_DRAINING").map(({ target = 0 }) => target));
     const same = Math.max(...targets) - Math.min(...targets) <= 1;
-    const explanation = same && targets.size ? `the line is the target, ${count(Math.max(...targets))}` : "the line is the target";
+    const explanation = same && targets.size ? `the line is the target, ${[...targets].sort((a, b) => a - b).map(count).join(" or ")}` : "the line is the target";
     const moving = ["PHASE_MOVING", "PHASE_DRAINING", "PHASE_WEIGHTING"].includes(overview.rebalancing?.phase ?? "");
     show(this.box,
       el("table", {},
