@@ -160,11 +160,13 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 // connections describes the connections of a user.
 type connections struct {
 	Connections []json.RawMessage `json:"connections"`
+	Endings     []json.RawMessage `json:"endings,omitempty"`
 }
 
-// joinUser returns the connections with their topics.
+// joinUser returns the connections with their topics, and the latest endings.
 func (d *Dashboard) joinUser(ctx context.Context, user string) (connections, error) {
 	var found []*adminv1.ConnectionInfo
+	all := connections{Connections: []json.RawMessage{}}
 	if id, ok := strings.CutPrefix(user, "conn:"); ok {
 		found = []*adminv1.ConnectionInfo{{ConnectionId: id}}
 	} else {
@@ -173,8 +175,14 @@ func (d *Dashboard) joinUser(ctx context.Context, user string) (connections, err
 			return connections{}, err
 		}
 		found = list.GetConnections()
+		for _, ending := range list.GetEndings() {
+			text, err := protojson.Marshal(ending)
+			if err != nil {
+				return all, err
+			}
+			all.Endings = append(all.Endings, text)
+		}
 	}
-	all := connections{[]json.RawMessage{}}
 	for _, c := range found {
 		one, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.GetConnection, &adminv1.GetConnectionRequest{ConnectionId: c.GetConnectionId()})
 		if err != nil {
@@ -210,7 +218,7 @@ type process struct {
 	Role string `json:"role"`
 }
 
-// search finds topics that begin with a text, processes that contain it, and the online user
+// search finds topics that begin with a text, processes that contain it, and the user
 // with this name.
 func (d *Dashboard) search(ctx context.Context, text string) (results, error) {
 	found := results{[]string{}, []process{}, []string{}}
@@ -234,9 +242,18 @@ func (d *Dashboard) search(ctx context.Context, text string) (results, error) {
 	slices.Sort(found.Topics)
 	found.Topics = slices.Compact(found.Topics)
 	found.Topics = found.Topics[:min(len(found.Topics), maxFound)]
-	online, err := call(ctx, d.deps.Fleet.Presence, presencev1.NewPresenceServiceClient, presencev1.PresenceServiceClient.IsOnline, &presencev1.IsOnlineRequest{Keys: []string{text}})
-	if err == nil && slices.Contains(online.GetOnline(), text) {
+	if d.knowsUser(ctx, text) {
 		found.Users = append(found.Users, text)
 	}
 	return found, nil
+}
+
+// knowsUser reports whether a user is in a presence list, has a connection, or has had one lately.
+func (d *Dashboard) knowsUser(ctx context.Context, user string) bool {
+	online, err := call(ctx, d.deps.Fleet.Presence, presencev1.NewPresenceServiceClient, presencev1.PresenceServiceClient.IsOnline, &presencev1.IsOnlineRequest{Keys: []string{user}})
+	if err == nil && slices.Contains(online.GetOnline(), user) {
+		return true
+	}
+	list, err := call(ctx, d.deps.Fleet.Router, adminv1.NewAdminServiceClient, adminv1.AdminServiceClient.ListConnections, &adminv1.ListConnectionsRequest{User: user, PageSize: 1})
+	return err == nil && (list.GetMatched() > 0 || len(list.GetEndings()) > 0) // without it, the page still offers to open the user
 }

@@ -187,6 +187,11 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 		if (o == unknownKey || o == badSignature) && lookup.missing() {
 			return decision{outcome: o, detail: err}, moreKeys
 		}
+		if o == expired || o == notYet || o == wrongParty { // package jwt checks the signature first
+			if g, invalid := grant.ParseWithUser(c.text, r.userClaim); invalid == nil {
+				err = grant.WithUser(err, g.User)
+			}
+		}
 		return decision{outcome: o, detail: err}, nothing
 	}
 	g, err := grant.ParseWithUser(c.text, r.userClaim)

@@ -31,6 +31,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/hints"
 	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/endings"
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/replay"
 	"github.com/skein-mesh/skein/services/edge/report"
@@ -84,6 +85,7 @@ type Edge struct {
 	uplink      *uplink.Uplink
 	callout     *callout.Callout
 	tokens      *token.Verifier
+	endings     *endings.List
 	presence    *presence.Tracker
 	mounts      []*mountServer
 	sessions    []*session.Shared // of the mounts, and of their broadcasts over HTTP
@@ -108,7 +110,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e := &Edge{
 		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(),
 		addresses: socket.NewAddresses(cfg.SocketsPerIP), refusals: admit.NewRefusals(cfg.RefusalThrottle),
-		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{},
+		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
 		memory: session.NewBudget(cmp.Or(int(cfg.ReplayBytes), session.DefaultReplayBytes)),
 	}
 	e.node = node.New(node.Options{

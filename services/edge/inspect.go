@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -32,6 +33,9 @@ func (e *Edge) inspect(what *meshv1.Inspect) *meshv1.Inspected {
 		}
 	}
 	result := &meshv1.Inspected{Matched: uint64(len(found))}
+	if what.GetAfter() == nil {
+		result.Endings = e.endingsOf(what.GetUser(), what.GetTopic())
+	}
 	slices.SortFunc(found, func(a, b inspected) int {
 		byID := cmp.Compare(a.ID, b.ID)
 		if what.GetMinQueueBytes() > 0 {
@@ -46,6 +50,25 @@ func (e *Edge) inspect(what *meshv1.Inspect) *meshv1.Inspected {
 		result.Connections = append(result.Connections, c.describe(e, what.GetTopics()))
 	}
 	return result
+}
+
+// endingsOf returns the endings of a user. With a topic, it omits those of other topics.
+func (e *Edge) endingsOf(user, topic string) []*adminv1.Ending {
+	var all []*adminv1.Ending
+	for _, entry := range e.endings.Of(user) {
+		if topic != "" && entry.Topic != "" && entry.Topic != topic {
+			continue
+		}
+		ending := &adminv1.Ending{
+			Time: timestamppb.New(entry.Time), Kind: entry.Kind.String(), Topic: entry.Topic, Reason: entry.Reason, Detail: entry.Detail,
+			Count: entry.Count, Edge: e.cfg.ID,
+		}
+		if entry.Connection != 0 {
+			ending.ConnectionId = cluster.ConnectionID{Edge: e.cfg.ID, Incarnation: e.incarnation, Number: entry.Connection}.String()
+		}
+		all = append(all, ending)
+	}
+	return all
 }
 
 // follows reports whether a connection of this edge comes after another one in lists. They

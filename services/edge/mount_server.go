@@ -57,7 +57,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p := &mountServer{Mount: m, edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
-		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Log: tel.Log, Meter: tel.Meter,
+		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
 		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
@@ -68,7 +68,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: e.presence.Occupants(), Tracer: traces{tel.Tracer}, Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
-		Budget: e.memory,
+		Budget: e.memory, Endings: e.endings,
 		Dropped: func(user string, messages int, why error) {
 			e.rejected.Add(context.Background(), "closed socket: "+why.Error(), "messages dropped", "mount", m.Path, "user", user, "messages", messages) //nolint:forbidigo // the socket has closed
 		},

@@ -21,6 +21,7 @@ import { eventually } from "./wait.mjs";
 const keys = { mira: ["admin"], otto: ["inspect"] }; // the names are also the secrets
 const folder = mkdtempSync(path.join(tmpdir(), "skein-certs-"));
 await run("skein", ["keys", "certs", "fleet", "--san", "skein.internal", "--dir", folder]);
+await run("skein", ["keys", "token", "--out", `${folder}/token.key`]);
 const tls = { tls_cert: `${folder}/fleet.crt`, tls_key: `${folder}/fleet.key`, tls_ca: `${folder}/ca.crt`, tls_server_name: "skein.internal" };
 for (const [name, value] of Object.entries(tls)) process.env[`SKEIN_${name.toUpperCase()}`] = value; // also for commands
 
@@ -29,6 +30,7 @@ const fleet = new Fleet({
   dashboard: true,
   config: JSON.stringify({
     namespaces: [{ topics: "presence:*", presence: { key: "params.user_id" } }, { topics: "room:*" }],
+    token_keys: `${folder}/token.key`,
     api_keys: Object.entries(keys).map(([name, scopes]) => ({ name, scopes, sha256: createHash("sha256").update(name).digest("hex") })),
     min_moves: 5, group: "blue", high_cpu: 0, high_memory: 0, weight_wait: "3s", move_spread: "1s", drain_cooldown: "1s",
   }),
@@ -129,6 +131,27 @@ test("the pages of a topic and of a connection publish and disconnect", async (t
   await checkScreens(page, "connection");
   await act(page, "Disconnect…", `skein kick --connection ${connection}`, "Closed 1 connection");
   await eventually("the client reconnects", () => client.opens === 2 && channel.state === "joined");
+});
+
+test("the search finds a user first, and the page shows why the user gets no messages", async (t) => {
+  const token = (await run("skein", ["token", "make", "--sub", "ada", "--key", `${folder}/token.key`])).trim();
+  const client = new Client(versions["1.8.16"], fleet.edges[0].socket, { params: { token } });
+  t.after(() => client.close());
+  await client.join("room:plans");
+  await new Promise((resolve) => client.socket.channel("rooms:typo").join().receive("error", resolve));
+  await skein("kick", "--user", "ada", "--topic", "room:*", "--reason", "<b>removed</b> from the room");
+  const page = await open();
+  await page.keyboard.press("/");
+  await page.keyboard.type("ada");
+  await page.keyboard.press("Enter");
+  await page.locator(".detail", { hasText: "1 connection" }).waitFor();
+  const row = (text) => page.locator(".endings tr", { hasText: text }).waitFor();
+  await row(/Join rejected rooms:typo.*unmatched topic/);
+  await row(/Channel ended room:plans.*<b>removed<\/b> from the room/);
+  await checkScreens(page, "user");
+  client.close();
+  await page.locator(".detail", { hasText: "Not connected" }).waitFor();
+  await row("Socket closed");
 });
 
 test("the page pauses the rebalancing, and changes a log level", async () => {

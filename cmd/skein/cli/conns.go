@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +32,8 @@ func (a *app) connsCommand() *cobra.Command {
 		Use:   "conns [ID]",
 		Short: "Find client connections by topic, user or queue size",
 		Long: "Lists the connections that match all given flags. --slow finds clients that read too slowly: the connection\n" +
-			"with the longest send queue comes first. With an ID from the list, it shows this connection with its topics.",
+			"with the longest send queue comes first. With an ID from the list, it shows this connection with its topics.\n\n" +
+			"--user also lists the user's latest rejected joins, ended channels and closed sockets, even without a connection.",
 		Example: "  skein conns --topic room:lobby\n" +
 			"  skein conns --user 42\n" +
 			"  skein conns --slow=64KiB --watch\n" +
@@ -97,14 +100,16 @@ func (a *app) conn(ctx context.Context, id string) (report, error) {
 		c = newConn(resp.GetConnection())
 		return err
 	})
-	return report{conns{1, 1, []conn{c}, []unresponsiveEdge{}}, []any{c}}, err
+	return report{conns{1, 1, []conn{c}, []unresponsiveEdge{}, nil}, []any{c}}, err
 }
 
 func (a *app) conns(ctx context.Context, req *adminv1.ListConnectionsRequest) (conns, error) {
 	var list conns
 	err := a.withAdmin(ctx, func(ctx context.Context, c adminv1.AdminServiceClient) error {
 		resp, err := c.ListConnections(ctx, req)
-		list = newConns(resp)
+		if list = newConns(resp); req.GetUser() != "" {
+			list.Endings = newEndings(resp.GetEndings())
+		}
 		return err
 	})
 	return list, err
@@ -116,6 +121,7 @@ type conns struct {
 	Edges        uint32             `json:"edges"` // that responded
 	Connections  []conn             `json:"connections"`
 	Unresponsive []unresponsiveEdge `json:"unresponsive"`
+	Endings      []ending           `json:"endings,omitzero"` // nil unless one user was requested
 }
 
 type unresponsiveEdge struct {
@@ -139,7 +145,7 @@ type conn struct {
 }
 
 func newConns(resp *adminv1.ListConnectionsResponse) conns {
-	list := conns{resp.GetMatched(), resp.GetEdges(), []conn{}, []unresponsiveEdge{}}
+	list := conns{resp.GetMatched(), resp.GetEdges(), []conn{}, []unresponsiveEdge{}, nil}
 	for _, c := range resp.GetConnections() {
 		list.Connections = append(list.Connections, newConn(c))
 	}
@@ -166,5 +172,37 @@ func (l conns) text() []any {
 	for _, s := range l.Unresponsive {
 		text = append(text, fmt.Sprintf("No response from %s: %s", s.Edge, s.Reason))
 	}
+	switch {
+	case len(l.Endings) > 0:
+		text = append(text, "", "Latest rejections and endings of this user:", l.Endings)
+	case l.Endings != nil:
+		text = append(text, "The running edges have recorded no rejection or ending of this user.")
+	}
 	return text
+}
+
+// ending is a reason why a user received no messages.
+type ending struct {
+	Time       time.Time `json:"time"`
+	Clock      string    `json:"-"                    col:"time"`
+	Kind       string    `json:"kind"`
+	What       string    `json:"-"                    col:"what"`
+	Topic      string    `json:"topic,omitempty"      col:"topic"`
+	Reason     string    `json:"reason"               col:"reason"`
+	Count      uint32    `json:"count"                col:"times"`
+	Edge       string    `json:"edge"                 col:"edge"`
+	Connection string    `json:"connection,omitempty"`
+	Detail     string    `json:"detail,omitempty"     col:"detail,optional"`
+}
+
+func newEndings(all []*adminv1.Ending) []ending {
+	list := []ending{}
+	for _, e := range all {
+		at := e.GetTime().AsTime()
+		list = append(list, ending{
+			Time: at, Clock: at.Format(time.RFC3339), Kind: e.GetKind(), What: strings.ReplaceAll(e.GetKind(), "_", " "), Topic: e.GetTopic(),
+			Reason: e.GetReason(), Count: e.GetCount(), Edge: e.GetEdge(), Connection: e.GetConnectionId(), Detail: e.GetDetail(),
+		})
+	}
+	return list
 }

@@ -49,6 +49,7 @@ type Deps struct {
 	Backend  Backend        // required if [Config.AsksHandler] returns true
 	Refusals *Refusals
 	Rejected *refusals.Recent // counts and logs rejected clients; may be nil
+	Endings  session.Endings  // receives the rejections of known users; may be nil
 	Log      *slog.Logger
 	Meter    metric.Meter
 	Supabase *Supabase // nil unless the mount is for Supabase clients
@@ -100,6 +101,7 @@ func (g *Authorizer) Admit(ctx context.Context, r *handshake.Request) (session.C
 		}
 	}
 	g.logRefusal(ctx, r, v)
+	g.recordRefusal(client, v)
 	if r.Transport == handshake.SSE { // has no socket to explain with, but always a reason
 		if v.outcome == originRefused {
 			v.refusal.Body = handshake.ReasonOrigin

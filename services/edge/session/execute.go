@@ -17,7 +17,7 @@ func (s *Session) execute(effect protocol.Effect) {
 		}
 		s.failed(e.Err)
 	case protocol.Close:
-		s.conn.Close(e.Code, e.Reason)
+		s.Close(e.Code, e.Reason)
 	case protocol.Finished:
 		s.finished()
 	case *protocol.Subscribe:
@@ -133,6 +133,11 @@ func (s *Session) observe(effect protocol.Effect) {
 		if deps.Rejected != nil {
 			deps.Rejected(e.Topic, e.User, e.Reason)
 		}
+		s.recordJoin(e.Topic, e.User, e.Reason, e.Detail)
+	case protocol.JoinUnserved:
+		s.recordJoin(e.Topic, e.User, e.Reason, "a router, a handler or a history did not serve the join")
+	case protocol.Ended:
+		s.recordChannel(e)
 	case protocol.Dropped:
 		s.failed(e.Err)
 		if deps.Dropped != nil {

@@ -10,6 +10,7 @@ package session
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -115,7 +116,7 @@ func (s *Session) Frame() { s.post(protocol.Control{}) }
 
 // Closed reports the end of the connection. It must be called once, after the last Message. The
 // session still handles the messages that wait, see [Shared.Finishing].
-func (s *Session) Closed() { s.finish(protocol.Closed{}) }
+func (s *Session) Closed() { s.Ended(phx.EndedLost) }
 
 // NoPending reports whether the client waits for nothing: all pushes have a reply, and no
 // join or leave is in progress. It may be called by any goroutine. The result can change
@@ -135,7 +136,7 @@ func (s *Session) Move(reason string) bool {
 		first = !s.client.Moving()
 		s.step(protocol.Move{}) // before Close, because Closed may run before Close returns
 	})
-	moved := s.conn.Close(wsframe.CodeRestart, reason)
+	moved := s.Close(wsframe.CodeRestart, reason)
 	if first && !moved { // the connection is closing for another reason
 		s.post(protocol.Move{Undo: true})
 	}
@@ -150,9 +151,14 @@ func (s *Session) Move(reason string) bool {
 func (s *Session) Disconnect(user, topic, reason string) (closed bool, channels int) {
 	var bans []protocol.Banned
 	s.run(func() {
+		var few [2]string
+		users := s.users(few[:0]) // before the kick ends the channels that name them
 		for _, effect := range s.step(protocol.Kick{User: user, Topic: topic, Reason: reason}) {
 			if ban, ok := effect.(protocol.Banned); ok {
 				bans = append(bans, ban)
+				if ban.Channel == nil {
+					s.noteClosure(closure{phx.EndedKicked, reason, slices.Clone(users)})
+				}
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,6 +62,8 @@ type Deps struct {
 	Rejected func(topic, user, reason string)
 	// Dropped is called when messages of a closed socket are not handled; nil for none.
 	Dropped func(user string, messages int, why error)
+	// Endings receives rejected joins, ended channels and closed sockets; nil for none.
+	Endings Endings
 	// Budget is shared by all mounts of an edge; nil gives this mount its own.
 	Budget *Budget
 
@@ -98,6 +101,7 @@ type Shared struct {
 	supabase  bool // a namespace supports Supabase clients
 	counts    counts
 	finishing finishing
+	closures  sync.Map // the [closure] of each *Session that is closing
 }
 
 // NewShared returns the common data of the sessions of a mount.

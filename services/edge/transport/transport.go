@@ -90,6 +90,12 @@ type Handler interface {
 	Closed()
 }
 
+// EndHandler is a [Handler] that needs the cause of the end.
+type EndHandler interface {
+	// Ended is called instead of [Handler.Closed].
+	Ended(why phx.Ending)
+}
+
 // Admit decides about a request. It returns a function that creates the handler of the
 // connection, or a refusal. It may block until its context ends. It may be called
 // concurrently.

@@ -105,6 +105,9 @@ func (s *Server) inspectAll(ctx context.Context, what *meshv1.Inspect) []inspect
 	return responses
 }
 
+// maxEndings is the maximum number of endings in a response.
+const maxEndings = 100
+
 // gather merges the responses into one page. The connections of each edge are sorted.
 func gather(responses []inspected, longest bool, size int) *adminv1.ListConnectionsResponse {
 	resp := &adminv1.ListConnectionsResponse{}
@@ -116,7 +119,10 @@ func gather(responses []inspected, longest bool, size int) *adminv1.ListConnecti
 		resp.Edges++
 		resp.Matched += a.found.GetMatched()
 		resp.Connections = append(resp.Connections, a.found.GetConnections()...)
+		resp.Endings = append(resp.Endings, a.found.GetEndings()...)
 	}
+	slices.SortStableFunc(resp.GetEndings(), func(a, b *adminv1.Ending) int { return b.GetTime().AsTime().Compare(a.GetTime().AsTime()) })
+	resp.Endings = resp.GetEndings()[:min(len(resp.GetEndings()), maxEndings)]
 	slices.SortStableFunc(resp.GetConnections(), func(a, b *adminv1.ConnectionInfo) int {
 		if longest && a.GetQueueBytes() != b.GetQueueBytes() {
 			return cmp.Compare(b.GetQueueBytes(), a.GetQueueBytes())

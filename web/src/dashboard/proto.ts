@@ -136,6 +136,16 @@ export interface TailMessage {
   skipped?: number;
 }
 
+export interface Ending {
+  time: string;
+  kind: string;
+  topic?: string;
+  reason?: string;
+  detail?: string;
+  count?: number;
+  edge?: string;
+}
+
 export interface Connection {
   edge: string;
   connectionId: string;

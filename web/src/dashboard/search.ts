@@ -67,9 +67,9 @@ export class Search {
   private optionsOf(text: string, { topics = [], processes = [], users = [] }: Found): Option[] {
     const open = (label: string, kind: string, address: string): Option => ({ label, kind, run: () => (location.hash = address) });
     return [
+      ...users.map((user) => open(user, "user", userLink(user))), // only an exact name is found, so it comes first
       ...topics.map((topic) => open(topic, "topic", topicLink(topic))),
       ...processes.map(({ id, role }) => ({ label: id, kind: role ?? "process", run: () => this.describe(id) })),
-      ...users.map((user) => open(user, "user", userLink(user))),
       ...(topics.includes(text) ? [] : [open(text, "open as topic", topicLink(text))]),
       ...(users.includes(text) ? [] : [open(text, "open as user", userLink(text))]),
       open(text, "open as connection", userLink(`conn:${text}`)),

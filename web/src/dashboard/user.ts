@@ -6,16 +6,17 @@ import { line, path, Scale } from "./charts";
 import { bytes, clock, count, counted, duration, seconds, visible } from "./format";
 import { reasonOf, type Link } from "./link";
 import { topicLink } from "./lists";
-import type { Connection } from "./proto";
+import type { Connection, Ending } from "./proto";
 import { act, id, show, type Request } from "./show";
 
 const kept = 150; // measurements of an outbox, one every 2 seconds
 const plane = { width: 1000, height: 120 }; // stretched to the width of the page
 
-/** UserPage shows the connections of a user until it is closed. */
+/** UserPage shows the connections and the latest endings of a user until it is closed. */
 export class UserPage {
   private readonly channel: Channel;
   private connections: Connection[] | null = null;
+  private endings: Ending[] = [];
   private problem = "";
   private selected = "";
   private readonly outboxes = new Map<string, { times: number[]; values: number[] }>();
@@ -43,7 +44,8 @@ export class UserPage {
   }
 
   private receive(message: unknown): void {
-    const { connections } = message as { connections?: Connection[] };
+    const { connections, endings } = message as { connections?: Connection[]; endings?: Ending[] };
+    this.endings = endings ?? [];
     this.connections = connections ?? [];
     this.problem = "";
     const now = Date.now();
@@ -76,6 +78,7 @@ export class UserPage {
         el("p", { class: "detail" }, this.problem ? el("span", { class: "bad", role: "alert" }, this.problem) : state),
         el("p", { class: "buttons" }, Boolean(connections?.length) && act(connections?.length === 1 ? "Disconnect…" : "Disconnect all…", disconnect, "button"))),
       connections && connections.length > 0 && this.table(connections, current),
+      connections && !single && endingsTable(this.endings),
       current && this.details(current));
   }
 
@@ -113,6 +116,29 @@ export class UserPage {
         topics.length === 0 ? el("p", { class: "more" }, "The client joined no topic.") : el("ul", { class: "plain" }, ...topics.map((topic) => el("li", { "data-key": topic }, id(topic, topicLink(topic))))),
         channels > topics.length && topics.length > 0 && el("p", { class: "more" }, `${count(channels - topics.length)} more`)));
   }
+}
+
+function endingsTable(endings: Ending[]): HTMLElement {
+  const columns = [["Time", ""], ["What", ""], ["Reason", ""], ["Times", "number medium"], ["Edge", "wide"]];
+  return el("section", { class: "connections endings", "aria-labelledby": "endings-title" },
+    el("div", { class: "head" }, el("h2", { id: "endings-title" }, "Rejections and endings"), el("p", { class: "soft" }, "The latest ones that the running edges have recorded.")),
+    endings.length === 0 ? el("p", { class: "more" }, "None.") : el("table", {},
+      el("thead", {}, el("tr", {}, ...columns.map(([name, kind]) => el("th", { scope: "col", class: kind }, name)))),
+      el("tbody", {}, ...endings.map(({ time, kind, topic, reason, detail, count: times, edge }) => {
+        const what = kind.charAt(0).toUpperCase() + kind.slice(1).replaceAll("_", " ");
+        const cells: Child[][] = [
+          [el("time", { datetime: time }, moment(time))], [what, " ", topic && id(topic, topicLink(topic))],
+          [reason, " ", detail && el("span", { class: "soft" }, `(${detail})`)], [count(times)], [edge && id(edge)],
+        ];
+        return el("tr", {}, ...cells.map((cell, i) => el("td", { class: columns[i]?.[1] }, ...cell)));
+      }))));
+}
+
+/** moment formats a time, with its day unless that is today. */
+function moment(time: string): string {
+  const date = new Date(time);
+  const today = date.toDateString() === new Date().toDateString();
+  return today ? clock(time) : `${date.toLocaleDateString("en", { month: "short", day: "numeric" })}, ${clock(time)}`;
 }
 
 function largest(connections: Connection[]): Connection | undefined {

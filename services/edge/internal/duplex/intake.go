@@ -153,10 +153,15 @@ func (c *Conn) call(s *Settings, op wsframe.Opcode, data []byte) {
 func (c *Conn) Finish(s *Settings) (first bool) {
 	c.Mu.Lock()
 	first, c.Parked = c.advance(Finished), false
+	why := c.cause
 	c.Mu.Unlock()
 	if first {
 		defer c.guard(s)
-		c.handler.Closed()
+		if h, ok := c.handler.(transport.EndHandler); ok {
+			h.Ended(why)
+		} else {
+			c.handler.Closed()
+		}
 	}
 	return first
 }

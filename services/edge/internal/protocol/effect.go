@@ -145,7 +145,16 @@ type (
 // Effects for operators.
 type (
 	// Rejected logs the reason of a rejected join.
-	Rejected struct{ Topic, User, Reason string }
+	Rejected struct{ Topic, User, Reason, Detail string }
+	// JoinUnserved reports a join that was allowed, but that the edge could not serve.
+	JoinUnserved struct{ Topic, User, Reason string }
+	// Ended reports that a channel of a known user ends although its socket is open. Reason is what
+	// the client receives, and may be empty.
+	Ended struct {
+		Channel      *Channel
+		Why          LeaveReason
+		User, Reason string
+	}
 	// Dropped reports messages of a closed socket that the edge has read, but will not handle.
 	Dropped struct {
 		Messages int

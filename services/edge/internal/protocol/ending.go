@@ -45,6 +45,13 @@ func (c *Channel) end(s *step, why LeaveReason, last ...wsframe.Frame) bool {
 	return true
 }
 
+// explain tells operators why a channel is about to stop receiving.
+func (c *Channel) explain(s *step, why LeaveReason, reason string) {
+	if user := s.userOf(c); user != "" && c.phase == joined {
+		s.do(Ended{c, why, user, reason})
+	}
+}
+
 // emptyMailbox removes the messages that wait for the handler. As in Phoenix, the end of the
 // channel is their only reply.
 func (c *Channel) emptyMailbox(s *step) {
@@ -92,11 +99,13 @@ func (c *Channel) leave(s *step, m phx.Message) {
 	if c.phase == detached {
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	}
+	c.explain(s, LeftByClient, "")
 	c.end(s, LeftByClient, c.version.OK(c.ref, m.Ref, m.Topic), c.version.Close(c.joinRef(), m.Topic, ""))
 }
 
 // close ends the channel without a rejoin. The reason may be empty.
 func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
+	c.explain(s, why, reason)
 	topic := phx.Text(c.Name())
 	if reason == "" || !s.CloseReasonEvent {
 		return c.end(s, why, c.version.Close(c.joinRef(), topic, reason))
@@ -107,6 +116,7 @@ func (c *Channel) close(s *step, why LeaveReason, reason string) bool {
 
 // fail ends the channel so that the client joins again.
 func (c *Channel) fail(s *step, why LeaveReason, counted Outcome, err error, reason string) {
+	c.explain(s, why, reason)
 	live := c.phase == joined
 	if !c.end(s, why) {
 		return
@@ -138,6 +148,7 @@ func (c *Channel) expire(s *step, why error) { c.fail(s, LeftExpired, expired, w
 // or learns that they are lost.
 func (c *Channel) lose(s *step, last ...wsframe.Frame) {
 	if c.phase == joined {
+		c.explain(s, LeftLost, channel.ErrUnavailable.Error())
 		s.do(failed)
 		c.detach(s, LeftLost, append(last, c.version.Error(c.joinRef(), phx.Text(c.Name()), channel.ErrUnavailable.Error()))...)
 		c.reconnect(s, LeftLost)

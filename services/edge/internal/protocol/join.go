@@ -81,7 +81,7 @@ func startJoin(s *step, old *Channel, m phx.Message) *Channel {
 	params := Payload{m.Payload, m.Binary}
 	r, counted, err := readJoin(s, old, ns, name, params)
 	if err != nil {
-		s.do(Rejected{name, s.User(), err.Error()})
+		s.do(Rejected{name, s.User(), err.Error(), ""})
 		if errors.Is(err, errUnmatched) {
 			s.unmatched(m, counted)
 		} else {

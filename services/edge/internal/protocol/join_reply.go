@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -186,7 +187,11 @@ func (j *join) refuseForHandler(s *step) {
 
 // reject logs the reason, and replies after the delay. The client's other messages wait, too.
 func (j *join) reject(s *step, logged string, r rejection) {
-	s.do(Rejected{j.c.topic, s.userOf(j.c), logged})
+	detail := Reason(r.err)
+	if detail == logged {
+		detail = ""
+	}
+	s.do(Rejected{j.c.topic, cmp.Or(s.userOf(j.c), grant.UserOf(j.invalid)), logged, detail})
 	s.do(Unsubscribe{j.c})
 	j.stage, j.rejection, j.deadline, j.page = delaying, r, time.Time{}, nil
 	if delay := s.Limits.RefusalDelay; delay > 0 {
@@ -199,6 +204,7 @@ func (j *join) reject(s *step, logged string, r rejection) {
 
 // fail rejects the join because the edge cannot serve it now.
 func (j *join) fail(s *step, err error) {
+	s.do(JoinUnserved{j.c.Name(), s.userOf(j.c), Reason(err)})
 	s.do(Unsubscribe{j.c})
 	j.rejection = rejection{j.refusal(err), err, JoinFailed}
 	j.reply(s)

@@ -195,7 +195,10 @@ func (n *renewal) replace(s *step, t *rights.Token, err error) {
 		s.do(refreshed)
 	case errors.Is(err, rights.ErrUserChanged), errors.Is(err, rights.ErrDecisionExpired), Reason(err) == grant.ErrUnavailable.Error():
 		c.expire(s, err) // the next join may succeed
-	case c.end(s, LeftExpired, append(s.dialect(c.ns).Revoked(c, Reason(err)), c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))...):
-		s.do(expired)
+	default:
+		c.explain(s, LeftExpired, Reason(err))
+		if c.end(s, LeftExpired, append(s.dialect(c.ns).Revoked(c, Reason(err)), c.version.Close(c.joinRef(), phx.Text(c.Name()), ""))...) {
+			s.do(expired)
+		}
 	}
 }
