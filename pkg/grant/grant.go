@@ -39,6 +39,7 @@ type Grant struct {
 	User    string    // claim sub, or the claim that is configured instead
 	Expires time.Time // claim exp plus the leeway for clock differences; zero for never
 	Claims  []byte    // the whole claim set as JSON text
+	Proof   any       // lets the verifier recognize the key and the rules that it has used; may be nil
 
 	join, push []string // patterns; nil allows every topic
 }
@@ -93,6 +94,15 @@ func ParseWithUser(claims []byte, userClaim string) (*Grant, error) {
 
 // Expired reports whether the grant has expired at the given time.
 func (g *Grant) Expired(now time.Time) bool { return !g.Expires.IsZero() && !now.Before(g.Expires) }
+
+// ExpiredAt returns a grant with the same rights that ends at the given time, or earlier.
+func (g *Grant) ExpiredAt(at time.Time) *Grant {
+	ended := *g
+	if !g.Expired(at) {
+		ended.Expires = at
+	}
+	return &ended
+}
 
 // MayJoin reports whether the topic may be joined.
 func (g *Grant) MayJoin(topic string) bool { return allows(g.join, topic) }

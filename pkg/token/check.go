@@ -92,6 +92,7 @@ const (
 // rules check tokens with the given keys. They are immutable.
 type rules struct {
 	parser    *jwt.Parser
+	validator *jwt.Validator // of the parser
 	leeway    time.Duration
 	maxBytes  int
 	userClaim string
@@ -111,7 +112,7 @@ func newRules(c Config) rules {
 	if c.RequireExpiry {
 		options = append(options, jwt.WithExpirationRequired())
 	}
-	return rules{jwt.NewParser(options...), c.Leeway, int(c.MaxBytes), cmp.Or(c.UserClaim, grant.UserClaim)}
+	return rules{jwt.NewParser(options...), jwt.NewValidator(options...), c.Leeway, int(c.MaxBytes), cmp.Or(c.UserClaim, grant.UserClaim)}
 }
 
 // claims contains the registered claims, and the text of all claims.
@@ -201,6 +202,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	if !g.Expires.IsZero() {
 		g.Expires = g.Expires.Add(r.leeway) // otherwise, it could already have expired
 	}
+	g.Proof = keys.proofs[lookup.key]
 	return decision{outcome: accepted, grant: g}, nothing
 }
 
@@ -210,6 +212,7 @@ type lookup struct {
 	within       time.Duration
 	keyRequested bool
 	id           string
+	key          *key // with which package jwt checks the signature
 }
 
 // missing reports whether the key of the token may exist although it is not known.
@@ -222,19 +225,24 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 		return nil, errCritical
 	}
 	l.id = keyID(t.Header["kid"])
-	var set jwt.VerificationKeySet
-	cost := time.Duration(0)
-	for _, k := range l.keys.candidates(t.Method.Alg(), l.id) {
-		set.Keys = append(set.Keys, k.material)
+	candidates, cost := l.keys.candidates(t.Method.Alg(), l.id), time.Duration(0)
+	for _, k := range candidates {
 		cost += k.cost
 	}
-	if len(set.Keys) == 0 {
+	if len(candidates) == 0 {
 		return nil, fmt.Errorf("%w: id %.100q, algorithm %s", errNoKey, l.id, t.Method.Alg())
 	}
 	if cost > l.within {
 		return nil, errSlow
 	}
-	return set, nil
+	// Package jwt can try several keys, but does not tell which one matched.
+	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
+	for i, k := range candidates {
+		if l.key = k; i == len(candidates)-1 || t.Method.Verify(signed, t.Signature, k.material) == nil {
+			break
+		}
+	}
+	return l.key.material, nil
 }
 
 // outcomeOf returns the outcome for an error of package jwt. keyRequested reports whether

@@ -40,23 +40,19 @@ func (v *Verifier) FileProblems() []FileProblem {
 
 // readFiles reads all key files for the first time, and returns all errors.
 func (v *Verifier) readFiles(ctx context.Context) error {
-	files := map[string]*file{}
-	var errs []error
-	for _, path := range v.config.Keys {
-		f, err := readVerifying(path, nil)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("token-keys: %w", err))
-			continue
-		}
-		files[path] = f
-		v.warnOfDoubt(ctx, path, f)
-	}
-	if len(errs) > 0 {
-		return errors.Join(errs...)
+	policy := v.keys.Load().policy
+	files, err := v.readAll(policy.Keys)
+	if err != nil {
+		return err
 	}
 	v.reading.Lock()
 	defer v.reading.Unlock()
-	v.files = files
+	if v.keys.Load().policy == policy { // otherwise, a reload has read other files
+		v.files = files
+	}
+	for path, f := range v.files {
+		v.warnOfDoubt(ctx, path, f)
+	}
 	v.listProblems()
 	return nil
 }

@@ -47,34 +47,50 @@ func newClient() *http.Client {
 	}
 }
 
-// fetch reads the keys of the JWKS. It ignores secrets and private keys, because they are
-// not secret any more.
+// fetch replaces the keys of the JWKS.
 func (v *Verifier) fetch(ctx context.Context) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, v.config.JWKS, nil)
+	url := v.config().JWKS
+	keys, err := v.download(ctx, url)
 	if err != nil {
 		return err
+	}
+	v.reading.Lock()
+	defer v.reading.Unlock()
+	if url == v.config().JWKS { // otherwise, a reload has replaced it
+		v.jwks = keys
+		v.counts.fetched.Store(time.Now().UnixNano())
+	}
+	return nil
+}
+
+// download returns the keys of a JWKS. It ignores secrets and private keys, because they are
+// not secret any more.
+func (v *Verifier) download(ctx context.Context, url string) ([]*key, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
 	}
 	request.Header.Set("Accept", "application/jwk-set+json, application/json")
 	response, err := v.client.Do(request)
 	if err != nil {
-		return errors.Unwrap(err) // without the URL, whose query can contain an API key
+		return nil, errors.Unwrap(err) // without the URL, whose query can contain an API key
 	}
 	defer response.Body.Close() //nolint:errcheck // only read
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("response status %s", response.Status)
+		return nil, fmt.Errorf("response status %s", response.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxKeyBytes+1))
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case len(text) > maxKeyBytes:
-		return fmt.Errorf("has more than %d bytes", maxKeyBytes)
+		return nil, fmt.Errorf("has more than %d bytes", maxKeyBytes)
 	case bytes.Contains(text, []byte(`"jwks_uri"`)) && !bytes.Contains(text, []byte(`"kty"`)):
-		return errors.New("is the configuration of an OpenID Connect provider; use the URL in its field jwks_uri")
+		return nil, errors.New("is the configuration of an OpenID Connect provider; use the URL in its field jwks_uri")
 	}
 	all, skipped, err := readJWKS([]byte(keyfile.Text(text)))
 	if err != nil {
-		return errors.Join(append(skipped, err)...)
+		return nil, errors.Join(append(skipped, err)...)
 	}
 	var keys []*key
 	for _, k := range all {
@@ -85,14 +101,10 @@ func (v *Verifier) fetch(ctx context.Context) error {
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		return errors.Join(append(skipped, errors.New("JWKS: has no usable key"))...)
+		return nil, errors.Join(append(skipped, errors.New("JWKS: has no usable key"))...)
 	}
 	if len(skipped) > 0 {
-		v.log.WarnContext(ctx, "some keys of the JWKS are not used", "url", conf.Redact(v.config.JWKS), "error", errors.Join(skipped...))
+		v.log.WarnContext(ctx, "some keys of the JWKS are not used", "url", conf.Redact(url), "error", errors.Join(skipped...))
 	}
-	v.reading.Lock()
-	v.jwks = keys
-	v.reading.Unlock()
-	v.counts.fetched.Store(time.Now().UnixNano())
-	return nil
+	return keys, nil
 }

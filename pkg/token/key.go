@@ -139,6 +139,11 @@ type keySet struct {
 	keys    []*key
 	ids     map[string]bool
 	partial bool // some keys were never read
+
+	// Set by [keySet.under].
+	policy       *policy
+	proofs       map[*key]*proof
+	fingerprints map[fingerprint]bool
 }
 
 func newKeySet(keys []*key, partial bool) *keySet {

@@ -174,6 +174,6 @@ func Check(ctx context.Context, c Config, token string) (*grant.Grant, error) {
 			return nil, fmt.Errorf("fetch %s: %w", conf.Redact(c.JWKS), err)
 		}
 	}
-	result, _ := v.rules.check(token, newKeySet(append(keys, v.jwks...), false), anyTime)
+	result, _ := newRules(c).check(token, newKeySet(append(keys, v.jwks...), false), anyTime)
 	return result.grant, result.err()
 }

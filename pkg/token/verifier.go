@@ -30,17 +30,18 @@ const maxParked = 1024
 // Verifier checks tokens. Verify may be called concurrently, and Run only once.
 type Verifier struct {
 	// Static after construction.
-	config Config
-	rules  rules
-	log    *slog.Logger
-	client *http.Client
-	wake   chan struct{} // capacity one: a token waits for keys
-	slow   chan parked   // tokens whose check takes long
+	log         *slog.Logger
+	client      *http.Client
+	wake        chan struct{} // capacity one: a token waits for keys
+	slow        chan parked   // tokens whose check takes long
+	revocations chan struct{} // capacity one
 
 	keys   atomic.Pointer[keySet]
 	counts counts
 
-	next time.Time // time of the next regular fetch; owned by Run
+	// Owned by Run.
+	fetched time.Time // end of the last fetch
+	retries bool      // it has failed
 
 	reading sync.Mutex       // guards the fields below
 	files   map[string]*file // empty before Run
@@ -74,12 +75,15 @@ type parked struct {
 // New returns a verifier that has no keys before Run. c must be valid.
 func New(c Config, log *slog.Logger, meter metric.Meter) (*Verifier, error) {
 	v := &Verifier{
-		config: c, rules: newRules(c), log: log, client: newClient(), files: map[string]*file{},
+		revocations: make(chan struct{}, 1), log: log, client: newClient(), files: map[string]*file{},
 		wake: make(chan struct{}, 1), slow: make(chan parked, maxParked),
 	}
-	v.keys.Store(newKeySet(nil, c.Enabled()))
+	v.keys.Store(newKeySet(nil, c.Enabled()).under(newPolicy(c)))
 	return v, v.observe(meter)
 }
+
+// config returns the configuration in effect.
+func (v *Verifier) config() *Config { return &v.keys.Load().policy.Config }
 
 // Verify checks a token. It calls done exactly once: with the grant of the token, or with
 // an error that wraps one of package grant. The details of this error are for logs, not
@@ -90,7 +94,7 @@ func (v *Verifier) Verify(token string, done func(*grant.Grant, error)) {
 	switch {
 	case token == "":
 		done(nil, grant.ErrMissing)
-	case !v.config.Enabled():
+	case !v.config().Enabled():
 		v.finish(decision{outcome: unchecked, detail: errNoConfig}, done)
 	default:
 		v.decide(parked{token, done}, atOnce)
@@ -101,7 +105,7 @@ func (v *Verifier) Verify(token string, done func(*grant.Grant, error)) {
 func (v *Verifier) decide(p parked, within time.Duration) {
 	for {
 		keys := v.keys.Load()
-		result, want := v.rules.check(p.token, keys, within)
+		result, want := keys.policy.rules.check(p.token, keys, within)
 		then, reason := final, error(nil)
 		switch want {
 		case moreTime:
@@ -151,7 +155,7 @@ func (v *Verifier) park(p parked, checked *keySet) (parking, error) {
 	case v.phase == stopped:
 		return undecidable, errStopped
 	case v.phase == beginning || v.fetching:
-	case v.config.JWKS == "", recent && !v.failed:
+	case v.config().JWKS == "", recent && !v.failed:
 		return final, nil
 	case recent:
 		return undecidable, errFetch
@@ -220,11 +224,16 @@ func (v *Verifier) Run(ctx context.Context) error {
 			}
 		case <-tick.C:
 			v.ReadFiles(ctx)
-			if v.config.JWKS != "" && !time.Now().Before(v.next) {
+			if v.config().JWKS != "" && v.fetchIsDue() {
 				v.refetch(ctx)
 			}
 		}
 	}
+}
+
+func (v *Verifier) fetchIsDue() bool {
+	since := time.Since(v.fetched)
+	return since >= v.config().Refresh || v.retries && since >= retryTime
 }
 
 func (v *Verifier) waiting() bool {
@@ -237,19 +246,18 @@ func (v *Verifier) waiting() bool {
 func (v *Verifier) refetch(ctx context.Context) {
 	v.begin()
 	var err error
-	if v.config.JWKS != "" {
+	if v.config().JWKS != "" {
 		err = v.fetch(ctx)
 	}
 	v.publish()
-	v.next = time.Now().Add(v.config.Refresh)
+	v.fetched, v.retries = time.Now(), err != nil
 	if err != nil {
-		v.next = time.Now().Add(min(v.config.Refresh, retryTime))
 		v.counts.jwksFailures.Add(1)
-		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", conf.Redact(v.config.JWKS), "error", err)
+		v.log.WarnContext(ctx, "cannot fetch the JWKS, keeping the last keys", "url", conf.Redact(v.config().JWKS), "error", err)
 	}
 	keys := v.keys.Load()
 	for _, p := range v.end(err) {
-		result, want := v.rules.check(p.token, keys, anyTime)
+		result, want := keys.policy.rules.check(p.token, keys, anyTime)
 		if want == moreKeys && err != nil {
 			result = decision{outcome: undecided, detail: errFetch}
 		}
@@ -278,11 +286,22 @@ func (v *Verifier) end(err error) []parked {
 func (v *Verifier) publish() {
 	v.reading.Lock()
 	defer v.reading.Unlock()
+	v.publishUnder(v.keys.Load().policy)
+}
+
+// publishUnder needs v.reading.
+func (v *Verifier) publishUnder(p *policy) {
 	var all []*key
-	for _, path := range v.config.Keys {
+	for _, path := range p.Keys {
 		all = append(all, v.files[path].keys...)
 	}
-	v.keys.Store(newKeySet(append(all, v.jwks...), v.config.JWKS != "" && v.jwks == nil))
+	keys := newKeySet(append(all, v.jwks...), p.JWKS != "" && v.jwks == nil).under(p)
+	if keys.revokes(v.keys.Swap(keys)) {
+		select {
+		case v.revocations <- struct{}{}:
+		default:
+		}
+	}
 }
 
 func (v *Verifier) stop() {

@@ -195,7 +195,7 @@ func TestWaitingTokensFailWhenRunEnds(t *testing.T) {
 func TestSlowChecksRunOnOtherGoroutines(t *testing.T) {
 	slow, quick := pairs()["ES512"], pairs()["ES256"]
 	v := inert(t, config(func(c *Config) { c.Keys = []string{write(t, slow.public), write(t, quick.public)} }), nil)
-	v.keys.Store(set(t, slow.public, quick.public)) // as if Run had read them, but without workers
+	v.keys.Store(set(t, slow.public, quick.public).under(v.keys.Load().policy)) // as if Run had read them, but without workers
 	token := slow.sign(t, "", nil)
 	var results []<-chan result
 	for range maxParked {

@@ -1,0 +1,62 @@
+package token
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+)
+
+func TestGrantsFollowAnotherConfiguration(t *testing.T) {
+	secret, other := strings.Repeat("a-", 20), strings.Repeat("b-", 20)
+	both, first, second := write(t, []byte(other+"\n"+secret+"\n")), write(t, []byte(secret)), write(t, []byte(other))
+	signer, err := NewSigner([]byte(secret), "HS256")
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed := pair{signer: signer}.sign(t, "", map[string]any{"sub": "ada", "name": "Ada", "iss": "us", "aud": "chat"})
+	for name, c := range map[string]struct {
+		change           func(*Config)
+		revoked, invalid bool
+	}{
+		"nothing":                 {change: func(*Config) {}},
+		"the other key removed":   {change: func(c *Config) { c.Keys = []string{first} }},
+		"its key removed":         {change: func(c *Config) { c.Keys = []string{second} }, revoked: true},
+		"all keys removed":        {change: func(c *Config) { c.Keys = nil }, revoked: true},
+		"its issuer and audience": {change: func(c *Config) { c.Issuer, c.Audience = "us", []string{"chat"} }},
+		"another issuer":          {change: func(c *Config) { c.Issuer = "them" }, revoked: true},
+		"another audience":        {change: func(c *Config) { c.Audience = []string{"mail"} }, revoked: true},
+		"an expiry required":      {change: func(c *Config) { c.RequireExpiry = true }, revoked: true},
+		"another user":            {change: func(c *Config) { c.UserClaim = "name" }, revoked: true},
+		"a missing file":          {change: func(c *Config) { c.Keys = []string{second, second + ".missing"} }, invalid: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := Default()
+			cfg.Keys = []string{both}
+			v, err := New(cfg, slog.New(slog.DiscardHandler), noop.Meter{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := v.readFiles(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			v.publish()
+			var granted *grant.Grant
+			v.Verify(signed, func(g *grant.Grant, _ error) { granted = g })
+			c.change(&cfg)
+			use, err := v.Prepare(t.Context(), cfg)
+			if granted == nil || v.Revoked(granted) || (err != nil) != c.invalid {
+				t.Fatalf("before the change: grant %v, error %v", granted, err)
+			}
+			if err == nil {
+				use()
+			}
+			if v.Revoked(granted) != c.revoked || c.revoked && len(v.Revocations()) == 0 {
+				t.Errorf("revoked: %t, with %d notices", v.Revoked(granted), len(v.Revocations()))
+			}
+		})
+	}
+}
