@@ -87,9 +87,9 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Deliveries:  stats.Delivered,
 		Publishes:   e.uplink.Published(),
 		View:        view,
-		Group:       e.cfg.Group,
+		Group:       e.current().Group,
 		Revision:    e.cfg.Revision,
-		Capacity:    uint32(e.cfg.Capacity), //nolint:gosec // of a valid configuration
+		Capacity:    uint32(e.current().Capacity), //nolint:gosec // of a valid configuration
 		UptimeMs:    millis(now.Sub(e.startTime)),
 		Opened:      e.opened(),
 		Moved:       moved,

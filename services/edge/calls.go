@@ -45,7 +45,7 @@ func (c calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 func (e *Edge) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollResponse {
 	for _, m := range e.mounts {
 		for _, s := range m.transports {
-			if polls, ok := s.(forwardee); ok && m.Path == req.GetMount() {
+			if polls, ok := s.(forwardee); ok && m.path == req.GetMount() {
 				return polls.Poll(ctx, req)
 			}
 		}

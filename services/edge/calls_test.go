@@ -124,7 +124,7 @@ func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // the session continues, and its join waits for a router
-	if err := e.sessions[0].Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
+	if err := e.mounts[0].sessions.Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
 		t.Fatal("the request was handled without a router")
 	}
 	for _, c := range []struct {

@@ -53,34 +53,34 @@ type Sockets struct {
 	MountOptions
 	socket.Limits
 
-	Mounts           []Mount       `conf:"mounts" usage:"additional mounts next to /socket, as a list of mappings; missing values are those of the options with the same names"`
-	SupabaseKeys     []string      `conf:"supabase-keys" usage:"API keys of which clients of the mount /realtime/v1 need one, such as the publishable key of your project; such a client connects without a token. Empty accepts every key" secret:"true"`
-	MaxPendingPushes int           `conf:"max-pending-pushes" usage:"maximum number of pushes of one socket without a reply; the edge reads no further messages until a reply is sent"`
-	MaxConnections   int           `conf:"max-connections" usage:"maximum number of client connections, including HTTP requests; 0 uses the descriptor limit (ulimit -n) minus a reserve. Further clients get status 503"`
-	SocketsPerIP     int           `conf:"sockets-per-ip" usage:"maximum number of sockets for each IPv4 address or IPv6 /64 network; 0 turns the limit off"`
-	ConnectInfo      []string      `conf:"connect-info" usage:"parts of the connection request that handlers receive: any of peer_data, x_headers, uri, user_agent, trace_context_headers, sec_websocket_headers, auth_token"`
-	JoinRejection    time.Duration `conf:"join-rejection-delay" usage:"delay before the error reply to a rejected join; raise it to slow down clients that retry immediately. Other messages of the client wait, too"`
+	Mounts           []Mount       `conf:"mounts" reload:"rows" usage:"additional mounts next to /socket, as a list of mappings; missing values are those of the options with the same names"`
+	SupabaseKeys     []string      `conf:"supabase-keys" reload:"true" usage:"API keys of which clients of the mount /realtime/v1 need one, such as the publishable key of your project; such a client connects without a token. Empty accepts every key" secret:"true"`
+	MaxPendingPushes int           `conf:"max-pending-pushes" reload:"true" usage:"maximum number of pushes of one socket without a reply; the edge reads no further messages until a reply is sent"`
+	MaxConnections   int           `conf:"max-connections" reload:"true" usage:"maximum number of client connections, including HTTP requests; 0 uses the descriptor limit (ulimit -n) minus a reserve. Further clients get status 503"`
+	SocketsPerIP     int           `conf:"sockets-per-ip" reload:"true" usage:"maximum number of sockets for each IPv4 address or IPv6 /64 network; 0 turns the limit off"`
+	ConnectInfo      []string      `conf:"connect-info" reload:"true" usage:"parts of the connection request that handlers receive: any of peer_data, x_headers, uri, user_agent, trace_context_headers, sec_websocket_headers, auth_token"`
+	JoinRejection    time.Duration `conf:"join-rejection-delay" reload:"true" usage:"delay before the error reply to a rejected join; raise it to slow down clients that retry immediately. Other messages of the client wait, too"`
 	Engine           string        `conf:"engine" usage:"socket engine: auto uses epoll on Linux, which needs the least memory, and portable everywhere else; portable uses two goroutines per connection"`
 	Writer           string        `conf:"writer" usage:"system calls of the epoll engine: auto uses io_uring if the kernel and the container allow it, and one call for each socket otherwise; uring does the same, but logs a warning when it falls back; write never uses io_uring"`
 	Loops            int           `conf:"loops" usage:"number of epoll loops; 0 starts one for every two CPUs"`
 
 	ProxyProtocol
-	admit.RefusalThrottle
-	HandlerCalls     int           `conf:"handler-calls" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
-	HandlerWaitBytes conf.Size     `conf:"handler-wait-bytes" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
-	ReplayBytes      conf.Size     `conf:"replay-bytes" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, the edge reads them again when the client has room. 0 uses the default"`
-	TokenGrace       time.Duration `conf:"token-grace" usage:"time for a client to push a new token after its token expired; then its channels are closed"`
-	PresenceInterval time.Duration `conf:"presence-interval" usage:"minimum time between two presence_diff events of a topic; raise it to send fewer messages in busy topics"`
-	token.Config
+	admit.RefusalThrottle `reload:"true"`
+	HandlerCalls          int           `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
+	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
+	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, the edge reads them again when the client has room. 0 uses the default"`
+	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then its channels are closed"`
+	PresenceInterval      time.Duration `conf:"presence-interval" reload:"true" usage:"minimum time between two presence_diff events of a topic; raise it to send fewer messages in busy topics"`
+	token.Config          `reload:"true"`
 }
 
 // Balance configures the share of this edge.
 type Balance struct {
-	Group       string        `conf:"group" usage:"group of this edge, such as blue or green; a rollout moves connections from one group to another"`
+	Group       string        `conf:"group" reload:"true" usage:"group of this edge, such as blue or green; a rollout moves connections from one group to another"`
 	Revision    string        `conf:"revision" usage:"revision of the deployment, such as the pod-template-hash in Kubernetes. During a rolling restart with the same version, clients move to edges with the new revision, which do not restart again"`
 	Advertise   string        `conf:"advertise" usage:"host:port where load balancers reach this edge, if they receive the edges from presence instances, such as Envoy (default: the listen address; if that is 0.0.0.0 or ::, the first private address of this host)"`
-	Capacity    int           `conf:"capacity" usage:"share of connections for this edge in percent; an edge with 200 gets twice as many as one with 100"`
-	MaxLifetime time.Duration `conf:"max-lifetime" usage:"age at which a connection is closed when it has no pending requests, with a variation of 10 %; 0s turns the limit off"`
+	Capacity    int           `conf:"capacity" reload:"true" usage:"share of connections for this edge in percent; an edge with 200 gets twice as many as one with 100"`
+	MaxLifetime time.Duration `conf:"max-lifetime" reload:"true" usage:"age at which a connection is closed when it has no pending requests, with a variation of 10 %; 0s turns the limit off"`
 }
 
 // maxCapacity is the maximum share in percent.
@@ -88,10 +88,10 @@ const maxCapacity = 1000
 
 // Draining configures the drain when the edge stops, or when an operator drains it.
 type Draining struct {
-	Delay  time.Duration `conf:"drain-delay" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
-	Spread time.Duration `conf:"drain-spread" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s, or the timeout of push handlers, if requests are pending"`
+	Delay  time.Duration `conf:"drain-delay" reload:"true" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
+	Spread time.Duration `conf:"drain-spread" reload:"true" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s, or the timeout of push handlers, if requests are pending"`
 	Wait   time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
-	Calls  time.Duration `conf:"drain-calls" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
+	Calls  time.Duration `conf:"drain-calls" reload:"true" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
 }
 
 // maxCluster is the maximum size of the name of a cluster in bytes, which gossip sets.

@@ -55,7 +55,7 @@ func (e *Edge) conns(yield func(conn) bool) {
 // connections, and those of HTTP requests. A session enters this list before its connection
 // leaves [Edge.conns].
 func (e *Edge) finishing() (all []*session.Session) {
-	for _, shared := range e.sessions {
+	for _, shared := range e.current().sessions {
 		all = append(all, shared.Finishing()...)
 	}
 	return all

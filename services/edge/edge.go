@@ -1,13 +1,13 @@
 package edge
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +18,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -69,7 +70,7 @@ type Deps struct {
 // Edge is one edge. All methods may be called concurrently. Run must be called only once.
 type Edge struct {
 	// Static after construction.
-	cfg         Config
+	cfg         Config // of the start; only for options that need a restart
 	deps        Deps
 	incarnation uint64
 	node        *node.Node
@@ -88,7 +89,8 @@ type Edge struct {
 	endings     *endings.List
 	presence    *presence.Tracker
 	mounts      []*mountServer
-	sessions    []*session.Shared // of the mounts, and of their broadcasts over HTTP
+	occupants   session.Occupants
+	review      *review
 	sockets     *socket.Server
 	reporter    *report.Reporter
 	hints       *hints.Hints
@@ -97,6 +99,9 @@ type Edge struct {
 	agent       *Agent // nil if the agent-check is off
 	startTime   time.Time
 	address     string // where load balancers reach the edge
+
+	settings  atomic.Pointer[settings]
+	reloading sync.Mutex // held for a whole reload
 
 	connections atomic.Uint64             // last connection id
 	discovered  atomic.Pointer[time.Time] // when a presence instance last reported that it sends the weight to load balancers; nil for never
@@ -109,10 +114,12 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	e := &Edge{
 		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(),
-		addresses: socket.NewAddresses(cfg.SocketsPerIP), refusals: admit.NewRefusals(cfg.RefusalThrottle),
+		addresses: new(socket.Addresses), refusals: admit.NewRefusals(cfg.RefusalThrottle),
 		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
-		memory: session.NewBudget(cmp.Or(int(cfg.ReplayBytes), session.DefaultReplayBytes)),
+		memory: session.NewBudget(0),
 	}
+	e.settings.Store(&settings{Config: cfg}) // until the parts exist, from which the rest is derived
+	e.review = &review{edge: e, wake: make(chan struct{}, 1)}
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,
 		Refusals:     func() []refusal.Count { return append(e.rejected.List(), deps.Refusals.List()...) },
@@ -157,6 +164,12 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Log:       deps.Telemetry.Log,
 		Meter:     deps.Telemetry.Meter,
 	})
+	derived, err := e.newSettings(cfg)
+	if err != nil {
+		return nil, err
+	}
+	e.use(derived)
+	e.followSettings()
 	return e, e.observe(deps.Telemetry.Meter)
 }
 
@@ -199,6 +212,7 @@ func (e *Edge) newParts() error {
 	if err != nil {
 		return err
 	}
+	e.occupants = e.presence.Follow(func() *namespace.BackendEvents { return &e.current().BackendEvents })
 	e.drain, err = drain.New(cfg.draining(), drain.Deps{
 		Conns: e.movable, Open: e.open, Remaining: e.count, Refuse: e.refuse, StopListening: e.stopListening,
 		NeedsListener: e.needsListener, Work: e.work,
@@ -286,6 +300,7 @@ func (e *Edge) Run(ctx context.Context) error {
 		e.callout,
 		e.presence,
 		e.reporter,
+		e.review,
 		lifecycle.Func(e.serve),
 	)
 	if err := lifecycle.Run(ctx, components...); err != nil {

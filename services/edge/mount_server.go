@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -12,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -19,12 +21,23 @@ import (
 
 // mountServer serves one mount.
 type mountServer struct {
-	Mount
-
+	path       string
+	index      int // in [Edge.mounts]
 	edge       *Edge
 	authorizer *admit.Authorizer
 	sessions   *session.Shared
 	transports map[string]httpTransport // by the suffix of their path
+	longPoll   *longpoll.Server         // one of them; may be nil
+
+	requests *session.Shared // for broadcasts over HTTP; nil until a namespace needs it. Only reloads use the field
+}
+
+// current returns the settings of the mount.
+func (p *mountServer) current() *mountSettings { return &p.edge.current().mounts[p.index] }
+
+// mountAt returns the mount with a path.
+func (e *Edge) mountAt(path string) *mountServer {
+	return e.mounts[slices.IndexFunc(e.mounts, func(p *mountServer) bool { return p.path == path })]
 }
 
 // newMounts creates the servers of all mounts. It returns the mounts for WebSockets, and the
@@ -34,27 +47,22 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	e.node.Share("topics with a history", names.HistoryTopics())
 	var mounts []socket.Mount
 	for _, m := range e.cfg.mounts() {
 		p, err := e.newMountServer(m, names)
 		if err != nil {
 			return nil, nil, err
 		}
-		e.mounts, e.sessions = append(e.mounts, p), append(e.sessions, p.sessions)
-		mounts = append(mounts, p.sockets())
+		e.mounts = append(e.mounts, p)
+		mounts = append(mounts, socket.Mount{Path: m.Path, Admit: p.admit, MountConfig: m.MountConfig})
 	}
-	others := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
-	if e.deps.Page != nil {
-		others.Handle("/", e.deps.Page)
-	}
-	return mounts, e.pages(others), e.supabasePages(others, names)
+	return mounts, e.pages(), nil
 }
 
 // newMountServer creates the server of a mount.
 func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, error) {
 	tel := e.deps.Telemetry
-	p := &mountServer{Mount: m, edge: e, transports: map[string]httpTransport{}}
+	p := &mountServer{path: m.Path, index: len(e.mounts), edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
 		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
@@ -65,7 +73,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	}
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: e.presence.Occupants(), Tracer: traces{tel.Tracer}, Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: e.occupants, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings,
@@ -80,14 +88,9 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		return nil, err
 	}
 	for _, kind := range m.httpTransports() {
-		p.transports[kind.suffix] = kind.create(p)
+		p.transports[kind.suffix] = kind.create(p, m)
 	}
 	return p, nil
-}
-
-// sockets returns the mount for package socket.
-func (p *mountServer) sockets() socket.Mount {
-	return socket.Mount{Path: p.Path, Admit: p.admit, MountConfig: p.MountConfig}
 }
 
 // authorize decides about a request, within its trace.
@@ -101,7 +104,7 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 
 // admit implements [transport.Admit].
 func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(transport.Conn) transport.Handler, handshake.Refusal) {
-	mark := p.edge.disconnects.Mark()
+	mark, rules := p.edge.disconnects.Mark(), p.edge.current()
 	client, refusal := p.authorize(ctx, r)
 	if refusal.Status != 0 {
 		return nil, refusal
@@ -111,14 +114,14 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 			return session.NewRejected(c, client)
 		}
 		client.Deflate = c.Deflates()
-		return p.open(c, client, mark)
+		return p.open(c, client, mark, rules)
 	}, refusal
 }
 
 // open creates the session of a client whose admission began at mark. A disconnect either
 // precedes the second check, or finds the session. The first check only prevents that a banned
-// user is reported as online.
-func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.Mark) transport.Handler {
+// user is reported as online. The same holds for a reload since the settings of the admission.
+func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.Mark, admitted *settings) transport.Handler {
 	if p.closeIfDisconnected(c, client, mark) {
 		return transport.NoHandler{}
 	}
@@ -127,6 +130,9 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 		listed.Attach(s)
 	}
 	p.closeIfDisconnected(c, client, mark)
+	if e := p.edge; (e.current() != admitted || e.tokens.Revoked(client.Grant)) && e.review.session(c, s, session.Change{Events: true}) {
+		e.review.postpone(c)
+	}
 	return s
 }
 
@@ -142,16 +148,16 @@ func (p *mountServer) closeIfDisconnected(c transport.Conn, client session.Clien
 // and all other requests. Cloud load balancers can often check only the port that
 // receives the clients. No mount conflicts with /readyz, because the paths of all mounts
 // end with the name of a transport.
-func (e *Edge) pages(others http.Handler) http.Handler {
+func (e *Edge) pages() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", telemetry.Readiness(e.Ready))
 	for _, p := range e.mounts {
 		for suffix, s := range p.transports {
-			mux.Handle(pattern(p.Path)+suffix, s.Handler(p.Path))
-			mux.Handle(pattern(p.Path)+suffix+"/{$}", s.Handler(p.Path))
+			mux.Handle(pattern(p.path)+suffix, s.Handler(p.path))
+			mux.Handle(pattern(p.path)+suffix+"/{$}", s.Handler(p.path))
 		}
 	}
-	mux.Handle("/", others)
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { e.current().pages.ServeHTTP(w, r) })
 	return mux
 }
 

@@ -124,7 +124,7 @@ func (e *Edge) budget() descriptors.Budget {
 	if e.deps.Budget != nil {
 		b = e.deps.Budget()
 	}
-	if limit := e.cfg.MaxConnections; limit > 0 {
+	if limit := e.current().MaxConnections; limit > 0 {
 		b.Connections = min(b.Connections, limit)
 	}
 	return b

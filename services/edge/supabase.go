@@ -22,33 +22,46 @@ func (c Config) supabaseKeys(m Mount) *admit.Supabase {
 	return &admit.Supabase{Keys: c.SupabaseKeys}
 }
 
-// supabasePages adds the HTTP requests of Supabase clients to the pages of the edge.
-func (e *Edge) supabasePages(pages *http.ServeMux, names *namespace.Set) error {
-	if slices.ContainsFunc(e.cfg.mounts(), Mount.forSupabase) {
+// supabasePages adds the HTTP requests of Supabase clients to the pages of new settings.
+func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
+	if slices.ContainsFunc(s.mounts, mountSettings.forSupabase) {
 		supabase.RefuseOtherServices(pages)
 	} else {
 		pages.Handle(supabase.Mount+"/", supabase.Refuse("Supabase clients need the option supabase"))
 	}
-	if !slices.ContainsFunc(names.All(), func(n *namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase }) {
-		return nil
-	}
+	needed := slices.ContainsFunc(s.names.All(), func(n *namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase })
 	served := map[string]bool{} // /app and /app/socket have the same path
-	for _, p := range e.mounts {
-		deps := p.sessions.Deps
-		deps.Mount, deps.Occupants = supabase.Path(p.Path), nil
-		if served[deps.Mount] || strings.Contains(p.Path, ":") {
+	for i, p := range e.mounts {
+		m, path := &s.mounts[i], supabase.Path(p.path)
+		if served[path] || strings.Contains(p.path, ":") || !needed && p.requests == nil {
 			continue
 		}
-		served[deps.Mount] = true
-		sessions, err := session.NewShared(deps, e.cfg.sessionLimits(p.Mount))
-		if err != nil {
+		served[path] = true
+		if err := p.serveRequests(path, s); err != nil {
 			return err
 		}
-		e.sessions = append(e.sessions, sessions)
-		api := supabase.Broadcasts{
-			Mount: p.Path, MaxBytes: int(p.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Disconnects: &e.disconnects, Sessions: sessions,
+		if needed {
+			api := supabase.Broadcasts{
+				Mount: p.path, MaxBytes: int(m.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Disconnects: &e.disconnects, Sessions: p.requests,
+			}
+			api.Handle(pages)
 		}
-		api.Handle(pages)
 	}
 	return nil
+}
+
+// serveRequests adds the sessions of the broadcasts at a path to new settings.
+func (p *mountServer) serveRequests(path string, s *settings) (err error) {
+	m := &s.mounts[p.index]
+	if p.requests == nil {
+		deps := p.sessions.Deps
+		deps.Mount, deps.Occupants = path, nil
+		if p.requests, err = session.NewShared(deps, s.sessionLimits(m.Mount)); err != nil {
+			return err
+		}
+		p.requests.Follow(func() *session.Rules { return p.current().requests })
+	}
+	s.sessions = append(s.sessions, p.requests)
+	m.requests, err = p.requests.NewRules(s.sessionOptions(m.Mount, s.names))
+	return err
 }

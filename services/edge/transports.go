@@ -31,7 +31,7 @@ var _ forwardee = (*longpoll.Server)(nil)
 // transportKind describes an [httpTransport].
 type transportKind struct {
 	suffix string // follows the path of the mount
-	create func(*mountServer) httpTransport
+	create func(*mountServer, Mount) httpTransport
 }
 
 // httpTransports returns the transports of a mount, except WebSocket.
@@ -42,9 +42,9 @@ func (m Mount) httpTransports() []transportKind {
 	return []transportKind{{"/longpoll", (*mountServer).newLongPoll}}
 }
 
-func (p *mountServer) newLongPoll() httpTransport {
+func (p *mountServer) newLongPoll(m Mount) httpTransport {
 	e := p.edge
-	return longpoll.New(longpoll.Options{
+	p.longPoll = longpoll.New(longpoll.Options{
 		Edge:      cluster.OpaqueID(e.cfg.ID), // part of tokens that clients can read
 		Admit:     p.admit,
 		NextID:    e.nextID,
@@ -52,18 +52,19 @@ func (p *mountServer) newLongPoll() httpTransport {
 		Addresses: e.addresses,
 		Router:    e.callout.Router,
 		Limits: longpoll.Limits{
-			Window: p.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(p.MaxMessageSize),
+			Window: m.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(m.MaxMessageSize),
 		},
 		Scarce: report.Scarce(e.deps.Memory),
 		Slow:   e.slow.add,
 		Log:    e.deps.Telemetry.Log,
 		Meter:  e.deps.Telemetry.Meter,
 
-		BinaryFrames: p.LongPollBinary,
+		BinaryFrames: m.LongPollBinary,
 		Rejected: func(reason, remote, detail string) {
 			e.rejected.Add(context.Background(), reason, "socket refused", "remote", remote, "detail", detail) //nolint:forbidigo // the request has no trace yet
 		},
 	})
+	return p.longPoll
 }
 
 // httpServers yields the HTTP transports of all mounts.

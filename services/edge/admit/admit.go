@@ -17,6 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/grant"
 	refusals "github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -59,36 +60,41 @@ type Deps struct {
 // concurrently.
 type Authorizer struct {
 	// Static after construction.
-	config  Config
-	deps    Deps
-	origins *origins
+	deps  Deps
+	rules live.Value[Rules]
 
 	counts counts
 }
 
 // New returns an authorizer, or an error if c is invalid.
 func New(c Config, d Deps) (*Authorizer, error) {
-	if err := c.Validate(); err != nil {
-		return nil, err
-	}
-	if c.CallsHandler() && d.Backend == nil {
-		return nil, fmt.Errorf("mount %s: a handler decides, but none is configured; set connect-handler", d.Mount)
-	}
-	parsed, err := parseOrigins(c.CheckOrigin)
+	g := &Authorizer{deps: d}
+	rules, err := g.NewRules(c, d.Supabase)
 	if err != nil {
 		return nil, err
 	}
-	g := &Authorizer{config: c, deps: d, origins: parsed}
+	g.rules = live.Fixed(*rules)
 	return g, g.counts.observe(d.Mount, d.Meter)
 }
 
 // Admit decides about a request. It returns the client without [session.Client.Deflate],
 // or a refusal. It waits for keys and handlers until ctx ends.
 func (g *Authorizer) Admit(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
+	return judge{g, g.rules()}.admit(ctx, r)
+}
+
+// judge decides about one request, with the rules of its beginning.
+type judge struct {
+	*Authorizer
+	*Rules
+}
+
+func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
 	client, v := g.decide(ctx, r)
 	g.counts.add(v.outcome)
 	switch {
 	case v.outcome == admitted:
+		client.Admission = g.admission(r)
 		g.deps.Refusals.admitted(r.Remote.Addr())
 		if g.deps.Log.Enabled(ctx, slog.LevelDebug) {
 			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", userOf(client)))
@@ -142,7 +148,7 @@ func unavailable(o outcome, detail error) decision {
 	return decision{o, handshake.Refusal{Status: http.StatusServiceUnavailable}, detail}
 }
 
-func (g *Authorizer) decide(ctx context.Context, r *handshake.Request) (session.Client, decision) {
+func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client, decision) {
 	client := session.Client{Version: r.Version}
 	if v := g.checkOrigin(ctx, r); v.outcome != admitted {
 		return client, v
@@ -172,7 +178,7 @@ func (g *Authorizer) decide(ctx context.Context, r *handshake.Request) (session.
 // it. A handler cannot distinguish a client with an expired token from one without a
 // token, because it receives no claims from either. So it decides only about
 // clients without a token, and about tokens that Skein does not check.
-func (g *Authorizer) mayOmit(err error, sent credentials) bool {
+func (g judge) mayOmit(err error, sent credentials) bool {
 	switch g.config.Connect {
 	case ConnectToken:
 		return sent.listedKey // Supabase clients send their token with each join
@@ -183,7 +189,7 @@ func (g *Authorizer) mayOmit(err error, sent credentials) bool {
 	return true
 }
 
-func (g *Authorizer) checkOrigin(ctx context.Context, r *handshake.Request) decision {
+func (g judge) checkOrigin(ctx context.Context, r *handshake.Request) decision {
 	allowed := !r.HasOrigin
 	switch {
 	case allowed:
@@ -202,7 +208,7 @@ func (g *Authorizer) checkOrigin(ctx context.Context, r *handshake.Request) deci
 }
 
 // verify waits for the check of a token.
-func (g *Authorizer) verify(ctx context.Context, text string) (*grant.Grant, error) {
+func (g judge) verify(ctx context.Context, text string) (*grant.Grant, error) {
 	switch {
 	case text == "":
 		return nil, grant.ErrMissing
@@ -236,7 +242,7 @@ func withoutToken(err error) decision {
 }
 
 // connect calls the connect handler.
-func (g *Authorizer) connect(ctx context.Context, r *handshake.Request, client session.Client) (session.Client, decision) {
+func (g judge) connect(ctx context.Context, r *handshake.Request, client session.Client) (session.Client, decision) {
 	var claims []byte
 	if client.Grant != nil {
 		claims = client.Grant.Claims

@@ -264,7 +264,7 @@ func TestParamsInLogsAreLimited(t *testing.T) {
 	for i := range 100 {
 		all.Set(fmt.Sprintf("p%03d", i), "x")
 	}
-	if got := g.params(all); !strings.HasSuffix(got, `"p019": "x", and 80 more`) {
+	if got := (judge{g, g.rules()}).params(all); !strings.HasSuffix(got, `"p019": "x", and 80 more`) {
 		t.Error(got)
 	}
 }

@@ -2,9 +2,7 @@ package admit
 
 import (
 	"cmp"
-	"crypto/subtle"
 	"errors"
-	"slices"
 
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -29,18 +27,16 @@ type credentials struct {
 
 // credentials returns the first token that a request has, or an error if its API key is
 // not accepted.
-func (g *Authorizer) credentials(r *handshake.Request) (credentials, error) {
+func (g judge) credentials(r *handshake.Request) (credentials, error) {
 	own, bearer := cmp.Or(r.AuthToken, r.Params.Get(g.config.TokenParam)), r.Bearer()
 	sent := credentials{token: cmp.Or(own, bearer), bearer: own == "" && bearer != ""}
-	if g.deps.Supabase == nil {
+	if g.supabase == nil {
 		return sent, nil
 	}
-	key := cmp.Or(r.Params.Get(keyParam), r.AllHeaders.Get("Apikey"), r.AllHeaders.Get("X-Api-Key"))
-	sent.listedKey = slices.ContainsFunc(g.deps.Supabase.Keys, func(listed string) bool {
-		return subtle.ConstantTimeCompare([]byte(listed), []byte(key)) == 1
-	})
+	key := apiKeyOf(r)
+	sent.listedKey = g.listsKey(key)
 	switch {
-	case len(g.deps.Supabase.Keys) == 0:
+	case len(g.supabase.Keys) == 0:
 		sent.token = cmp.Or(sent.token, key) // the older keys of Supabase are tokens
 	case !sent.listedKey:
 		return credentials{}, errKey
@@ -53,7 +49,7 @@ func (g *Authorizer) credentials(r *handshake.Request) (credentials, error) {
 // withBearer returns the request for the connect handler, which receives the token of the
 // header like an authToken. err is the result of its check. A proxy can add this header
 // with a token of its own, so for the handler, an invalid one counts as none.
-func (g *Authorizer) withBearer(r *handshake.Request, token string, err error) (*handshake.Request, error) {
+func (g judge) withBearer(r *handshake.Request, token string, err error) (*handshake.Request, error) {
 	if g.config.Connect == ConnectHandler && errors.Is(err, grant.ErrInvalid) && !errors.Is(err, grant.ErrUnchecked) {
 		g.counts.ignored.Add(1)
 		return r, grant.ErrMissing

@@ -33,7 +33,7 @@ func TestCredentials(t *testing.T) {
 		{ConnectOpen, listed, "token=ada", "", "", "", "API key invalid"},
 	} {
 		g := gate(t, Config{Connect: c.connect}, &backend{}, slog.New(slog.DiscardHandler))
-		g.deps.Supabase = c.keys
+		g.rules().supabase = c.keys
 		r := request("")
 		r.Params, _ = url.ParseQuery(c.query)
 		r.AllHeaders = http.Header{c.header: {c.value}}

@@ -22,10 +22,10 @@ const (
 
 // logged returns the loggable parts of a request. They are only formatted if the line is
 // logged.
-func (g *Authorizer) logged(r *handshake.Request) slog.LogValuer { return loggedRequest{g, r} }
+func (g judge) logged(r *handshake.Request) slog.LogValuer { return loggedRequest{g, r} }
 
 type loggedRequest struct {
-	gate    *Authorizer
+	gate    judge
 	request *handshake.Request
 }
 
@@ -40,7 +40,7 @@ func (l loggedRequest) LogValue() slog.Value {
 }
 
 // params formats parameters without secret values.
-func (g *Authorizer) params(all url.Values) string {
+func (g judge) params(all url.Values) string {
 	names := make([]string, 0, len(all))
 	for name := range all {
 		names = append(names, name)
@@ -62,7 +62,7 @@ func (g *Authorizer) params(all url.Values) string {
 }
 
 // secret reports whether the value of a parameter must not be logged.
-func (g *Authorizer) secret(name string) bool {
+func (g judge) secret(name string) bool {
 	lower := strings.ToLower(name)
 	return name == g.config.TokenParam || name == keyParam || slices.ContainsFunc(g.config.FilterParams, func(word string) bool {
 		return strings.Contains(lower, strings.ToLower(word))
@@ -70,7 +70,7 @@ func (g *Authorizer) secret(name string) bool {
 }
 
 // logRefusal logs the reason of a rejection for operators.
-func (g *Authorizer) logRefusal(ctx context.Context, r *handshake.Request, v decision) {
+func (g judge) logRefusal(ctx context.Context, r *handshake.Request, v decision) {
 	args := []any{"status", v.refusal.Status, "request", g.logged(r)}
 	if v.detail != nil {
 		args = append(args, "detail", v.detail.Error())

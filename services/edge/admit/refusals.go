@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 )
@@ -39,7 +40,7 @@ const maxAddresses = 10_000
 // Refusals counts recent rejections per address, for all mounts of an edge. All methods
 // may be called concurrently.
 type Refusals struct {
-	slowness RefusalThrottle
+	throttle live.Value[RefusalThrottle]
 
 	mu     sync.Mutex // guards the fields below
 	byAddr map[netip.Addr]*list.Element
@@ -56,12 +57,16 @@ type refusal struct {
 
 // NewRefusals returns an empty table. s must be valid.
 func NewRefusals(s RefusalThrottle) *Refusals {
-	return &Refusals{slowness: s, byAddr: map[netip.Addr]*list.Element{}, recent: list.New()}
+	return &Refusals{throttle: live.Fixed(s), byAddr: map[netip.Addr]*list.Element{}, recent: list.New()}
 }
+
+// Follow makes r read its limits from a value that can be replaced. Call it before the first request.
+func (r *Refusals) Follow(throttle live.Value[RefusalThrottle]) { r.throttle = throttle }
 
 // refused records a rejection, and returns the delay of its response.
 func (r *Refusals) refused(from netip.Addr, now time.Time) time.Duration {
-	if r.slowness.Delay == 0 || !from.IsValid() {
+	throttle := r.throttle()
+	if throttle.Delay == 0 || !from.IsValid() {
 		return 0
 	}
 	from = handshake.Network(from)
@@ -75,11 +80,11 @@ func (r *Refusals) refused(from netip.Addr, now time.Time) time.Duration {
 	}
 	r.recent.MoveToFront(element)
 	entry, _ := element.Value.(*refusal)
-	free := float64(r.slowness.Free)
-	drained := now.Sub(entry.at).Seconds() * free / r.slowness.Within.Seconds()
+	free := float64(throttle.Free)
+	drained := now.Sub(entry.at).Seconds() * free / throttle.Within.Seconds()
 	entry.level, entry.at = min(max(entry.level-drained, 0)+1, 2*free), now
 	if entry.level > free {
-		return r.slowness.Delay
+		return throttle.Delay
 	}
 	return 0
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/joincall"
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -80,8 +81,7 @@ type Deps struct {
 // once.
 type Callout struct {
 	// Static after construction.
-	cfg       Config
-	infoParts map[string]bool // by name of the part
+	cfg       live.Value[Config]
 	routers   *routers
 	flush     func(routers []string, done func())
 	metrics   *instruments
@@ -109,15 +109,20 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Callout{cfg: cfg, infoParts: map[string]bool{}, flush: deps.Flush, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
-	for _, name := range cfg.ConnectInfo {
-		c.infoParts[name] = true
-	}
+	c := &Callout{cfg: live.Fixed(cfg), flush: deps.Flush, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
 	c.routers = newRouters(deps.Routers, deps.Dial)
 	c.runCtx, c.end = context.WithCancel(context.Background()) //nolint:forbidigo // Run ends it
-	c.connect = &workerPool{limit: cfg.Calls, room: cfg.WaitBytes, workers: &c.workers}
-	c.histories = &workerPool{limit: historyCalls, room: cfg.WaitBytes, workers: &c.workers}
+	c.connect = &workerPool{limits: c.callLimits, workers: &c.workers}
+	c.histories = &workerPool{limits: func() (int, int) { return historyCalls, c.cfg().WaitBytes }, workers: &c.workers}
 	return c, nil
+}
+
+// Follow makes c read its configuration from a value that can be replaced. Call it before the first call.
+func (c *Callout) Follow(cfg live.Value[Config]) { c.cfg = cfg }
+
+func (c *Callout) callLimits() (workers, room int) {
+	cfg := c.cfg()
+	return cfg.Calls, cfg.WaitBytes
 }
 
 // Intervals and timeouts of Run.
@@ -182,7 +187,7 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 	s := c.pools[ns.Topics]
 	if s == nil {
 		s = &namespacePools{
-			calls:  &workerPool{limit: c.cfg.Calls, room: c.cfg.WaitBytes, workers: &c.workers, closed: c.closed},
+			calls:  &workerPool{limits: c.callLimits, workers: &c.workers, closed: c.closed},
 			leaves: c.newLeavePool(),
 		}
 		c.pools[ns.Topics] = s

@@ -72,7 +72,7 @@ func await[Req, Resp any](ctx context.Context, c *Callout, name string, req *Req
 		err  error
 	}
 	came := make(chan result, 1)
-	o := callSpec{method: name, pool: c.connect, ctx: ctx, deadline: time.Now().Add(c.cfg.ConnectTimeout), cost: requestCost}
+	o := callSpec{method: name, pool: c.connect, ctx: ctx, deadline: time.Now().Add(c.cfg().ConnectTimeout), cost: requestCost}
 	send(c, o, req, call, func(resp *Resp, err error) { came <- result{resp, err} })
 	select {
 	case r := <-came:
@@ -103,17 +103,17 @@ func (c *Callout) info(r *handshake.Request) *handlerv1.ConnectInfo {
 	info := &handlerv1.ConnectInfo{Transport: string(r.Transport), Origin: clean(r.Origin), Cookies: r.Cookies, Headers: r.Forwarded}
 	if r.URL != nil {
 		info.Mount = clean(strings.TrimSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/"+string(r.Transport)))
-		if c.infoParts[URI] {
+		if slices.Contains(c.cfg().ConnectInfo, URI) {
 			info.Uri = clean(r.URL.String())
 		}
 	}
-	if c.infoParts[PeerData] && r.Remote.IsValid() {
+	if slices.Contains(c.cfg().ConnectInfo, PeerData) && r.Remote.IsValid() {
 		info.PeerAddress, info.PeerPort = r.Remote.Addr().Unmap().String(), uint32(r.Remote.Port())
 	}
-	if c.infoParts[UserAgent] {
+	if slices.Contains(c.cfg().ConnectInfo, UserAgent) {
 		info.UserAgent = clean(r.Header.Get("User-Agent"))
 	}
-	if c.infoParts[AuthToken] {
+	if slices.Contains(c.cfg().ConnectInfo, AuthToken) {
 		info.AuthToken = clean(r.AuthToken)
 	}
 	for _, h := range []struct {
@@ -125,7 +125,7 @@ func (c *Callout) info(r *handshake.Request) *handlerv1.ConnectInfo {
 		{TraceContextHeaders, &info.TraceContextHeaders, func(name string) bool { return name == "traceparent" || name == "tracestate" }},
 		{SecWebSocketHeaders, &info.SecWebsocketHeaders, func(name string) bool { return strings.HasPrefix(name, "sec-websocket-") }},
 	} {
-		if c.infoParts[h.part] {
+		if slices.Contains(c.cfg().ConnectInfo, h.part) {
 			*h.to = headers(r.Header, h.is)
 		}
 	}

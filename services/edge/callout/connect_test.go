@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/channel"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -81,7 +82,7 @@ func TestHandlersReceiveOnlyConfiguredParts(t *testing.T) {
 		AuthToken:           {AuthToken: "secret"},
 	} {
 		want.Mount, want.Transport, want.Origin = "/socket", "websocket", "https://page"
-		c := &Callout{infoParts: map[string]bool{part: true}}
+		c := &Callout{cfg: live.Fixed(Config{ConnectInfo: []string{part}})}
 		if got := c.info(request()); !proto.Equal(got, want) {
 			t.Errorf("%s: got %v", part, got)
 		}

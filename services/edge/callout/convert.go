@@ -16,7 +16,7 @@ import (
 func clean(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
 
 func (c *Callout) connectionID(number uint64) string {
-	return cluster.ConnectionID{Edge: c.cfg.Edge, Incarnation: c.cfg.Incarnation, Number: number}.String()
+	return cluster.ConnectionID{Edge: c.cfg().Edge, Incarnation: c.cfg().Incarnation, Number: number}.String()
 }
 
 func (c *Callout) caller(who session.Caller) *handlerv1.Caller {

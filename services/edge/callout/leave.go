@@ -25,9 +25,10 @@ const (
 )
 
 func (c *Callout) newLeavePool() *workerPool {
-	return &workerPool{
-		limit: max(c.cfg.Calls/leaveShare, minLeaveCalls), room: c.cfg.WaitBytes * leaveShare, workers: &c.workers, closed: c.closed,
-	}
+	return &workerPool{workers: &c.workers, closed: c.closed, limits: func() (int, int) {
+		workers, room := c.callLimits()
+		return max(workers/leaveShare, minLeaveCalls), room * leaveShare
+	}}
 }
 
 // Leave implements [session.Backend]. The timeout of the namespace begins when the event

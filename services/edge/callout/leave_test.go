@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -42,7 +43,7 @@ func TestHealthyHandlerReceivesEveryLeave(t *testing.T) {
 }
 
 func TestQueueHasRoomForTheLeavesOfALargeEdge(t *testing.T) {
-	if room := (&Callout{cfg: defaults()}).newLeavePool().room; room/overhead < 100_000 {
+	if _, room := (&Callout{cfg: live.Fixed(defaults())}).newLeavePool().limits(); room/overhead < 100_000 {
 		t.Errorf("%d events fit", room/overhead)
 	}
 }

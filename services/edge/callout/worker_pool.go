@@ -10,9 +10,8 @@ import (
 // queue, in their order. Workers exist only while there are jobs.
 type workerPool struct {
 	// Static after construction.
-	limit   int             // maximum number of workers
-	room    int             // maximum size of the queue, in bytes
-	workers *sync.WaitGroup // of all pools
+	limits  func() (workers, room int) // maximum number of workers, and maximum size of the queue in bytes
+	workers *sync.WaitGroup            // of all pools
 
 	mu      sync.Mutex // guards the fields below
 	working int
@@ -31,15 +30,20 @@ type job struct {
 func (l *workerPool) run(cost int, f func()) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch {
+	switch limit, room := l.limits(); {
 	case l.closed:
 		return channel.ErrUnavailable
-	case l.working < l.limit:
+	case l.working < limit:
+		if len(l.waiting) > 0 { // the limit was raised
+			first := l.waiting[0]
+			l.waiting, l.bytes = append(l.waiting[1:], job{f, cost}), l.bytes+cost-first.cost
+			f = first.run
+		}
 		l.working++
 		// The worker must start before the lock is released, so that Callout.Run waits
 		// for it.
 		l.workers.Go(func() { l.work(f) })
-	case len(l.waiting) > 0 && l.bytes+cost > l.room:
+	case len(l.waiting) > 0 && l.bytes+cost > room:
 		return channel.ErrOverloaded
 	default:
 		l.waiting, l.bytes = append(l.waiting, job{f, cost}), l.bytes+cost
@@ -59,6 +63,10 @@ func (l *workerPool) work(f func()) {
 func (l *workerPool) next() func() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if limit, _ := l.limits(); l.working > limit { // it was lowered
+		l.working--
+		return nil
+	}
 	if len(l.waiting) == 0 {
 		l.waiting, l.working = nil, l.working-1
 		return nil

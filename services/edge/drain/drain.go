@@ -35,6 +35,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -101,7 +102,7 @@ func (c Cause) String() string { return [causeCount]string{"stop", "request", "o
 // once.
 type Drain struct {
 	// Static after construction.
-	cfg        Config
+	cfg        live.Value[Config]
 	deps       Deps
 	wake       chan struct{} // wakes up Run; capacity 1
 	unregister func()
@@ -129,7 +130,7 @@ type Drain struct {
 
 // New returns the drain of a serving edge. cfg must be valid.
 func New(cfg Config, deps Deps) (*Drain, error) {
-	d := &Drain{cfg: cfg, deps: deps, wake: make(chan struct{}, 1), since: time.Now(), ended: make(chan struct{})}
+	d := &Drain{cfg: live.Fixed(cfg), deps: deps, wake: make(chan struct{}, 1), since: time.Now(), ended: make(chan struct{})}
 	d.moves = &line{reason: rebalanced, conns: deps.Conns, end: d.end, pause: walkPause, limit: walkTakes}
 	d.recycles = &line{reason: recycled, conns: deps.Conns, end: d.end, pause: recycleInterval, limit: math.MaxInt}
 	var err error
@@ -269,11 +270,12 @@ const (
 // stepRecycles closes connections that are too old. The rate is sufficient even if all
 // connections were opened together, because their lifetimes differ by 20 %.
 func (d *Drain) stepRecycles(now time.Time) time.Duration {
-	if d.cfg.MaxLifetime == 0 {
+	limit := d.cfg().MaxLifetime
+	if limit == 0 {
 		return forever
 	}
-	rate := max(recycleRate, recycleFactor*float64(d.deps.Open())/d.cfg.MaxLifetime.Seconds())
-	return d.recycles.step(now, math.MaxUint64, rate, func(l transport.Info) bool { return l.Age > lifetime(l.ID, d.cfg.MaxLifetime) })
+	rate := max(recycleRate, recycleFactor*float64(d.deps.Open())/limit.Seconds())
+	return d.recycles.step(now, math.MaxUint64, rate, func(l transport.Info) bool { return l.Age > lifetime(l.ID, limit) })
 }
 
 // stepDrain continues a drain that started at since. stops means that the process stops.
@@ -282,20 +284,20 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 	case d.empty:
 		return forever
 	case d.sweep == nil:
-		if wait := since.Add(d.cfg.Delay).Sub(now); wait > 0 {
+		if wait := since.Add(d.cfg().Delay).Sub(now); wait > 0 {
 			return wait
 		}
 		d.deps.Refuse(true)
-		d.sweep, d.swept, d.noted = d.sweepAll(now, d.cfg.Spread), now, now
+		d.sweep, d.swept, d.noted = d.sweepAll(now, d.cfg().Spread), now, now
 	case d.sweep.over() && d.deps.Open() > 0: // they were opened while the drain started
-		d.sweep = d.sweepAll(now, max(d.swept.Add(d.cfg.Spread).Sub(now), 0))
+		d.sweep = d.sweepAll(now, max(d.swept.Add(d.cfg().Spread).Sub(now), 0))
 	}
 	if stops {
 		d.stopListening(now)
 	}
 	d.sweep.step(now, func(c Conn) { d.end(c, drained) })
 	left := d.deps.Remaining()
-	late := now.Sub(d.swept) > d.cfg.Spread+d.cfg.Wait+lastRequests
+	late := now.Sub(d.swept) > d.cfg().Spread+d.cfg().Wait+lastRequests
 	if (d.sweep.over() && left == 0 || late) && d.workIsOver(now) {
 		d.finish(left)
 		return forever
@@ -313,7 +315,7 @@ func (d *Drain) sweepAll(now time.Time, spread time.Duration) *sweep {
 		all = append(all, c)
 	}
 	s := newSweep(all, spread, now)
-	s.awaitCalls(d.cfg.Timeout, spread)
+	s.awaitCalls(d.cfg().Timeout, spread)
 	return s
 }
 
@@ -334,5 +336,8 @@ const lastRequests = 2 * time.Second
 
 // budget returns the maximum duration of a drain.
 func (d *Drain) budget() time.Duration {
-	return d.cfg.Delay + d.cfg.Spread + d.cfg.Wait + lastRequests + d.cfg.Calls + time.Second
+	return d.cfg().Delay + d.cfg().Spread + d.cfg().Wait + lastRequests + d.cfg().Calls + time.Second
 }
+
+// Follow makes d read its configuration from a value that can be replaced. Call it before Run.
+func (d *Drain) Follow(cfg live.Value[Config]) { d.cfg = cfg }

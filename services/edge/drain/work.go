@@ -28,7 +28,7 @@ func (d *Drain) workIsOver(now time.Time) bool {
 	if d.emptied.IsZero() {
 		d.emptied = now
 	}
-	return d.work() == 0 || now.Sub(d.emptied) >= d.cfg.Calls
+	return d.work() == 0 || now.Sub(d.emptied) >= d.cfg().Calls
 }
 
 // AwaitWork waits for the work of connections and requests that ended after Run had returned,

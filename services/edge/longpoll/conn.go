@@ -73,7 +73,7 @@ func (c *Conn) Attach(h transport.Handler) { c.core.Attach(h) }
 // Send queues a frame for the next poll. If the outbox is full because the client polls
 // too slowly, Send drops the outbox and ends the session.
 func (c *Conn) Send(f wsframe.Frame) {
-	switch slow, dropped := c.core.Send(&c.server.settings, f); {
+	switch slow, dropped := c.core.Send(&c.server.settings().conns, f); {
 	case slow:
 		c.server.opts.Slow(c)
 	case dropped > 0:
@@ -95,7 +95,7 @@ func (c *Conn) SendLatest(v latest.Value) {
 func (c *Conn) ForgetLatest(o latest.Owner) { c.core.ForgetLatest(o) }
 
 // HasRoom implements [transport.Outbox].
-func (c *Conn) HasRoom() bool { return c.core.HasRoom(&c.server.settings) }
+func (c *Conn) HasRoom() bool { return c.core.HasRoom(&c.server.settings().conns) }
 
 // Close ends the session. The next polls return the queued messages, and then the
 // status of the end. Only the first call has an effect and returns true.
@@ -157,7 +157,7 @@ func (c *Conn) notifyClosed() {
 	c.core.Mu.Lock()
 	due := c.posts == 0 && c.core.Intake() >= duplex.Remainder
 	c.core.Mu.Unlock()
-	if due && c.core.Finish(&c.server.settings) {
+	if due && c.core.Finish(&c.server.settings().conns) {
 		c.server.handlerClosed(c)
 	}
 }

@@ -144,7 +144,7 @@ func (q request) check(t token) *meshv1.PollResponse {
 }
 
 func (q request) messages() ([]*meshv1.PollMessage, error) {
-	body, err := handshake.ReadBody(q.r, q.server.opts.Limits.BodyBytes)
+	body, err := handshake.ReadBody(q.r, q.server.settings().bodyBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -68,7 +68,7 @@ func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) boo
 		return false
 	}
 	defer c.endPost()
-	c.core.Open(&s.settings, func() transport.Handler { return open(c) })
+	c.core.Open(&s.settings().conns, func() transport.Handler { return open(c) })
 	return true
 }
 

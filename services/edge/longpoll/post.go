@@ -31,7 +31,7 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 		if m.GetBinary() {
 			op = wsframe.Binary
 		}
-		taken, _ := c.core.Deliver(&c.server.settings, op, m.GetData())
+		taken, _ := c.core.Deliver(&c.server.settings().conns, op, m.GetData())
 		if s = c.wait(ctx); !taken {
 			return status(max(s, http.StatusRequestTimeout)) // never 200, even if the pause has just ended
 		}

@@ -9,10 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/backlog"
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -21,7 +20,8 @@ import (
 type Server struct {
 	// Static after construction.
 	opts     Options
-	settings duplex.Settings
+	start    time.Time // measures elapsed time, because the wall clock can jump
+	settings live.Value[Settings]
 	ending   chan struct{} // capacity one; signals that ended or forwards has changed
 	draining chan struct{} // closed when the server begins to drain
 
@@ -39,17 +39,16 @@ type Server struct {
 
 // New returns a server. It starts with [Server.Run].
 func New(opts Options) *Server {
-	start := time.Now() // measures elapsed time, because the wall clock can jump
-	return &Server{
-		opts: opts,
-		settings: duplex.Settings{Log: opts.Log, Backlog: backlog.Limits{
-			Bytes: opts.Limits.OutboxBytes, Now: func() int64 { return int64(time.Since(start)) + 1 }, Scarce: opts.Scarce,
-		}},
+	s := &Server{
+		opts:     opts,
+		start:    time.Now(),
 		ending:   make(chan struct{}, 1),
 		draining: make(chan struct{}),
 		sessions: map[secret]*Conn{},
 		forwards: map[*context.CancelFunc]struct{}{},
 	}
+	s.settings = live.Fixed(*s.NewSettings(opts.Limits.OutboxBytes, opts.Limits.BodyBytes))
+	return s
 }
 
 // Count returns the number of sessions, including those that are ending.

@@ -3,6 +3,7 @@ package presence
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -36,9 +37,10 @@ func (l *link) attach(ctx context.Context, conn *grpc.ClientConn, accepted pump.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	s := &stream{target: l.target, accepted: accepted, kick: cancel, out: queue.New(t.cfg.QueueBytes, cost)}
+	s.grace = t.announcedGrace()
 	hello := &meshv1.TrackHello{Edge: t.cfg.ID, Incarnation: t.cfg.Incarnation}
-	if events := t.deps.Events; events.EventsHandler != "" {
-		hello.EventsGraceMs = new(events.EventsGrace.Milliseconds())
+	if s.grace >= 0 {
+		hello.EventsGraceMs = new(s.grace.Milliseconds())
 	}
 	err := pump.Stream[*meshv1.TrackStep, meshv1.TrackRequest, meshv1.TrackResponse]{
 		First:     &meshv1.TrackRequest{Hello: hello},
@@ -64,6 +66,7 @@ type stream struct {
 	accepted pump.Accepted
 	kick     context.CancelCauseFunc
 	out      *queue.Queue[*meshv1.TrackStep]
+	grace    time.Duration // in its hello; see [Tracker.announcedGrace]
 
 	instance string // id in its first response; owned by the receiver
 	packed   uint64 // number of sent steps; owned by the sender

@@ -1,9 +1,11 @@
 package presence
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/occupancy"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -13,61 +15,92 @@ const maxUserLen = 1024
 // Occupants returns the part of the tracker that sessions report their users and topics to, or
 // nil if no backend receives events.
 func (t *Tracker) Occupants() session.Occupants {
-	if t.deps.Events.EventsHandler == "" {
+	if t.events().EventsHandler == "" {
 		return nil
 	}
-	return &occupants{t, map[any]occupant{}}
+	return occupants{t}
 }
 
 // occupants remembers what each socket and channel is counted for. Sessions need no memory for
 // that while events are off.
-type occupants struct {
-	tracker *Tracker
-	all     map[any]occupant // guarded by the mutex of the tracker
-}
+type occupants struct{ tracker *Tracker }
 
 type occupant struct{ user, topic occupancy.Key }
 
-// Enter implements [session.Occupants].
-func (o *occupants) Enter(who any, user, topic string) {
+// lock locks the tracker and returns its events, unless they are off.
+func (o occupants) lock() *namespace.BackendEvents {
 	t := o.tracker
-	entered := occupant{user: o.userKey(user)}
-	if t.deps.Events.ReportsTopic(topic) {
-		entered.topic = occupancy.Key{Name: topic, IsTopic: true}
+	if t.events().EventsHandler == "" {
+		return nil
 	}
 	t.mu.Lock()
+	if events := t.events(); events.EventsHandler != "" {
+		return events
+	}
+	t.mu.Unlock()
+	return nil
+}
+
+// Enter implements [session.Occupants]. A repetition only adds what is selected now. The rest stays
+// until the client leaves, because the backend must not learn that it has left.
+func (o occupants) Enter(who any, user, topic string) {
+	t, events := o.tracker, o.lock()
+	if events == nil {
+		return
+	}
 	defer t.mu.Unlock()
-	o.all[who] = entered
-	t.core.occupancies.add(entered.user)
-	t.core.occupancies.add(entered.topic)
+	entered := t.occupants[who]
+	if entered.user.Name == "" {
+		entered.user = userKey(events, cmp.Or(user, t.core.keyOf(topic, who)))
+		t.core.occupancies.add(entered.user)
+	}
+	if entered.topic.Name == "" && events.ReportsTopic(topic) {
+		entered.topic = occupancy.Key{Name: topic, IsTopic: true}
+		t.core.occupancies.add(entered.topic)
+	}
+	t.occupants[who] = entered
+}
+
+// keyOf returns the key of a channel in the presence list of a topic; empty for none.
+func (c *core) keyOf(topic string, who any) string {
+	w, watches := who.(session.Watcher)
+	if t := c.topics[topic]; t != nil && watches && t.members[w] != nil {
+		return t.members[w].GetKey()
+	}
+	return ""
 }
 
 // SetUser implements [session.Occupants].
-func (o *occupants) SetUser(who any, user string) {
-	t, key := o.tracker, o.userKey(user)
-	t.mu.Lock()
+func (o occupants) SetUser(who any, user string) {
+	t, events := o.tracker, o.lock()
+	if events == nil {
+		return
+	}
 	defer t.mu.Unlock()
-	if old, ok := o.all[who]; ok && old.user != key {
-		o.all[who] = occupant{key, old.topic}
+	key := userKey(events, user)
+	if old, ok := t.occupants[who]; ok && old.user != key {
+		t.occupants[who] = occupant{key, old.topic}
 		t.core.occupancies.add(key)
 		t.core.occupancies.remove(old.user, false)
 	}
 }
 
 // Leave implements [session.Occupants].
-func (o *occupants) Leave(who any, returns bool) {
+func (o occupants) Leave(who any, returns bool) {
 	t := o.tracker
-	t.mu.Lock()
+	if o.lock() == nil {
+		return
+	}
 	defer t.mu.Unlock()
-	left := o.all[who]
-	delete(o.all, who)
+	left := t.occupants[who]
+	delete(t.occupants, who)
 	t.core.occupancies.remove(left.user, returns)
 	t.core.occupancies.remove(left.topic, returns)
 }
 
 // userKey returns the key of a user, which has no name if the user causes no events.
-func (o *occupants) userKey(user string) occupancy.Key {
-	if !o.tracker.deps.Events.EventsUsers || len(user) > maxUserLen {
+func userKey(events *namespace.BackendEvents, user string) occupancy.Key {
+	if !events.EventsUsers || len(user) > maxUserLen {
 		return occupancy.Key{}
 	}
 	return occupancy.Key{Name: strings.ToValidUTF8(user, "\ufffd")}

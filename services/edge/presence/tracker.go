@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/internal/occupancy"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -70,6 +71,7 @@ type Tracker struct {
 	// Static after construction.
 	cfg        Config
 	deps       Deps
+	events     live.Value[namespace.BackendEvents]
 	wake       chan struct{} // signals a change of the agenda; capacity 1
 	taken      chan struct{} // signals an acknowledgement; capacity 1
 	unregister func()
@@ -77,8 +79,9 @@ type Tracker struct {
 	running sync.WaitGroup // links
 
 	// mu guards the fields below. No other mutex is locked under it.
-	mu   sync.Mutex
-	core *core
+	mu        sync.Mutex
+	core      *core
+	occupants map[any]occupant
 
 	links map[target]*link // owned by Run
 }
@@ -86,7 +89,7 @@ type Tracker struct {
 // New returns a tracker. It sends no events until Run. cfg must be valid.
 func New(cfg Config, deps Deps) (*Tracker, error) {
 	t := &Tracker{
-		cfg: cfg, deps: deps, core: newCore(cfg), links: map[target]*link{},
+		cfg: cfg, deps: deps, events: live.Fixed(deps.Events), core: newCore(cfg), links: map[target]*link{}, occupants: map[any]occupant{},
 		wake: make(chan struct{}, 1), taken: make(chan struct{}, 1),
 	}
 	t.core.occupancies = occupancies{grace: deps.Events.EventsGrace, now: time.Now, owner: t.core.ownerPort, keys: map[occupancy.Key]*occupied{}}
@@ -225,6 +228,7 @@ func (t *Tracker) reconcile(ctx context.Context) {
 	}
 	t.mu.Lock()
 	t.core.adopt(ring.New(ready...))
+	t.endOutdatedStreams()
 	t.mu.Unlock()
 	for at, l := range t.links {
 		if !wanted[at] {
@@ -238,7 +242,7 @@ func (t *Tracker) reconcile(ctx context.Context) {
 // have reached their owners. This edge may have the only copy of them.
 func (t *Tracker) flush(ctx context.Context, check <-chan time.Time) {
 	late := time.NewTimer(goodbyeTime)
-	if t.deps.Events.EventsHandler != "" {
+	if t.events().EventsHandler != "" {
 		late.Reset(handOverTime)
 	}
 	defer late.Stop()

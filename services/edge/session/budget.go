@@ -10,15 +10,23 @@ const DefaultReplayBytes = 32 << 20
 const finishingBytes = 64 << 20
 
 // Budget limits the memory that all sessions of an edge use together. It is safe for concurrent use.
-type Budget struct{ replays, finishing allowance }
+type Budget struct {
+	replays, finishing allowance
+	replayBytes        atomic.Int64 // free and taken
+}
 
 // NewBudget returns a budget with the given memory for replays. A replay that does not fit keeps
 // nothing, and reads the history again when its client has room.
 func NewBudget(replayBytes int) *Budget {
 	b := new(Budget)
-	b.replays.free.Store(int64(replayBytes))
+	b.SetReplayBytes(replayBytes)
 	b.finishing.free.Store(finishingBytes)
 	return b
+}
+
+// SetReplayBytes changes the memory for replays. Those that have their memory keep it.
+func (b *Budget) SetReplayBytes(bytes int) {
+	b.replays.free.Add(int64(bytes) - b.replayBytes.Swap(int64(bytes)))
 }
 
 type allowance struct{ free atomic.Int64 }

@@ -49,20 +49,20 @@ func (s *Session) call(effect protocol.Effect) {
 	case protocol.CallPush:
 		p := e.Push
 		e.Caller.Trace = spanOf(p.Span()).context
-		deps.Backend.Push(p.Channel().Namespace(), Caller(e.Caller), e.Event, e.Ref, Payload(e.Payload), func(r PushResponse, err error) {
+		deps.Backend.Push(e.Namespace, Caller(e.Caller), e.Event, e.Ref, Payload(e.Payload), func(r PushResponse, err error) {
 			s.post(protocol.PushReplied{Push: p, Response: r.internal(), Err: err})
 		})
 	case protocol.CallJoin:
 		c := e.Channel
 		e.Caller.Trace = spanOf(e.Span).context
-		deps.Backend.Join(c.Namespace(), Caller(e.Caller), Payload(e.Params), func(r JoinResponse, err error) {
+		deps.Backend.Join(e.Namespace, Caller(e.Caller), Payload(e.Params), func(r JoinResponse, err error) {
 			s.post(protocol.JoinReplied{Channel: c, Response: r.internal(), Err: err})
 		})
 	case protocol.Leave:
-		deps.Backend.Leave(e.Channel.Namespace(), Caller(e.Caller), LeaveReason(e.Reason))
+		deps.Backend.Leave(e.Namespace, Caller(e.Caller), LeaveReason(e.Reason))
 	case protocol.Verify:
 		c := e.Channel
-		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.post(protocol.Verified{Channel: c, Grant: g, Err: err}) })
+		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.verified(protocol.Verified{Channel: c, Grant: g, Err: err}) })
 	case protocol.Read:
 		c := e.Channel
 		done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
@@ -80,7 +80,7 @@ func (s *Session) call(effect protocol.Effect) {
 func (s *Session) list(effect protocol.Effect) {
 	switch tracker, occupants := s.shared.Presence, s.shared.Occupants; e := effect.(type) {
 	case protocol.Watch:
-		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.Channel.Namespace().Presence.MaxListed, (*Presence)(e.Entry))
+		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.MaxListed, (*Presence)(e.Entry))
 	case protocol.Track:
 		if e.Entry == nil {
 			tracker.Untrack(e.Channel.Topic(), channelOf(e.Channel))
@@ -90,7 +90,9 @@ func (s *Session) list(effect protocol.Effect) {
 	case protocol.Unwatch:
 		tracker.Leave(e.Channel.Topic(), channelOf(e.Channel), e.Returns)
 	case protocol.Occupy:
-		if occupants != nil {
+		if occupants != nil && e.Channel == nil {
+			occupants.Enter(s, e.User, "")
+		} else if occupants != nil {
 			occupants.Enter(channelOf(e.Channel), e.User, e.Channel.Topic())
 		}
 	case protocol.Vacate:

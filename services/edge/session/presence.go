@@ -33,7 +33,7 @@ type Watcher interface {
 // Occupants receives the users and topics of sockets and channels, for the events of backends.
 // Its methods never block.
 type Occupants interface {
-	// Enter adds a socket or a channel. user and topic may be empty.
+	// Enter adds a socket or a channel. user and topic may be empty. It is repeated for [Change.Events].
 	Enter(who any, user, topic string)
 	// SetUser changes the user of who. It does nothing before Enter and after Leave.
 	SetUser(who any, user string)

@@ -49,8 +49,9 @@ type PacedConn interface {
 // Session is the channel protocol of one connection.
 type Session struct {
 	// Static after construction.
-	conn   Conn
-	shared *Shared
+	conn      Conn
+	shared    *Shared
+	admission any
 
 	user atomic.Pointer[string] // of the socket, for deliveries; nil if it is unknown
 
@@ -69,11 +70,13 @@ type Client struct {
 	Assigns  []byte       // JSON object that the handler's Connect set, for its later calls; nil for none
 	Rejected string       // reason for rejecting the client, if [NewRejected] serves it
 	Trace    []byte       // context of the trace of its joins and pushes; nil for none
+
+	Admission any // what the edge needs to review the right to connect under other rules
 }
 
 // New returns the session of a new connection.
 func New(conn Conn, shared *Shared, client Client) *Session {
-	s := &Session{conn: conn, shared: shared, client: protocol.NewClient(protocol.Hello{
+	s := &Session{conn: conn, shared: shared, admission: client.Admission, client: protocol.NewClient(protocol.Hello{
 		Version: client.Version, Deflate: client.Deflate, User: client.User, Grant: client.Grant, Assigns: client.Assigns, Trace: client.Trace,
 	})}
 	s.user.Store(optional(s.client.User()))
@@ -95,7 +98,7 @@ func optional(text string) *string {
 // Message handles one message of the client. data is not kept.
 func (s *Session) Message(op wsframe.Opcode, data []byte) {
 	version := s.client.Version()
-	if version == phx.V2 && s.shared.supabase {
+	if version == phx.V2 && s.shared.rules().supabase {
 		version = phx.Supabase // understands all of V2
 	}
 	m, err := version.Decode(data, op == wsframe.Binary)

@@ -9,12 +9,12 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/hub"
-	"github.com/skein-mesh/skein/services/edge/internal/dialect"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
@@ -76,9 +76,9 @@ type Deps struct {
 }
 
 // validate returns an error for each missing dependency that a namespace needs.
-func (d *Deps) validate() error {
+func (d *Deps) validate(names *namespace.Set) error {
 	var errs []error
-	for _, ns := range d.Namespaces.All() {
+	for _, ns := range names.All() {
 		check := func(ok bool, what string) {
 			if !ok {
 				errs = append(errs, fmt.Errorf("namespace %q needs %s", ns.Topics, what))
@@ -97,8 +97,8 @@ func (d *Deps) validate() error {
 type Shared struct {
 	Deps
 
-	settings  protocol.Settings
-	supabase  bool // a namespace supports Supabase clients
+	rules     live.Value[Rules]
+	start     time.Time
 	counts    counts
 	finishing finishing
 	closures  sync.Map // the [closure] of each *Session that is closing
@@ -106,20 +106,15 @@ type Shared struct {
 
 // NewShared returns the common data of the sessions of a mount.
 func NewShared(deps Deps, limits Limits) (*Shared, error) {
-	if err := errors.Join(limits.Validate(), deps.validate()); err != nil {
-		return nil, err
-	}
 	if deps.Budget == nil {
 		deps.Budget = NewBudget(DefaultReplayBytes)
 	}
-	s := &Shared{Deps: deps, settings: protocol.Settings{
-		Namespaces: deps.Namespaces, Dialects: dialect.All(), Limits: protocol.Limits(limits), Start: time.Now(),
-		Tokens: deps.Tokens != nil, Presence: deps.Presence != nil, Traced: deps.Tracer != nil,
-		CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent,
-	}}
-	for _, ns := range deps.Namespaces.All() {
-		s.supabase = s.supabase || ns.Dialect == namespace.DialectSupabase
+	s := &Shared{Deps: deps, start: time.Now()}
+	rules, err := s.NewRules(Options{deps.Namespaces, limits, deps.CloseOnError, deps.CloseReasonEvent})
+	if err != nil {
+		return nil, err
 	}
+	s.rules = live.Fixed(*rules)
 	return s, s.counts.observe(deps.Meter, deps.Mount)
 }
 

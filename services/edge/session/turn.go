@@ -75,7 +75,7 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
 	fx, now := &t.use().Effects, time.Now()
 	before := len(fx.Queue)
-	s.client.Step(protocol.Env{Settings: &shared.settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}, e, fx)
+	s.client.Step(protocol.Env{Settings: &shared.rules().settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}, e, fx)
 	if fx.Pause {
 		s.conn.Pause()
 	} else if fx.Resume {

@@ -1,8 +1,10 @@
 package socket
 
 import (
+	"iter"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/skein-mesh/skein/services/edge/handshake"
 )
@@ -11,7 +13,8 @@ import (
 // over all transports. Its methods may be called concurrently. A nil Addresses has no
 // limit.
 type Addresses struct {
-	limit int // static
+	limit    atomic.Int64 // 0 for none
+	counting atomic.Bool  // there has been a limit; counting costs memory for each address
 
 	mu    sync.Mutex
 	count map[netip.Addr]int // by network
@@ -22,37 +25,64 @@ func NewAddresses(limit int) *Addresses {
 	if limit == 0 {
 		return nil
 	}
-	return &Addresses{limit: limit, count: map[netip.Addr]int{}}
+	a := new(Addresses)
+	a.SetLimit(limit, func(func(netip.Addr) bool) {})
+	return a
+}
+
+// SetLimit changes the limit for new connections; 0 means no limit. The zero Addresses counts
+// nothing until it has a limit. It then counts the addresses of the open connections.
+func (a *Addresses) SetLimit(limit int, open iter.Seq[netip.Addr]) {
+	if a.limit.Store(int64(limit)); limit == 0 || a.counting.Load() {
+		return
+	}
+	count := map[netip.Addr]int{}
+	for addr := range open {
+		if addr.IsValid() {
+			count[handshake.Network(addr)]++
+		}
+	}
+	a.count = count
+	a.counting.Store(true)
+}
+
+func (a *Addresses) counts(addr netip.Addr) bool {
+	return a != nil && a.counting.Load() && addr.IsValid()
+}
+
+func (a *Addresses) allows(connections int) bool {
+	limit := a.limit.Load()
+	return limit == 0 || int64(connections) <= limit
 }
 
 // below reports whether the address may open another socket.
 func (a *Addresses) below(addr netip.Addr) bool {
-	if a == nil || !addr.IsValid() {
+	if !a.counts(addr) {
 		return true
 	}
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.count[addr] < a.limit
+	return a.allows(a.count[addr] + 1)
 }
 
 // Enter counts a connection and reports whether it is within the limit. Each Enter
 // needs a Leave, even if Enter returned false. Connections without an IP address have
 // no limit.
 func (a *Addresses) Enter(addr netip.Addr) bool {
-	if a == nil || !addr.IsValid() {
+	if !a.counts(addr) {
 		return true
 	}
 	addr = handshake.Network(addr)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.count[addr]++
-	return a.count[addr] <= a.limit
+	return a.allows(a.count[addr])
 }
 
 // Leave undoes Enter.
 func (a *Addresses) Leave(addr netip.Addr) {
-	if a == nil || !addr.IsValid() {
+	if !a.counts(addr) {
 		return
 	}
 	addr = handshake.Network(addr)

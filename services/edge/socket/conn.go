@@ -39,7 +39,7 @@ var (
 	_ transport.Attacher = (*Conn)(nil)
 )
 
-func (c *Conn) settings() *duplex.Settings { return &c.mount.server.settings }
+func (c *Conn) settings() *duplex.Settings { return &c.mount.server.settings().conns }
 
 // ID implements [transport.Conn].
 func (c *Conn) ID() uint64 { return c.id }

@@ -21,7 +21,7 @@ func (s *Server) fallback() fiber.Handler {
 		if g.handshake.Load() {
 			s.served(g)   // the request may be a long-poll, which is not a handshake in progress
 			g.keepAlive() // unlike a WebSocket, this connection has no heartbeats that keep it open in firewalls
-			tune(g.raw, int(s.opts.Limits.SendBuffer))
+			tune(g.raw, s.settings().sendBuffer)
 			_ = g.SetReadDeadline(time.Now().Add(s.opts.Limits.Handshake)) // for the body, whose read reports a closed connection
 		}
 		x := &exchange{tls: g.tlsState()}

@@ -234,7 +234,7 @@ func (f *flusher) finishWrite(w write, n int, err error) {
 	case err != nil && !full && !errors.Is(err, unix.EINTR):
 		c.broken = true
 		c.Nudge()
-	case c.pending() && !c.core.Out.HasRoom(f.server.settings.Backlog):
+	case c.pending() && !c.core.Out.HasRoom(f.server.settings().conns.Backlog):
 		f.long = append(f.long, c)
 	case c.pending(): // other connections are first
 		f.mark(c)

@@ -132,7 +132,7 @@ func (l *loop) handle(events []unix.EpollEvent) (more bool) {
 func (l *loop) scanInterval() time.Duration {
 	shortest := l.server.opts.Limits.CloseWait
 	for _, m := range l.server.mounts {
-		shortest = min(shortest, m.IdleTimeout)
+		shortest = min(shortest, m.config().IdleTimeout)
 	}
 	return min(max(shortest/8, 5*time.Millisecond), time.Second)
 }
@@ -238,7 +238,7 @@ func (l *loop) scan() {
 			}
 			late := c.ready && c.core.Phase() == duplex.Closing && l.now > c.deadline
 			open, silent := c.core.Phase() == duplex.Open && c.ready, time.Duration(l.now-c.lastFrame.Load())
-			if open && !c.streams && silent > c.mount.IdleTimeout {
+			if open && !c.streams && silent > c.mount.config().IdleTimeout {
 				c.shutdownWrite = true // an idle client probably does not respond to the close frame
 				c.core.BeginClose(phx.EndedIdle, "")
 			}

@@ -23,12 +23,12 @@ const suffix = "/websocket"
 // code that uses it. The flag, the key in configuration files, the inheritance between
 // mounts and the documentation are derived from the field.
 type MountConfig struct {
-	Compress       bool          `conf:"compress" usage:"compress messages for clients that offer permessage-deflate"`
-	SSE            bool          `conf:"sse" usage:"serve topics as server-sent events at the path of the mount with /sse appended, such as /socket/sse?topic=room:1, for EventSource and curl"`
-	Subprotocols   []string      `conf:"subprotocols" usage:"supported WebSocket subprotocols; clients that offer subprotocols must offer one of these. Empty accepts all clients"`
-	MaxFrameSize   conf.Size     `conf:"max-frame-size" usage:"maximum size of a WebSocket frame from clients, including its header; larger frames close the connection with 1009"`
-	MaxMessageSize conf.Size     `conf:"max-fragmented-message-size" usage:"maximum size of a message from clients, after decompression and with all fragments, and of a long-poll request; larger messages close the connection with 1009"`
-	IdleTimeout    time.Duration `conf:"idle-timeout" usage:"time without messages after which a connection is closed; clients send a heartbeat every 30s, but browsers can delay it by a minute in a hidden tab, so use more than 90s"`
+	Compress       bool          `conf:"compress" reload:"true" usage:"compress messages for clients that offer permessage-deflate"`
+	SSE            bool          `conf:"sse" reload:"true" usage:"serve topics as server-sent events at the path of the mount with /sse appended, such as /socket/sse?topic=room:1, for EventSource and curl"`
+	Subprotocols   []string      `conf:"subprotocols" reload:"true" usage:"supported WebSocket subprotocols; clients that offer subprotocols must offer one of these. Empty accepts all clients"`
+	MaxFrameSize   conf.Size     `conf:"max-frame-size" reload:"true" usage:"maximum size of a WebSocket frame from clients, including its header; larger frames close the connection with 1009"`
+	MaxMessageSize conf.Size     `conf:"max-fragmented-message-size" reload:"true" usage:"maximum size of a message from clients, after decompression and with all fragments, and of a long-poll request; larger messages close the connection with 1009"`
+	IdleTimeout    time.Duration `conf:"idle-timeout" reload:"true" usage:"time without messages after which a connection is closed; clients send a heartbeat every 30s, but browsers can delay it by a minute in a hidden tab, so use more than 90s"`
 }
 
 // DefaultMount returns the default options of a mount.
@@ -136,11 +136,16 @@ func checkMounts(mounts []Mount) error {
 
 // mount is a Mount with its server.
 type mount struct {
-	Mount
+	Path  string
+	Admit transport.Admit
 
+	index  int // in [Options.Mounts]
 	server *Server
 }
 
+func (m *mount) config() *MountConfig { return &m.server.settings().mounts[m.index] }
+
 func (m *mount) limits() wsframe.Limits {
-	return wsframe.Limits{Frame: int(m.MaxFrameSize), Message: int(m.MaxMessageSize)}
+	c := m.config()
+	return wsframe.Limits{Frame: int(c.MaxFrameSize), Message: int(c.MaxMessageSize)}
 }

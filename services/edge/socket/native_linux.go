@@ -94,7 +94,7 @@ func (n *native) adopt(g *acceptedConn) error {
 		return err
 	}
 	up := g.upgrade
-	if err := n.tune(fd, up.mount.IdleTimeout); err != nil {
+	if err := n.tune(fd, up.mount.config().IdleTimeout); err != nil {
 		return errors.Join(err, unix.Close(fd))
 	}
 	c := &nativeConn{
@@ -163,7 +163,7 @@ func (n *native) tune(fd int, idle time.Duration) error {
 	if errors.Is(timeout, unix.ENOPROTOOPT) || errors.Is(timeout, unix.EOPNOTSUPP) {
 		timeout = nil // Multipath TCP lacks the option; the idle timeout still applies
 	}
-	return errors.Join(rawio.SetOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, int(n.server.opts.Limits.SendBuffer)), timeout)
+	return errors.Join(rawio.SetOption(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, n.server.settings().sendBuffer), timeout)
 }
 
 func (n *native) each(yield func(*Conn) bool) {

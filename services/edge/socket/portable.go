@@ -52,7 +52,7 @@ func (p *portable) adopt(g *acceptedConn) {
 		ended:    make(chan struct{}),
 	}
 	g.upgrade.init(&c.Conn, c)
-	tune(g.raw, int(p.server.opts.Limits.SendBuffer))
+	tune(g.raw, p.server.settings().sendBuffer)
 	within := p.server.begin(g, &c.Conn)
 	p.mu.Lock()
 	p.conns[c] = struct{}{}

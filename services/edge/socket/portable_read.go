@@ -60,14 +60,14 @@ func (c *portableConn) readFrames() error {
 	var decoder wsframe.Decoder
 	buf := make([]byte, portableBuffer)
 	var data []byte // received, but not parsed; part of buf
-	for idle := time.Now().Add(c.mount.IdleTimeout); ; {
+	for idle := time.Now().Add(c.mount.config().IdleTimeout); ; {
 		rest, complete, err := c.frame(&decoder, data)
 		if err != nil {
 			return err
 		}
 		if data = rest; complete {
 			c.waitResume()
-			idle = time.Now().Add(c.mount.IdleTimeout)
+			idle = time.Now().Add(c.mount.config().IdleTimeout)
 		} else if data, err = c.receive(buf, idle); err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (c *portableConn) received() {
 // waitResume waits while the handler has paused. The idle timeout continues, and so does the
 // deadline of a move.
 func (c *portableConn) waitResume() {
-	for idle := time.Now().Add(c.mount.IdleTimeout); c.mustWait(); {
+	for idle := time.Now().Add(c.mount.config().IdleTimeout); c.mustWait(); {
 		deadline, _ := c.readDeadline(idle)
 		timer := time.NewTimer(time.Until(deadline))
 		select {

@@ -122,12 +122,12 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if r.Version, ok = handshake.ParamsVersion(r.Params); !ok {
 		return nil, "", refuse(http.StatusForbidden, refusedVersion)
 	}
-	protocol, ok := protocols.Choose(m.Subprotocols)
+	protocol, ok := protocols.Choose(m.config().Subprotocols)
 	if !ok {
 		return nil, "", refuse(http.StatusForbidden, refusedSubprotocol)
 	}
 	up := &upgrade{request: r, mount: m}
-	if m.Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
+	if m.config().Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
 		up.deflate = handshake.AcceptDeflate(lines(c, fiber.HeaderSecWebSocketExtensions))
 	}
 	if no := s.admit(c, up); no != nil {

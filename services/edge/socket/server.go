@@ -13,10 +13,9 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/skein-mesh/skein/pkg/backlog"
+	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -27,7 +26,7 @@ type Server struct {
 	opts     Options
 	mounts   []*mount
 	start    time.Time
-	settings duplex.Settings
+	settings live.Value[Settings]
 
 	// Static after the start of Run.
 	http   *fasthttp.Server
@@ -75,11 +74,11 @@ func New(opts Options) *Server {
 		listener: opts.Listener,
 		accepted: map[*acceptedConn]struct{}{},
 	}
-	s.settings = duplex.Settings{Backlog: backlog.Limits{Bytes: int(opts.Limits.OutboxBytes), Now: s.now, Scarce: opts.Scarce}, Log: opts.Log}
-	for _, m := range opts.Mounts {
-		m.MountConfig = m.withDefaults()
-		s.mounts = append(s.mounts, &mount{Mount: m, server: s})
+	var mounts []MountConfig
+	for i, m := range opts.Mounts {
+		s.mounts, mounts = append(s.mounts, &mount{Path: m.Path, Admit: m.Admit, index: i, server: s}), append(mounts, m.MountConfig)
 	}
+	s.settings = live.Fixed(*s.NewSettings(opts.Limits, mounts))
 	s.unlisten = sync.OnceValue(s.closeListener)
 	s.portable = newPortable(s)
 	s.engines = []engine{s.portable}
@@ -281,7 +280,7 @@ func (s *Server) createHandler(c *Conn, open func(transport.Conn) transport.Hand
 	case !within:
 		c.Close(wsframe.CodePolicy, "too many sockets from this address")
 	default:
-		c.core.Open(&s.settings, func() transport.Handler { return open(c) })
+		c.core.Open(c.settings(), func() transport.Handler { return open(c) })
 	}
 }
 

@@ -19,7 +19,7 @@ const streamSuffix = "/sse"
 
 // heartbeat returns the time between two comments in a stream. Proxies end responses that are
 // silent for 30 s or more.
-func (m *mount) heartbeat() time.Duration { return min(15*time.Second, m.IdleTimeout/3) }
+func (m *mount) heartbeat() time.Duration { return min(15*time.Second, m.config().IdleTimeout/3) }
 
 // serveStream returns the handler of requests for server-sent events. The HTTP server writes no
 // response: an engine takes the connection over, and its first frame has the status.
@@ -52,7 +52,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 // checkStream is [Server.checkUpgrade] for a stream.
 func (s *Server) checkStream(c *fiber.Ctx, m *mount, request *sse.Request) *refusal {
 	invalid := func(no handshake.Refusal) *refusal { return &refusal{no, refusedStream, no.Body} }
-	if !m.SSE {
+	if !m.config().SSE {
 		return invalid(handshake.Refusal{Status: http.StatusNotFound, Body: "server-sent events are off; set the option sse"})
 	}
 	r, err := s.request(c)

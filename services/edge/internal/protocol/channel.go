@@ -33,8 +33,9 @@ type Channel struct {
 	// Static after construction.
 	topic string
 	ref   phx.Term // join_ref of the join, or its ref if that was null
-	ns    *namespace.Namespace
-	extra *extra // nil if the channel has neither handler, token, presence, cursor nor options
+
+	ns    *namespace.Namespace // only a [Reload] changes it
+	extra *extra               // nil if the channel has neither handler, token, presence, cursor nor options
 
 	work   *work // nil while nothing waits
 	relays int32 // relayed pushes in flight
@@ -42,15 +43,24 @@ type Channel struct {
 	listed bool // the edge was told that the channel occupies its topic
 
 	// Static after construction.
-	version   phx.Version
-	anonymous bool // the join_ref was null
+	version phx.Version
+	traits  traits
 }
+
+// traits are the static switches of a channel.
+type traits uint8
+
+const (
+	anonymous traits = 1 << iota // the join_ref was null
+	private                      // see [Options]
+)
 
 // extra is the state that plain channels do not need.
 type extra struct {
 	options Options // static after construction
 
 	token    *rights.Token
+	spare    string // the token of the join, while the rules use none
 	user     string // that the handler returned for the join
 	assigns  []byte
 	expires  time.Time     // of the handler's decision; zero for never
@@ -69,14 +79,13 @@ func (c *Channel) Topic() string { return c.topic }
 
 // Name returns the topic as the client knows it.
 func (c *Channel) Name() string {
-	if c.options().Private {
+	if c.private() {
 		return strings.TrimSuffix(c.topic, channel.PrivateSuffix)
 	}
 	return c.topic
 }
 
-// Namespace returns the rules of the topic.
-func (c *Channel) Namespace() *namespace.Namespace { return c.ns }
+func (c *Channel) private() bool { return c.traits&private != 0 }
 
 // Version returns the serializer of the channel.
 func (c *Channel) Version() phx.Version { return c.version }
@@ -111,14 +120,16 @@ func (c *Channel) options() Options {
 
 // joinRef returns the join_ref as the client sent it. Replies and pushes use ref.
 func (c *Channel) joinRef() phx.Term {
-	if c.anonymous {
+	if c.traits&anonymous != 0 {
 		return phx.Null
 	}
 	return c.ref
 }
 
-func (c *Channel) rules(s *step) rights.Rules {
-	return rights.Rules{Namespace: c.ns, Name: c.Name(), Private: c.options().Private, User: s.who().user}
+func (c *Channel) rules(s *step) rights.Rules { return c.rulesIn(s, c.ns) }
+
+func (c *Channel) rulesIn(s *step, ns *namespace.Namespace) rights.Rules {
+	return rights.Rules{Namespace: ns, Name: c.Name(), Private: c.private(), User: s.who().user}
 }
 
 // caller describes a channel with extra for its handler.

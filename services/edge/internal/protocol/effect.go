@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/gate"
@@ -96,23 +97,26 @@ type (
 	}
 	// CallJoin lets the handler decide about a join.
 	CallJoin struct {
-		Channel *Channel
-		Caller  Caller
-		Params  Payload
-		Span    *Span
+		Channel   *Channel
+		Namespace *namespace.Namespace
+		Caller    Caller
+		Params    Payload
+		Span      *Span
 	}
 	// CallPush lets the handler decide about a push.
 	CallPush struct {
 		Push       *Push
+		Namespace  *namespace.Namespace
 		Caller     Caller
 		Event, Ref string
 		Payload    Payload
 	}
 	// Leave reports the end of a channel to the handler.
 	Leave struct {
-		Channel *Channel
-		Caller  Caller
-		Reason  LeaveReason
+		Channel   *Channel
+		Namespace *namespace.Namespace
+		Caller    Caller
+		Reason    LeaveReason
 	}
 	// Publish publishes a broadcast of a push.
 	Publish struct {
@@ -125,17 +129,21 @@ type (
 type (
 	// Watch starts to send the presence list to a channel, and adds Entry unless it is nil.
 	Watch struct {
+		Channel   *Channel
+		Entry     *Presence
+		MaxListed int
+	}
+	// Track changes the entry of a channel that watches the list. nil removes it.
+	Track struct {
 		Channel *Channel
 		Entry   *Presence
 	}
-	// Track changes the entry of a channel that watches the list. nil removes it.
-	Track Watch
 	// Unwatch undoes Watch. Returns is set if the client reconnects to another edge.
 	Unwatch struct {
 		Channel *Channel
 		Returns bool
 	}
-	// Occupy reports a joined channel.
+	// Occupy reports a joined channel. After a [Reload], it is repeated, also for the socket.
 	Occupy Identify
 	// Vacate reports the end of a channel, or of the socket if Channel is nil. Returns is set if the
 	// client did not choose to leave.

@@ -91,7 +91,7 @@ func (c *Channel) unlist(s *step, why LeaveReason) {
 func (c *Channel) leaveHandler(s *step) {
 	if c.extra != nil && c.extra.admitted && !c.busy() {
 		c.extra.admitted = false
-		s.do(Leave{c, c.caller(s), c.leaveReason()})
+		s.do(Leave{c, c.ns, c.caller(s), c.leaveReason()})
 	}
 }
 

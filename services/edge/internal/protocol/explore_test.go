@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/internal/dialect"
@@ -179,6 +180,16 @@ func (w *world) incidents() map[string]func() {
 				w.step(protocol.TopicLost{Channel: m.core})
 			}
 		},
+		"reload": func() { w.reload(func(n *namespace.Namespace) { n.Timeout++ }) },
+		"remove namespace": func() {
+			w.reload(func(n *namespace.Namespace) { n.Topics = "other" })
+			w.executeAll()
+			w.endRights()
+		},
+		"revoke key": func() {
+			w.excused = true
+			w.step(protocol.Reload{Revoked: func(*grant.Grant) bool { return true }})
+		},
 		"expire": func() {
 			w.excused = true
 			w.pass(2 * time.Hour)
@@ -188,6 +199,15 @@ func (w *world) incidents() map[string]func() {
 			}
 		},
 	}
+}
+
+// reload gives the client a changed copy of its namespace.
+func (w *world) reload(change func(*namespace.Namespace)) {
+	settings, n := *w.env.Settings, *w.env.Namespaces.All()[0]
+	change(&n)
+	settings.Namespaces, _ = namespace.NewSet([]namespace.Namespace{n})
+	w.env.Settings = &settings
+	w.step(protocol.Reload{Rejoin: true})
 }
 
 // kick records the end of the rights. If the edge cannot know the user yet, a kick concerns only
@@ -306,7 +326,7 @@ func TestEveryOrderOfAFewEvents(t *testing.T) {
 					w.report(t, script+" with "+incidents)
 				})
 			}
-			for _, incident := range []string{"close", "ban", "kick", "move", "lose topic", "expire"} {
+			for _, incident := range []string{"close", "ban", "kick", "move", "lose topic", "expire", "reload", "remove namespace"} {
 				explore("join,push,push", incident)
 				explore("join", incident+",publish")
 				explore("join,join", incident)

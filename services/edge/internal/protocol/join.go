@@ -128,16 +128,22 @@ func readJoin(s *step, old *Channel, ns *namespace.Namespace, name string, param
 }
 
 func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) *Channel {
-	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, version: r.Format.Version, anonymous: m.JoinRef == phx.Null}
+	c := &Channel{topic: s.known, ref: m.JoinRef, ns: ns, version: r.Format.Version}
 	if c.topic != r.Topic {
 		c.topic = strings.Clone(r.Topic)
 	}
-	if c.anonymous {
-		c.ref = m.Ref
+	if m.JoinRef == phx.Null {
+		c.ref, c.traits = m.Ref, anonymous
+	}
+	if r.Options.Private {
+		c.traits |= private
 	}
 	c.ref = phx.Term(strings.Clone(string(c.ref))) // copied, to release the memory of the message
 	if r.Options != (Options{}) || c.rules(s).UsesClaims() || ns.Presence.Enabled() || r.Resume.needed() {
 		c.extra = &extra{options: r.Options}
+	}
+	if !c.rules(s).UsesClaims() && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`)) {
+		c.keepSpare(s.dialect(ns).JoinToken(m.Payload))
 	}
 	return c
 }
@@ -194,7 +200,7 @@ func (j *join) next(s *step) {
 		s.do(Read{Channel: c})
 	case j.stage < calling && handled:
 		j.stage = calling
-		s.do(CallJoin{c, c.caller(s), j.params, &j.span})
+		s.do(CallJoin{c, c.ns, c.caller(s), j.params, &j.span})
 	case j.stage < reading && reads && (!handled || j.Resume.wantsPast()):
 		j.stage = reading
 		s.do(j.Resume.read(c))

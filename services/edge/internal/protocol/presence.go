@@ -21,7 +21,7 @@ func (c *Channel) list(s *step, entry *Presence) {
 	if c.ns.Presence.Enabled() || s.Presence && c.options().Watches {
 		c.extra.watching = true
 		c.remember(entry)
-		s.do(Watch{c, entry})
+		s.do(Watch{c, entry, c.ns.Presence.MaxListed})
 	}
 	user := s.userOf(c)
 	if entry != nil {
@@ -56,7 +56,7 @@ func (change presenceChange) execute(s *step, c *Channel) {
 		s.do(Track{c, change.track})
 	case change.watch:
 		c.extra.watching = true
-		s.do(Watch{c, change.track})
+		s.do(Watch{c, change.track, c.ns.Presence.MaxListed})
 	}
 }
 

@@ -92,6 +92,8 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
 	switch {
 	case err != nil:
 		p.refuse(s, pushDenied, err)
+	case handled && c.relays > 0: // from before a reload
+		return false
 	case handled:
 		p.callHandler(s, b, key, change)
 	case r.Kind != Broadcasts:

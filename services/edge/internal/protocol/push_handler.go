@@ -37,7 +37,7 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, key string, change pres
 	caller.Key, caller.ScopedKey = key, p.call.key
 	s.do(pushed)
 	s.beginSpan(p.Span(), p.c.topic, "edge push")
-	s.do(CallPush{p, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
+	s.do(CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
 }
 
 func (e PushReplied) apply(s *step) {

@@ -74,6 +74,9 @@ type renewal struct {
 func startRenewal(s *step, p *Push, r PushRequest) {
 	c, n := p.c, &renewal{p, r.Kind == ReplacesToken}
 	rules, repeated := c.rules(s), false
+	if !rules.UsesClaims() {
+		c.keepSpare(r.Token)
+	}
 	if n.alone {
 		sum := checksum(r.Token)
 		repeated, c.extra.checksum = c.extra.checksum == sum, sum

@@ -232,7 +232,7 @@ func (w *world) deliver() {
 	for _, m := range slices.Clone(w.members) {
 		f, _ := m.from.Format.Version.Broadcast(b)
 		d := gate.Delivery{Frame: f}
-		if m.core.Namespace().History.Enabled() {
+		if w.namespace.History.Enabled() {
 			d.At = b.Position
 		}
 		if m.gate.Receive(m, d) == gate.CatchUp {

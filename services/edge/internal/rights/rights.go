@@ -25,6 +25,7 @@ const (
 	ErrPrivate         Error = "private channel: a token whose claim topics allows it is required"
 	ErrUserChanged     Error = "token of another user"
 	ErrDecisionExpired Error = "authorization expired"
+	ErrRulesChanged    Error = "rules changed"
 )
 
 // Rules decides about one channel.

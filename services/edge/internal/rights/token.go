@@ -63,6 +63,13 @@ func (t *Token) Expires() time.Time {
 // Expired reports whether the token has expired at the given time.
 func (t *Token) Expired(now time.Time) bool { return t != nil && t.grant.Expired(now) }
 
+// ExpireIf makes the token expire now if it is revoked. revoked may be nil.
+func (t *Token) ExpireIf(revoked func(*grant.Grant) bool, now time.Time) {
+	if t != nil && revoked != nil && !t.Expired(now) && revoked(t.grant) {
+		t.grant = t.grant.ExpiredAt(now)
+	}
+}
+
 // Equal reports whether two tokens have the same claims.
 func (t *Token) Equal(other *Token) bool { return bytes.Equal(t.Claims(), other.Claims()) }
 

@@ -118,7 +118,7 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	if f != nil {
 		return f
 	}
-	messages, f := read(r, b.MaxBytes, b.Sessions.Namespaces)
+	messages, f := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
 	for i, m := range messages {
 		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
 			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}

@@ -1,0 +1,178 @@
+package protocol
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// Reload reports that the settings or the keys of tokens have changed. Each channel takes its new
+// namespace, or ends if that does not allow it.
+//
+// Some changes need the parameters of the join, which no channel keeps. Such a channel continues
+// with its old namespace and causes [Outdated], until a Reload with Rejoin ends it.
+type Reload struct {
+	Tokens  map[string]Verified     // the results for [Client.SpareTokens]
+	Revoked func(*grant.Grant) bool // reports whether a token would be rejected now; nil for never
+	Occupy  bool                    // report the socket and its channels again, because other events are selected
+	Rejoin  bool
+}
+
+// Outdated is the effect of a [Reload] that has left a channel with its old namespace.
+type Outdated struct{}
+
+// maxSpare is the size of the largest token that a channel keeps for later rules.
+const maxSpare = 16 << 10
+
+// keepSpare stores a token that the rules of the channel do not use. A reload can make it necessary.
+func (c *Channel) keepSpare(token string) {
+	if !strings.HasPrefix(token, "eyJ") || len(token) > maxSpare { // the beginning of a JSON Web Token
+		return
+	}
+	if c.extra == nil {
+		c.extra = new(extra)
+	}
+	c.extra.spare = strings.Clone(token)
+}
+
+// SpareTokens returns the unverified tokens that the channels need under other namespaces.
+func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
+	for _, ch := range c.channels {
+		if ch.extra == nil || ch.extra.spare == "" || slices.Contains(tokens, ch.extra.spare) {
+			continue
+		}
+		if ns := names.Of(ch.Name()); ns != nil && (rights.Rules{Namespace: ns, Private: ch.private()}).UsesClaims() {
+			tokens = append(tokens, ch.extra.spare)
+		}
+	}
+	return tokens
+}
+
+// HasToken reports whether the socket has a verified token, which may have expired.
+func (c *Client) HasToken() bool { return c.who().token != nil }
+
+func (e Reload) apply(s *step) {
+	s.who().token.ExpireIf(e.Revoked, s.Now)
+	if e.Occupy && !s.closed {
+		s.do(Occupy{nil, s.User()})
+	}
+	s.each(func(c *Channel) {
+		if c.phase == ended {
+			return
+		}
+		c.token().ExpireIf(e.Revoked, s.Now)
+		ns := s.Namespaces.Of(c.Name())
+		if j := c.joining(); j != nil {
+			j.follow(s, ns)
+			return
+		}
+		if err := c.follow(s, ns, e); err != nil {
+			c.expire(s, err)
+		}
+		if c.watchRights(s); e.Occupy && c.listed {
+			s.do(Occupy{c, s.userOf(c)})
+		}
+	})
+}
+
+// follow gives a join its new namespace. If the stages that it has passed would differ, the client
+// joins again.
+func (j *join) follow(s *step, ns *namespace.Namespace) {
+	c := j.c
+	switch {
+	case ns != nil && sameAccess(ns, c.ns) && !needsJoin(ns, c.ns) && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims():
+		c.ns = ns
+	case j.revoked == nil:
+		j.revoked = rights.ErrRulesChanged
+	}
+}
+
+// follow gives a channel its new namespace, or returns the reason why it ends.
+func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
+	switch {
+	case ns == c.ns:
+		return nil
+	case ns == nil || ns.Dialect != c.ns.Dialect:
+		return rights.ErrRulesChanged
+	}
+	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
+	gainsToken := rules.UsesClaims() && !c.rules(s).UsesClaims()
+	if gainsToken {
+		token, invalid = c.spareToken(s, e)
+	}
+	if !sameAccess(ns, c.ns) {
+		// An expired token has its grace time, as under the old rules.
+		if err := rules.MayJoin(token, invalid, s.Now.Add(-s.Limits.Grace)); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !needsJoin(ns, c.ns):
+		c.adopt(s, ns, token, gainsToken)
+	case c.phase != joined:
+	case e.Rejoin:
+		return rights.ErrRulesChanged
+	default:
+		s.do(Outdated{})
+	}
+	return nil
+}
+
+// spareToken returns the token that a join would have now: that of its parameters, or of the socket.
+func (c *Channel) spareToken(s *step, e Reload) (*rights.Token, error) {
+	if c.extra == nil || c.extra.spare == "" {
+		return s.who().token, nil
+	}
+	result, known := e.Tokens[c.extra.spare]
+	switch {
+	case !known: // the client has just sent it
+		return nil, rights.ErrRulesChanged
+	case result.Err != nil:
+		return s.who().token, result.Err
+	}
+	return rights.NewToken(result.Grant), nil
+}
+
+func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {
+	if gainsToken {
+		before := s.userOf(c)
+		if c.extra == nil {
+			c.extra = new(extra)
+		}
+		if c.extra.token, c.extra.spare = token, ""; s.userOf(c) != before {
+			s.do(Identify{c, s.userOf(c)})
+		}
+	}
+	was := c.ns
+	if c.ns = ns; c.extra == nil {
+		return
+	}
+	c.extra.admitted = ns.CallsHandler()
+	if ns.Join != namespace.JoinHandler {
+		c.extra.expires = time.Time{}
+	}
+	if was.Presence.Enabled() && !ns.Presence.Enabled() && c.extra.watching && !c.options().Watches {
+		c.extra.watching, c.extra.entry = false, nil
+		s.do(Unwatch{c, false})
+	}
+}
+
+// sameAccess reports whether the edge allows the same clients to join a topic of both namespaces.
+func sameAccess(a, b *namespace.Namespace) bool {
+	return a.Join == b.Join && (a.Topics == b.Topics || !a.Bound() && !b.Bound())
+}
+
+// needsJoin reports whether a channel that has joined under was must join again to follow is. A
+// handler that has only moved to another address does not decide again.
+func needsJoin(is, was *namespace.Namespace) bool {
+	if is.Join == namespace.JoinHandler && (was.Join != is.Join || is.Topics != was.Topics && is.Handler != was.Handler) {
+		return true
+	}
+	p, old := &is.Presence, &was.Presence
+	return is.Dialect != was.Dialect ||
+		p.Enabled() && (p.Key != old.Key || !slices.Equal(p.Meta, old.Meta) || len(p.Update) > 0 && len(old.Update) == 0)
+}

@@ -1,0 +1,58 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/node"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+// Node returns the edge as operators see it.
+func (e *Edge) Node() *node.Node { return e.node }
+
+// Reload replaces the settings, and applies them to the open connections. cfg must be valid. Options
+// that need a restart keep their values. After an error, nothing has changed. Reload returns when the
+// channels and sockets that are not allowed any more have ended. Those that need a new decision follow later.
+func (e *Edge) Reload(ctx context.Context, cfg Config) error {
+	e.reloading.Lock()
+	defer e.reloading.Unlock()
+	old := e.current()
+	conf.Pin(&cfg, &old.Config)
+	if !slices.EqualFunc(cfg.mounts(), e.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path }) {
+		return errors.New("mounts: a change of their paths needs a restart")
+	}
+	next, err := e.newSettings(cfg)
+	if err != nil {
+		return err
+	}
+	useTokens, err := e.tokens.Prepare(ctx, cfg.Sockets.Config)
+	if err != nil {
+		return err
+	}
+	useTokens() // first, so that no new rule rejects a token for lack of its key
+	e.use(next)
+	e.review.all(ctx, session.Change{Events: cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)})
+	return nil
+}
+
+// use puts settings into effect, and adjusts the state that depends on them.
+func (e *Edge) use(s *settings) {
+	e.settings.Store(s)
+	e.node.Share("topics with a history", s.names.HistoryTopics())
+	e.memory.SetReplayBytes(cmp.Or(int(s.ReplayBytes), session.DefaultReplayBytes))
+	e.presence.Reloaded(s.PresenceInterval)
+	e.addresses.SetLimit(s.SocketsPerIP, func(yield func(netip.Addr) bool) {
+		for c := range e.conns {
+			if info := c.Conn.Info(); !info.Closing && !yield(info.Address) {
+				return
+			}
+		}
+	})
+	e.reporter.Changed()
+}

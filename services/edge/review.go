@@ -1,0 +1,136 @@
+package edge
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/session"
+	"github.com/skein-mesh/skein/services/edge/transport"
+)
+
+// Clients that have to join or connect again do so one after the other, so that handlers see no
+// burst. With many clients, the interval shrinks to keep the total time.
+const (
+	redecideInterval = 10 * time.Millisecond
+	redecideTime     = time.Minute
+)
+
+// review applies changed rules and keys to the open connections. It visits one connection at a
+// time, and holds no lock that deliveries need.
+type review struct {
+	edge *Edge
+	wake chan struct{} // capacity one: outdated has a new element
+
+	mu       sync.Mutex // guards the fields below
+	outdated []transport.Conn
+	deadline time.Time // for all of them
+}
+
+// all reviews every session.
+func (r *review) all(ctx context.Context, change session.Change) {
+	var open []transport.Conn
+	for c := range r.edge.conns {
+		open = append(open, c.Conn)
+	}
+	var outdated []transport.Conn
+	for i, c := range open {
+		if r.one(c, change) {
+			outdated = append(outdated, c)
+		}
+		if i%64 == 0 {
+			runtime.Gosched()
+		}
+	}
+	for _, s := range r.edge.finishing() {
+		s.Reload(session.Change{})
+	}
+	if len(outdated) > 0 {
+		r.edge.deps.Telemetry.Log.InfoContext(ctx, "clients join or connect again, so that the new rules decide", "sockets", len(outdated))
+		r.postpone(outdated...)
+	}
+}
+
+// one reviews a connection, and reports whether its client has to join or connect again.
+func (r *review) one(c transport.Conn, change session.Change) (outdated bool) {
+	s := conn{c}.session()
+	return s != nil && r.session(c, s, change)
+}
+
+func (r *review) session(c transport.Conn, s *session.Session, change session.Change) (outdated bool) {
+	info := c.Info()
+	mount := r.edge.mountAt(info.Mount)
+	standing, reason := mount.authorizer.Review(s)
+	switch {
+	case info.Transport == handshake.SSE && !mount.current().SSE:
+		s.Disconnect("", "", "server-sent events are off")
+		return false
+	case standing == admit.Forbidden:
+		s.Disconnect("", "", reason)
+		return false
+	case standing == admit.Undecided && change.Rejoin:
+		c.Close(wsframe.CodeRestart, reason)
+		return false
+	}
+	return s.Reload(change) || standing == admit.Undecided
+}
+
+func (r *review) postpone(outdated ...transport.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	known := make(map[uint64]bool, len(r.outdated))
+	for _, c := range r.outdated {
+		known[c.ID()] = true
+	}
+	for _, c := range outdated {
+		if !known[c.ID()] {
+			r.outdated, r.deadline = append(r.outdated, c), time.Now().Add(redecideTime)
+		}
+	}
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// next returns the first outdated connection and the pause after it, or nil.
+func (r *review) next() (transport.Conn, time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.outdated) == 0 {
+		r.outdated = nil
+		return nil, 0
+	}
+	c, pause := r.outdated[0], min(redecideInterval, time.Until(r.deadline)/time.Duration(len(r.outdated)))
+	r.outdated[0], r.outdated = nil, r.outdated[1:]
+	return c, pause
+}
+
+// Run ends outdated channels and sockets, and reviews all sessions when token keys are removed,
+// until ctx ends. A client whose rules were restored in the meantime notices nothing.
+func (r *review) Run(ctx context.Context) error {
+	var due <-chan time.Time // nil while no connection is outdated
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-r.edge.tokens.Revocations():
+			r.all(ctx, session.Change{})
+			continue
+		case <-r.wake:
+			if due != nil {
+				continue
+			}
+		case <-due:
+		}
+		c, pause := r.next()
+		if due = nil; c != nil {
+			r.one(c, session.Change{Rejoin: true})
+			due = time.After(pause)
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package edge
+
+import (
+	"net/http"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/callout"
+	"github.com/skein-mesh/skein/services/edge/drain"
+	"github.com/skein-mesh/skein/services/edge/longpoll"
+	"github.com/skein-mesh/skein/services/edge/session"
+	"github.com/skein-mesh/skein/services/edge/socket"
+)
+
+// settings are a configuration, and everything that is derived from it. They are immutable: a
+// reload replaces them as a whole, and the parts of the edge read their share for each use.
+type settings struct {
+	Config
+
+	names    *namespace.Set
+	callouts callout.Config
+	draining drain.Config
+	sockets  *socket.Settings
+	mounts   []mountSettings   // in the order of [Edge.mounts]
+	sessions []*session.Shared // of the mounts, and of their broadcasts over HTTP
+	pages    http.Handler      // serves the requests that belong to no transport
+}
+
+// mountSettings are the settings of one mount.
+type mountSettings struct {
+	Mount
+
+	admission *admit.Rules
+	sessions  *session.Rules
+	requests  *session.Rules     // for broadcasts over HTTP; nil if the mount has never had any
+	longPoll  *longpoll.Settings // nil without long-poll
+}
+
+// newSettings derives the settings from a valid configuration that has the mounts of the edge.
+func (e *Edge) newSettings(cfg Config) (*settings, error) {
+	names, err := namespace.NewSet(cfg.Effective())
+	if err != nil {
+		return nil, err
+	}
+	s := &settings{Config: cfg, names: names, callouts: cfg.callouts(), draining: cfg.draining()}
+	s.callouts.Incarnation = e.incarnation
+	var sockets []socket.MountConfig
+	for i, m := range cfg.mounts() {
+		p, derived := e.mounts[i], mountSettings{Mount: m}
+		if derived.admission, err = p.authorizer.NewRules(m.Config, cfg.supabaseKeys(m)); err != nil {
+			return nil, err
+		}
+		if derived.sessions, err = p.sessions.NewRules(cfg.sessionOptions(m, names)); err != nil {
+			return nil, err
+		}
+		if p.longPoll != nil {
+			derived.longPoll = p.longPoll.NewSettings(int(cfg.OutboxBytes), int(m.MaxMessageSize))
+		}
+		s.mounts, s.sessions, sockets = append(s.mounts, derived), append(s.sessions, p.sessions), append(sockets, m.MountConfig)
+	}
+	s.sockets = e.sockets.NewSettings(cfg.limits(), sockets)
+	pages := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
+	if s.pages = pages; e.deps.Page != nil {
+		pages.Handle("/", e.deps.Page)
+	}
+	return s, e.supabasePages(pages, s)
+}
+
+// current returns the settings in effect.
+func (e *Edge) current() *settings { return e.settings.Load() }
+
+// followSettings makes all parts read the current settings. The tracker of presence already does.
+func (e *Edge) followSettings() {
+	e.callout.Follow(func() *callout.Config { return &e.current().callouts })
+	e.drain.Follow(func() *drain.Config { return &e.current().draining })
+	e.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
+	e.sockets.Follow(func() *socket.Settings { return e.current().sockets })
+	for _, p := range e.mounts {
+		p.authorizer.Follow(func() *admit.Rules { return p.current().admission })
+		p.sessions.Follow(func() *session.Rules { return p.current().sessions })
+		if p.longPoll != nil {
+			p.longPoll.Follow(func() *longpoll.Settings { return p.current().longPoll })
+		}
+	}
+}
+
+// sessionOptions returns the options for the sessions of a mount.
+func (c Config) sessionOptions(m Mount, names *namespace.Set) session.Options {
+	return session.Options{Namespaces: names, Limits: c.sessionLimits(m), CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent}
+}
