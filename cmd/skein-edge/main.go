@@ -16,6 +16,7 @@ import (
 	"github.com/skein-mesh/skein/internal/cores"
 	"github.com/skein-mesh/skein/internal/logpipe"
 	"github.com/skein-mesh/skein/internal/reclaim"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -44,12 +45,12 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
+	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
-	cfg := edge.Default()
-	err := conf.Load(&cfg, conf.Source{
+	reloader, cfg, err := reload.Load(edge.Default, conf.Source{
 		Name: "skein-edge", About: "Accepts client connections and exchanges their messages with the routers.",
 		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
-	})
+	}, func(c edge.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} })
 	if err != nil {
 		return err
 	}
@@ -71,8 +72,12 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	if err != nil {
 		return err
 	}
+	if err := reloader.Attach(tel, reload.Whole[edge.Config](e)); err != nil {
+		return err
+	}
+	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), lifecycle.Func(cores.Run), tel, e)
+	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), lifecycle.Func(cores.Run), tel, reloads, e)
 }
 
 // listen opens the edge's ports. An address that is empty opens none.

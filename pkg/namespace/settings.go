@@ -12,12 +12,12 @@ import (
 // Settings contains the options that must be the same for edges and routers. One file can
 // configure both.
 type Settings struct {
-	Namespaces     []Namespace   `conf:"namespaces" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
-	ConnectHandler string        `conf:"connect-handler" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
-	ConnectTimeout time.Duration `conf:"connect-timeout" usage:"timeout for calls of connect-handler"`
+	Namespaces     []Namespace   `conf:"namespaces" reload:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
+	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
+	ConnectTimeout time.Duration `conf:"connect-timeout" reload:"true" usage:"timeout for calls of connect-handler"`
 	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. Set it for edges and routers"`
 
-	BackendEvents
+	BackendEvents `reload:"true"`
 }
 
 // DefaultSettings returns the settings of a fleet without a backend.

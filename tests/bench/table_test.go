@@ -61,6 +61,7 @@ func TestTable(t *testing.T) {
 		{"token", withToken},
 		{"tls", withTLS},
 		{"overload", overload},
+		{"reload", reloads},
 	} {
 		t.Run(row.name, func(t *testing.T) { printRows(row.name, compare(t, row.load)) })
 	}

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"context"
 	"errors"
+	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/skein-mesh/skein/cmd/skein/dev"
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -31,7 +34,8 @@ func (a *app) devCommand() *cobra.Command {
 		},
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		err := conf.Load(&cfg, conf.Source{
+		hangups := reload.Hangups()
+		fleet, err := dev.Load(conf.Source{
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: a.Getenv, Stderr: a.Stderr,
 			Environ: a.Environ, Alone: true,
 		})
@@ -41,8 +45,34 @@ func (a *app) devCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		ctx, stop := context.WithCancel(cmd.Context())
+		defer stop()
+		if terminal(a.Stdout) {
+			hangups = whileTerminalIsOpen(ctx, hangups, a.Stdout, stop)
+		}
 		a.serve()
-		return dev.Run(cmd.Context(), &cfg, a.Stdout, a.Stderr)
+		return fleet.Run(ctx, hangups, a.Stdout, a.Stderr)
 	}
 	return cmd
+}
+
+// whileTerminalIsOpen passes signals on. A terminal sends SIGHUP when its window closes; that one
+// calls stop, so that no forgotten process keeps the port.
+func whileTerminalIsOpen(ctx context.Context, hangups <-chan os.Signal, output any, stop func()) <-chan os.Signal {
+	reloads := make(chan os.Signal, 1)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case signal := <-hangups:
+				if !terminal(output) {
+					stop()
+				} else if len(reloads) == 0 {
+					reloads <- signal
+				}
+			}
+		}
+	}()
+	return reloads
 }

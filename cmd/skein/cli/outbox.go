@@ -3,7 +3,9 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os/signal"
 	"slices"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -62,6 +64,7 @@ func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
 		return err
 	}
 	a.serve()
+	signal.Ignore(syscall.SIGHUP) // it has no file to reload
 	deps := outbox.Deps{Timeout: a.common.Timeout, Stderr: a.Stderr}
 	defer func() {
 		for _, conn := range deps.Routers {

@@ -42,6 +42,18 @@ const serverID = "dev"
 
 // Run serves until ctx ends. It writes the banner to out when all services are ready.
 func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
+	return run(ctx, cfg, out, stderr, nil)
+}
+
+// services are those of the process.
+type services struct {
+	presence *presence.Presence
+	router   *router.Router
+	edge     *edge.Edge
+}
+
+// run also runs the component that reloads returns, unless that is nil.
+func run(ctx context.Context, cfg *Config, out, stderr io.Writer, reloads func(*telemetry.Telemetry, services) (lifecycle.Component, error)) error {
 	tel, err := telemetry.New(ctx, cfg.Config, telemetry.Identity{Service: "skein-dev", ID: serverID, Version: version.Version}, stderr)
 	if err != nil {
 		return err
@@ -54,12 +66,19 @@ func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 	if err := n.listen(ctx, cfg); err != nil {
 		return err
 	}
-	e, components, err := assemble(cfg, tel, &n)
+	s, components, err := assemble(cfg, tel, &n)
 	if err != nil {
 		return err
 	}
+	if reloads != nil {
+		reloader, err := reloads(tel, s)
+		if err != nil {
+			return err
+		}
+		components = append(components, reloader)
+	}
 	greet := lifecycle.Func(func(ctx context.Context) error {
-		if ready(ctx, e) {
+		if ready(ctx, s.edge) {
 			fmt.Fprint(out, banner(cfg, &n, os.Args[0]))
 		}
 		<-ctx.Done()
@@ -73,7 +92,7 @@ func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 }
 
 // assemble puts the services together, in the order in which they start.
-func assemble(cfg *Config, tel *telemetry.Telemetry, n *network) (*edge.Edge, []lifecycle.Component, error) {
+func assemble(cfg *Config, tel *telemetry.Telemetry, n *network) (services, []lifecycle.Component, error) {
 	registry := cluster.NewRegistry()
 	member := func(id string, role cluster.Role, address string) *cluster.Local {
 		return registry.Member(cluster.Member{
@@ -84,15 +103,15 @@ func assemble(cfg *Config, tel *telemetry.Telemetry, n *network) (*edge.Edge, []
 	presences := member(presenceID, cluster.RolePresence, n.presence.address)
 	p, err := presence.New(cfg.presence(), presence.Deps{Listener: n.presence.listener, Membership: presences, Dial: n.dial, Security: n.security, Telemetry: tel})
 	if err != nil {
-		return nil, nil, err
+		return services{}, nil, err
 	}
 	r, err := router.New(cfg.router(), router.Deps{Listener: n.router.listener, HTTP: n.http, Membership: routers, Dial: n.dial, Security: n.security, Telemetry: tel})
 	if err != nil {
-		return nil, nil, err
+		return services{}, nil, err
 	}
 	usage, err := report.Process()
 	if err != nil {
-		return nil, nil, err
+		return services{}, nil, err
 	}
 	deps := edge.Deps{
 		Clients: n.clients, Admin: n.admin, Dial: n.dial, Seeds: seeds.Static{routerID}, Usage: usage,
@@ -100,14 +119,14 @@ func assemble(cfg *Config, tel *telemetry.Telemetry, n *network) (*edge.Edge, []
 	}
 	page, pages, err := newPages(cfg, n, presences, tel)
 	if err != nil {
-		return nil, nil, err
+		return services{}, nil, err
 	}
 	deps.Page = pages
 	e, err := edge.New(cfg.edge(), deps)
 	if err != nil {
-		return nil, nil, err
+		return services{}, nil, err
 	}
-	return e, []lifecycle.Component{tel, presences, routers, p, r, e, page}, nil
+	return services{p, r, e}, []lifecycle.Component{tel, presences, routers, p, r, e, page}, nil
 }
 
 // newPages returns the dashboard, and the handler for the pages on the public port. Other
