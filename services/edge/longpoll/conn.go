@@ -86,7 +86,7 @@ func (c *Conn) ExpectLatest() { c.core.ExpectLatest() }
 
 // SendLatest implements [latest.Outbox].
 func (c *Conn) SendLatest(v latest.Value) {
-	if c.core.SendLatest(&c.server.settings, v) {
+	if c.core.SendLatest(&c.server.settings().conns, v) {
 		c.server.opts.Slow(c)
 	}
 }
