@@ -34,14 +34,14 @@ type Broadcast struct {
 	ExceptUser string
 	// SkipHistory is set by the publisher if the history must not store the broadcast.
 	SkipHistory bool
+	// Durable is set by the publisher if the topic has a history. The publish is then sent
+	// again if the connection to the owner breaks, and the owner ignores the repetition.
+	Durable bool
 	// Latest is set by the publisher if only the latest value counts; see [LatestKey].
 	Latest uint64
 
 	// Position in the history of the topic. The owner of the topic sets it.
 	Position Position
-	// Durable is set by the publisher if the topic has a history. The publish is then sent
-	// again if the connection to the owner breaks, and the owner ignores the repetition.
-	Durable bool
 	// Key makes the owner ignore a durable broadcast if its history has one with the same key.
 	// Without it, only the repetitions of this process are recognized.
 	Key string

@@ -66,7 +66,7 @@ func (p *Pacer) Add(now int64, v Value, l backlog.Limits) {
 			return
 		}
 		if now-p.released > patience {
-			p.waiting = Queue{}
+			p.waiting = Queue{} // the client has kept up, so the queue stops replacing
 		}
 		p.since, p.released = now, now
 	}
@@ -99,9 +99,6 @@ func (p *Pacer) Release(now int64, l backlog.Limits) {
 		p.pass(now, v)
 	}
 	p.ping(now) // the window may have become smaller than what followed the last ping
-	if p.waiting.Len() == 0 && !p.waiting.Replaces() {
-		p.waiting = Queue{}
-	}
 }
 
 // Finish moves the latest values to the outbox of a connection that is about to close, as far as they fit.

@@ -102,12 +102,15 @@ func (q *Queue) put(v Value) {
 // Replace keeps only the latest value of each key, now and from now on.
 func (q *Queue) Replace() {
 	if q.index == nil {
-		q.rebuild(q.values, map[uint64]int{})
+		q.rebuild(q.values, true)
 	}
 }
 
-func (q *Queue) rebuild(values []Value, index map[uint64]int) {
-	*q = Queue{index: index}
+func (q *Queue) rebuild(values []Value, replaces bool) {
+	*q = Queue{}
+	if replaces {
+		q.index = map[uint64]int{}
+	}
 	for _, v := range values {
 		q.put(v)
 	}
@@ -118,14 +121,15 @@ func (q *Queue) Pop() Value {
 	v := q.values[0]
 	q.values[0] = Value{}
 	q.values, q.popped, q.cost = q.values[1:], q.popped+1, q.cost-v.cost()
-	delete(q.index, v.Key)
+	if delete(q.index, v.Key); len(q.values) == 0 {
+		q.rebuild(nil, q.Replaces()) // frees the memory
+	}
 	return v
 }
 
 // Forget removes the values of a channel.
 func (q *Queue) Forget(o Owner) {
 	if kept := slices.DeleteFunc(q.values, func(v Value) bool { return v.Owner == o }); len(kept) < len(q.values) {
-		clear(q.index)
-		q.rebuild(kept, q.index)
+		q.rebuild(kept, q.Replaces())
 	}
 }

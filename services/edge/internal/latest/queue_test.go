@@ -66,7 +66,7 @@ func TestQueueKeepsOrderAndLimitAndAccountsForEachValue(t *testing.T) {
 			pop()
 		}
 		dropped := owners[0].dropped + owners[1].dropped
-		if sum := gone + dropped + owners[0].replaced + owners[1].replaced; sum != added || q.Cost() != 0 {
+		if sum := gone + dropped + owners[0].replaced + owners[1].replaced; sum != added || q.Cost() != 0 || cap(q.values) > 0 {
 			t.Fatalf("%d of %d values are accounted for, and %d bytes remain", sum, added, q.Cost())
 		}
 		for key, n := range newest {
