@@ -38,12 +38,18 @@ func (c Config) historyRules(topics *namespace.Set, stored bool) *meshv1.History
 	return &meshv1.HistoryRules{Topics: xxhash.Sum64String("reloads: " + topics.HistoryTopics()), Store: xxhash.Sum64String(c.storeName())}
 }
 
-// invalidateTime is the maximum time for which a reload searches the store.
-const invalidateTime = time.Minute
+const (
+	// invalidateTime is the maximum time for which a reload searches the store.
+	invalidateTime = time.Minute
+	// rulesTime is the time in which the rules of a peer arrive after it has reloaded.
+	rulesTime = time.Second
+)
 
 // invalidateLeftovers ends the cursors of the topics that are about to get a history. The store may
-// have one from an earlier configuration, which lacks the messages since then. Owners with other rules
-// may use these histories already.
+// have one from an earlier configuration, which lacks the messages since then.
+//
+// An owner with other rules may use such a history already. So may one that has just reloaded, and
+// the histories of other owners are therefore only ended if these still have the old rules later.
 func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) error {
 	current := r.topics()
 	store, ok := r.deps.Histories.(sites.Store)
@@ -52,13 +58,50 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 	}
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
+	ofOthers := map[string]bool{}
 	err := store.Invalidate(ctx, func(topic string) bool {
-		return current.History(topic) == nil && next.History(topic) != nil && r.exchange.OwnerAgrees(topic)
+		if current.History(topic) != nil || next.History(topic) == nil {
+			return false
+		}
+		own, agrees := r.exchange.OwnerAgrees(topic)
+		if agrees && !own {
+			ofOthers[topic] = true
+		}
+		return own
 	})
+	if err == nil && len(ofOthers) > 0 {
+		sleep(ctx, rulesTime) // if ctx ends, the next call fails
+		err = store.Invalidate(ctx, func(topic string) bool {
+			_, agrees := r.exchange.OwnerAgrees(topic)
+			return agrees && ofOthers[topic]
+		})
+	}
 	if err != nil {
 		return fmt.Errorf("history-store: topics cannot get a history while the store fails; reload again when it works: %w", err)
 	}
 	return nil
+}
+
+// invalidateRemoved ends the cursors of the topics that have just lost their history. A router that gets
+// it back by a restart would continue them.
+func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
+	current := r.topics()
+	store, ok := r.deps.Histories.(sites.Store)
+	if !ok || before.HistoryLimits() == nil || before.HistoryTopics() == current.HistoryTopics() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
+	defer cancel()
+	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
+	for r.exchange.Appends(removed) && sleep(ctx, step) { //nolint:revive // it only waits
+	}
+	err := store.Invalidate(ctx, func(topic string) bool {
+		_, agrees := r.exchange.OwnerAgrees(topic)
+		return agrees && removed(topic)
+	})
+	if err != nil {
+		r.deps.Telemetry.Log.WarnContext(ctx, "cursors of removed histories stay valid in the store; if you add them again within a day, use a reload and not a restart", "error", err)
+	}
 }
 
 // storeName returns history-store without credentials and parameters, which may differ between

@@ -60,9 +60,10 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 	if err := r.invalidateLeftovers(ctx, next.topics); err != nil {
 		return err
 	}
-	r.settings.Store(next)
+	before := r.settings.Swap(next)
 	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.Histories != nil))
 	replaceKeys()
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())
+	r.invalidateRemoved(ctx, before.topics)
 	return nil
 }

@@ -153,6 +153,13 @@ func TestCursorsEndWithTheirHistory(t *testing.T) {
 				if read(third).Recovered {
 					w.t.Error("a cursor has survived a time without a history")
 				}
+				fourth := read("").Cursor
+				s.reloadRouters(s.size.withHistory(0), 0)
+				publish(1)
+				s.crashAll(func() {})
+				if read(fourth).Recovered {
+					w.t.Error("a cursor has survived until a restart brought the history back")
+				}
 			})
 		})
 	}

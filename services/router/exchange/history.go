@@ -46,11 +46,11 @@ func rulesOf(rules *meshv1.HistoryRules) *meshv1.PeerRequest {
 	return &meshv1.PeerRequest{Hello: &meshv1.Hello{Histories: rules}}
 }
 
-// OwnerAgrees reports whether the owner of a topic keeps the same histories as this router.
-func (x *Exchange) OwnerAgrees(topic string) bool {
+// OwnerAgrees reports whether this router owns a topic, and whether the owner keeps the same histories as this router.
+func (x *Exchange) OwnerAgrees(topic string) (own, agrees bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	return x.logs.OwnerAgrees(topic)
+	return x.owners.Owns(topic), x.logs.OwnerAgrees(topic)
 }
 
 // HistoryRules returns the current rules, for the hello of a stream.
@@ -58,4 +58,11 @@ func (x *Exchange) HistoryRules() *meshv1.HistoryRules {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.logs.Rules()
+}
+
+// Appends reports whether a publish of a matching topic may still reach the store.
+func (x *Exchange) Appends(matches func(topic string) bool) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.logs.AppendsAny(matches)
 }

@@ -77,3 +77,11 @@ func (c *Config) unused(topic, peer string) bool {
 func (c *Config) missedLately(topic string) bool {
 	return c.Now().Sub(c.former.until) < WaitTime && c.former.gained(topic)
 }
+
+// AppendsAny reports whether an append to a matching topic can still take effect.
+func (l *Logs) AppendsAny(matches func(topic string) bool) (found bool) {
+	if s, ok := l.log.(*stored); ok {
+		s.each(func(t *calls) { found = found || (t.appending || !t.late.IsZero()) && matches(t.topic) })
+	}
+	return found
+}
