@@ -50,10 +50,11 @@ const (
 //
 // An owner with other rules may use such a history already. So may one that has just reloaded, and
 // the histories of other owners are therefore only ended if these still have the old rules later.
+// The rules of other sites, which may share the store, are unknown.
 func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) error {
 	current := r.topics()
 	store, ok := r.deps.Histories.(sites.Store)
-	if !ok || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
+	if !ok || r.sites != nil || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)

@@ -91,8 +91,10 @@ func TestHistoriesThatComeAndGoLoseNothingSilently(t *testing.T) {
 						s, a := w.sites[random.IntN(len(w.sites))], w.applications[random.IntN(len(w.applications))]
 						switch r := s.routers[random.IntN(len(s.routers))]; random.IntN(8) {
 						case 0:
-							s.restart(r)
-							s.converged(len(s.routers))
+							if len(w.sites) == 1 { // a new owner with a history repeats the latest messages of other sites
+								s.restart(r)
+								s.converged(len(s.routers))
+							}
 						case 1:
 							a.connect()
 						case 2, 3:
@@ -206,6 +208,16 @@ func TestChannelsContinueWhenRoutersAddOrRemoveTheirHistory(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestChannelsContinueWhenSitesAddAHistoryToOneRedis(t *testing.T) {
+	startPrograms(t).run(t, layout{size{edges: 1, routers: 2, seed: 2}, []string{firstRedis, firstRedis}}, func(w *world) {
+		w.sites[0].busy(func() {
+			for _, s := range w.sites {
+				s.reloadRouters(s.size.withHistory(100), time.Second)
+			}
+		})
+	})
 }
 
 func TestJoinsSucceedBeforeRoutersHaveTheHistory(t *testing.T) {
