@@ -49,6 +49,8 @@ type Members struct {
 
 	view     *meshv1.View // immutable
 	outdated bool         // all or suspects changed since view was computed
+	upset    bool         // one of these changes was no planned join or leave
+	planned  bool         // see Planned
 }
 
 // NewMembers returns an empty list for the router id.
@@ -66,6 +68,7 @@ func (m *Members) Set(all []*meshv1.Member) (returned bool) {
 			m.routers[member.GetId()] = member
 		}
 	}
+	m.upset = m.upset || !asPlanned(before, m.routers)
 	m.noteReturns(before)
 	m.noteLosses(before, m.Now())
 	maps.DeleteFunc(m.suspects, func(id string, _ bool) bool { return m.routers[id] == nil })
@@ -77,6 +80,26 @@ func (m *Members) Set(all []*meshv1.Member) (returned bool) {
 	returned, m.replaced = m.replaced, false
 	return returned
 }
+
+// asPlanned reports whether each router that has become ready was joining, and each that has ceased to
+// be ready is leaving.
+func asPlanned(before, after map[string]*meshv1.Member) bool {
+	readyOr := func(state meshv1.State, ready, other map[string]*meshv1.Member) bool {
+		for id, r := range ready {
+			o := other[id]
+			same := o.GetIncarnation() == r.GetIncarnation() && (o.GetState() == state || o.GetState() == r.GetState())
+			if r.GetState() == meshv1.State_STATE_READY && !same {
+				return false
+			}
+		}
+		return true
+	}
+	return readyOr(meshv1.State_STATE_JOINING, after, before) && readyOr(meshv1.State_STATE_LEAVING, before, after)
+}
+
+// Planned reports whether the last view differs from the previous one only by routers that joined or left as
+// planned. Other changes can follow a time in which two routers ordered the same topic.
+func (m *Members) Planned() bool { return m.planned }
 
 // noteReturns forgets a lost router for each one that has become ready.
 func (m *Members) noteReturns(before map[string]*meshv1.Member) {
@@ -157,7 +180,9 @@ func (m *Members) SuspectAll(now time.Time) {
 }
 
 func (m *Members) setSuspect(id string, suspect bool) {
-	m.outdated = m.outdated || m.suspects[id] != suspect
+	if m.suspects[id] != suspect {
+		m.outdated, m.upset = true, true
+	}
 	if m.suspects[id] = true; !suspect {
 		delete(m.suspects, id)
 	}
@@ -211,7 +236,7 @@ func (m *Members) Update() (next ring.Ring, changed bool) {
 	if !m.outdated {
 		return next, false
 	}
-	m.outdated = false
+	m.outdated, m.planned, m.upset = false, !m.upset, false
 	members := slices.SortedFunc(slices.Values(m.all), func(a, b *meshv1.Member) int {
 		return cmp.Or(cmp.Compare(a.GetRole(), b.GetRole()), cmp.Compare(a.GetId(), b.GetId()))
 	})

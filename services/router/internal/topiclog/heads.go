@@ -11,32 +11,73 @@ import (
 // This keeps the position of a quiet topic from expiring.
 const renewTime = time.Hour
 
+// scope selects topics of a group.
+type scope uint8
+
+const (
+	noTopics    scope = iota
+	movedTopics       // those that another router owned in the previous view
+	allTopics
+)
+
 // heads has the groups whose heads must be announced.
 type heads struct {
 	c        *Config
-	outdated [ring.Groups]bool
+	outdated [ring.Groups]scope
 	last     int // the group that was announced last
 
 	renewing int       // the next group to renew
 	renewed  time.Time // when the previous one was
 }
 
+func (h *heads) extend(group int, s scope) {
+	if h.c.Limits != nil {
+		h.outdated[group] = max(h.outdated[group], s)
+	}
+}
+
+// scopeOf returns the smallest scope that has a topic.
+func (h *heads) scopeOf(topic string) scope {
+	if h.c.Owners.Before.Owner(topic) != h.c.Owners.Self {
+		return movedTopics
+	}
+	return allTopics
+}
+
 func (h *heads) outdate(group int) {
-	h.outdated[group] = h.c.Limits != nil
+	h.extend(group, allTopics)
+	h.c.Wake()
+}
+
+func (h *heads) outdateTopic(topic string) {
+	h.extend(ring.Group(topic), h.scopeOf(topic))
 	h.c.Wake()
 }
 
 func (h *heads) outdateAll() {
 	for group := range h.outdated {
-		h.outdated[group] = h.c.Limits != nil
+		h.extend(group, allTopics)
 	}
 }
 
-func (h *heads) pending() bool { return slices.Contains(h.outdated[:], true) }
+// reassign follows a change of the view. The subscribers of a topic that stays here know its head, unless
+// another router has ordered it, too. One that has crashed has left its messages only in a store.
+func (h *heads) reassign() {
+	onlyMoved := h.c.Members.Planned() || h.c.Owners.Gone != "" && h.c.Store == nil
+	for group, earlier := range &h.outdated {
+		if onlyMoved && earlier == noTopics {
+			h.extend(group, movedTopics)
+		} else {
+			h.extend(group, allTopics)
+		}
+	}
+}
+
+func (h *heads) pending() bool { return slices.Max(h.outdated[:]) != noTopics }
 
 func (h *heads) renew(now time.Time) {
 	if now.Sub(h.renewed) >= renewTime/ring.Groups && h.c.Limits != nil {
-		h.outdated[h.renewing] = true
+		h.extend(h.renewing, allTopics)
 		h.renewing, h.renewed = (h.renewing+1)%ring.Groups, now
 	}
 }
@@ -45,21 +86,22 @@ func (h *heads) renew(now time.Time) {
 // or if one of its logs is not ready.
 func (h *heads) announce(log Log) bool {
 	var topics []string
+	var due scope
 	for i := 0; i < ring.Groups && len(topics) == 0; i++ {
-		if h.last = (h.last + 1) % ring.Groups; h.outdated[h.last] {
-			topics, h.outdated[h.last] = h.c.Subscribers.Topics(h.last), false
+		if h.last = (h.last + 1) % ring.Groups; h.outdated[h.last] != noTopics {
+			topics, due, h.outdated[h.last] = h.c.Subscribers.Topics(h.last), h.outdated[h.last], noTopics
 		}
 	}
 	for _, topic := range topics {
 		switch limits := h.c.limits(topic); {
-		case limits == nil || !h.c.Owners.Owns(topic):
+		case limits == nil || !h.c.Owners.Owns(topic) || h.scopeOf(topic) > due:
 		case !log.Ready(topic):
-			h.outdated[h.last] = true
+			h.extend(h.last, due)
 		default:
 			if at, returned := log.Head(topic, *limits); returned {
 				h.c.Subscribers.Announce(topic, at)
 			}
 		}
 	}
-	return len(topics) > 0 && !h.outdated[h.last]
+	return len(topics) > 0 && h.outdated[h.last] == noTopics
 }

@@ -185,7 +185,7 @@ func (l *Logs) Head(topic string) (at channel.Position, known bool) {
 		return at, false
 	}
 	if l.Transfer.awaits(topic) || l.log.Saturated() || !l.c.Owners.MayOrder(topic) || !l.log.Ready(topic) {
-		l.heads.outdate(ring.Group(topic))
+		l.heads.outdateTopic(topic)
 		return at, false
 	}
 	return l.log.Head(topic, *limits)
@@ -229,7 +229,7 @@ func (l *Logs) Reassign() {
 	l.split.reassign()
 	l.log.Reassign()
 	l.Transfer.begin()
-	l.heads.outdateAll()
+	l.heads.reassign()
 }
 
 // Interrupt reports that others may have published to the topics of a group unnoticed. Logs in

@@ -116,7 +116,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 	group, limits := ring.Group(topic), *t.c.limits(topic)
 	log.SetLimits(limits) // a reload may have changed them on its way
 	k := t.memory.put(topic, log)
-	t.heads.outdate(group)
+	t.heads.outdateTopic(topic)
 	if t.c.Sites == nil {
 		return
 	}
