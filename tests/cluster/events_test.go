@@ -232,7 +232,7 @@ func during(d time.Duration, set func(bool)) {
 
 // Users come and go just before each fault.
 func TestEventsSurviveFaults(t *testing.T) {
-	for seed := range *eventSeeds {
+	for seed := *firstSeed; seed < *firstSeed+*eventSeeds; seed++ {
 		random := rand.New(rand.NewPCG(seed, 0))
 		inOffice(t, size{edges: 3, routers: 2, presence: 1 + int((seed+1)%3), seed: seed}, 20, func(o *office) {
 			names := slices.Sorted(maps.Keys(eventFaults))
