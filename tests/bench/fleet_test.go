@@ -67,7 +67,7 @@ func fleet(t *testing.T, sockets, span int) []figure {
 			return n.Interrupted >= before.Interrupted+a.socketsOf(0) && a.complete(n)
 		})
 	})
-	a.broadcast(t, 1, call)
+	usual := seconds(func() { a.broadcast(t, 1, call) }) // the next figure includes this time
 
 	before = a.counts(t)
 	routerLost := seconds(func() {
@@ -84,6 +84,7 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		{"memory per socket, KB", join.ownKilobytes, atMost(1.3)},
 		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
 		{"killed edge: all joined again, s", edgeLost, target{}},
+		{"no failure: all topics deliver, s", usual, target{}},
 		{"killed router: all topics deliver, s", routerLost, target{}},
 		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
 	}
