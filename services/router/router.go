@@ -106,7 +106,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true}
+	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true, KeepsInterests: true}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
 	if err := observe(tel.Meter, x, edges, m); err != nil {

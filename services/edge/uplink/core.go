@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -36,6 +37,7 @@ type core struct {
 	inboxes       map[string]*inbox          // by router id
 	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
 	adopted       view
+	earlier       []ring.Ring           // the views before it, until all announcements are complete
 	known         []member              // last known members of all reported views
 	topics        topics                // topics with subscribers on this edge
 	pending       map[string]*want      // topics whose joins are not confirmed yet
@@ -125,8 +127,11 @@ func (c *core) forget(topic string) {
 		return
 	}
 	delete(c.pending, topic)
-	if p := c.streams[c.adopted.ring.Owner(topic)]; p != nil {
-		p.step(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
+	var room [4]string
+	for _, id := range c.owners(room[:0], topic) { // the announcement will not remove it from earlier owners
+		if p := c.streams[id]; p != nil {
+			p.step(&meshv1.Interest{View: c.adopted.hash, Remove: []string{topic}})
+		}
 	}
 }
 

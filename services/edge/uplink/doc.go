@@ -2,7 +2,8 @@
 //
 // Each router reports its view of the fleet. The edge adopts the view that most routers
 // report. It registers its topics with their owners under this view, and sends publishes to
-// the owner of their topic. Messages from the routers go to the hub of the edge.
+// the owner of their topic. After a change of the view, it registers only the topics that
+// have a new owner. Messages from the routers go to the hub of the edge.
 //
 // # Parts
 //

@@ -73,9 +73,12 @@ func viewOf(ids ...string) *meshv1.View {
 	return &meshv1.View{Hash: ring.New(ready...).Hash(), Members: memberpb.Encode(members)}
 }
 
+// earlierRelease is the id of a router that needs all its topics after each change of the view.
+const earlierRelease = "old"
+
 func (b *bench) attach(id string, v *meshv1.View) *stream {
 	s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
-	if !b.core.handleHello(s.stream, &meshv1.Hello{Id: id, Incarnation: 1}) {
+	if !b.core.handleHello(s.stream, &meshv1.Hello{Id: id, Incarnation: 1, KeepsInterests: id != earlierRelease}) {
 		b.t.Fatalf("%s was refused", id)
 	}
 	s.report(v)
@@ -89,6 +92,7 @@ type stream struct {
 	taken     []item // removed from the queue, but not sent yet
 	last      uint64 // interest step
 	interests map[string]bool
+	added     int
 	carried   []*meshv1.Publish
 	fenced    uint64
 }
@@ -117,6 +121,7 @@ func (s *stream) carry(n int) {
 		if i.GetReset_() {
 			s.interests = map[string]bool{}
 		}
+		s.added += len(i.GetAdd())
 		for _, topic := range i.GetAdd() {
 			s.interests[topic] = true
 		}

@@ -34,6 +34,8 @@ type routerStream struct {
 	view        *view     // last view that the router reported; nil before the first
 	steps       uint64    // seq of the last interest step
 	bucket      int       // index of the next bucket of topics to announce
+	keeps       bool      // the router can keep the entries of this edge when the view changes
+	moving      bool      // the announcement has only the topics whose owner has changed
 	announced   uint64    // last step of the latest announcement; 0 while it is incomplete
 	acked       uint64    // last step that the router acknowledged
 	ackedView   uint64    // hash of the router's view at this acknowledgement

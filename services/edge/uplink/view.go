@@ -38,7 +38,7 @@ func decodeView(v *meshv1.View) *view {
 func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p.id, p.incarnation = hello.GetId(), hello.GetIncarnation()
+	p.id, p.incarnation, p.keeps = hello.GetId(), hello.GetIncarnation(), hello.GetKeepsInterests()
 	known := c.inboxes[p.id]
 	if p.inbox = known; known == nil || known.incarnation != p.incarnation {
 		p.inbox, p.replaced = &inbox{incarnation: p.incarnation}, known
@@ -73,7 +73,7 @@ func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) {
 	}
 	c.updateMembers()
 	switch {
-	case c.elect(fx): // elect has announced all topics to all routers
+	case c.elect(fx): // elect has begun an announcement to all routers
 	case c.streams[p.id] != p:
 	case first:
 		c.announceTo(p)
@@ -141,6 +141,7 @@ func (c *core) elect(fx *effects) bool {
 	if best.view.hash == c.adopted.hash {
 		return false
 	}
+	c.earlier = append(c.earlier, c.adopted.ring)
 	c.adopted = *best.view
 	c.announceAll()
 	c.releaseAll(fx)

@@ -68,17 +68,19 @@ func (x *Exchange) Detach(e *Edge) {
 // that this router had after it had applied the complete change.
 func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {
 	edges := x.audience.Edges
-	if i.GetReset_() {
+	if fanout.Begins(i) {
 		x.begin()
-		edges.Reset(e.edge, i.GetView())
+		edges.Begin(e.edge, i)
 		x.commit()
 		x.wake()
 	}
 	for _, topic := range i.GetAdd() {
-		x.inGroup(ring.Group(topic), func() {
+		group := ring.Group(topic)
+		x.inGroup(group, func() {
 			if !edges.Interests.Add(topic, e.edge) {
 				return
 			}
+			x.groups[group].registered++
 			if head, known := x.logs.Head(topic); known {
 				e.edge.Announce(topic, head)
 			}

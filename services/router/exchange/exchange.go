@@ -50,10 +50,11 @@ type Exchange struct {
 
 // group has the lock and the counters of a group of topics.
 type group struct {
-	mu        sync.Mutex
-	publishes [sources]uint64
-	rejected  uint64
-	delivered fanout.Count
+	mu         sync.Mutex
+	publishes  [sources]uint64
+	rejected   uint64
+	registered uint64
+	delivered  fanout.Count
 }
 
 // New returns an exchange with an empty view. It does not even contain this router.

@@ -132,7 +132,7 @@ type Trace interface {
 // Fanout counts the receivers of one broadcast.
 type Fanout struct {
 	Interests     int // edges with interest in the topic
-	Floods        int // edges that are not synced
+	Floods        int // edges whose interest in the topic is not known
 	Subscriptions int // backends, and routers with subscribed backends
 	Dropped       int // receivers whose queue was full
 }

@@ -178,6 +178,22 @@ func (w *world) checkTotalOrder(from int) {
 	}
 }
 
+// checkEntries checks that the routers have one entry for each topic of an edge. An edge that resets its
+// entries can have more, because a leaving router may hand some over late.
+func (w *world) checkEntries() {
+	entries := map[string]int{}
+	for _, r := range w.alive() {
+		for _, e := range r.x.Edges() {
+			entries[e.Hello.GetId()] += e.Interests
+		}
+	}
+	for _, e := range w.edges {
+		if !e.resets && entries[e.id] != len(e.wants) {
+			w.t.Fatalf("%s has %d entries for %d topics\n%s", e.id, entries[e.id], len(e.wants), w.dump())
+		}
+	}
+}
+
 // stable publishes while the fleet does not change, and checks all guarantees.
 func (w *world) stable() {
 	w.quiesce()
@@ -191,6 +207,7 @@ func (w *world) stable() {
 	w.quiesce()
 	w.checkAtMostOnce()
 	w.checkTotalOrder(from)
+	w.checkEntries()
 	for _, m := range w.sent[from:] {
 		w.checkArrived(m)
 	}

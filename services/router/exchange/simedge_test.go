@@ -15,6 +15,7 @@ import (
 type edge struct {
 	w       *world
 	id      string
+	resets  bool // it is of an earlier release, and registers all topics under each view
 	streams map[string]*stream
 	view    *meshv1.View
 	ring    ring.Ring
@@ -37,15 +38,16 @@ type stream struct {
 	up, down *pipe
 	attached *exchange.Edge
 	view     *meshv1.View
-	seq      uint64 // of the last interest step
-	publish  uint64 // of the last publish
+	ring     ring.Ring // of the last announcement
+	seq      uint64    // of the last interest step
+	publish  uint64    // of the last publish
 	pending  map[uint64]*message
 	over     bool
 }
 
 func newEdge(w *world, id string) *edge {
 	e := &edge{
-		w: w, id: id, streams: map[string]*stream{}, wants: map[string]bool{}, got: map[string][]string{},
+		w: w, id: id, resets: len(w.edges) == 1, streams: map[string]*stream{}, wants: map[string]bool{}, got: map[string][]string{},
 		held: map[string][]*message{}, busy: map[string]*outgoing{}, feeds: map[string]*feed{},
 	}
 	for _, r := range w.alive() {
@@ -167,21 +169,31 @@ func size(v *meshv1.View) (n int) {
 	return n
 }
 
-// announce registers all topics that the router owns, in two steps.
+// announce registers the topics that the router owns, in two steps. If it can, it sends only
+// those whose owner has changed.
 func (s *stream) announce() {
 	if s.e.view == nil {
 		return
 	}
-	var topics []string
-	for _, topic := range sortedIDs(s.e.wants) {
-		if s.e.ring.Owner(topic) == s.r.id {
-			topics = append(topics, topic)
+	hash := s.e.view.GetHash()
+	steps := [2]*meshv1.Interest{{View: hash, Reset_: s.e.resets || s.ring.Hash() == 0 || hash == 0}, {View: hash, Complete: true}}
+	for i, topic := range sortedIDs(s.e.wants) {
+		step := steps[i%2]
+		switch had, owns := !steps[0].GetReset_() && s.ring.Owner(topic) == s.r.id, s.e.ring.Owner(topic) == s.r.id; {
+		case owns && !had:
+			step.Add = append(step.Add, topic)
+		case had && !owns:
+			step.Remove = append(step.Remove, topic)
 		}
 	}
-	half := len(topics) / 2
-	hash := s.e.view.GetHash()
-	s.interest(&meshv1.Interest{View: hash, Reset_: true, Add: topics[:half]})
-	s.interest(&meshv1.Interest{View: hash, Add: topics[half:], Complete: true})
+	for _, m := range s.e.ring.Members() {
+		if !s.e.resets {
+			steps[0].Routers = append(steps[0].Routers, m.ID)
+		}
+	}
+	s.ring = s.e.ring
+	s.interest(steps[0])
+	s.interest(steps[1])
 }
 
 func (s *stream) interest(i *meshv1.Interest) {

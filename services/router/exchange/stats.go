@@ -35,7 +35,8 @@ func (s Source) String() string { return [...]string{"edge", "backend", "peer", 
 type Stats struct {
 	Publishes     [sources]uint64
 	Interests     uint64 // deliveries to edges with interest in the topic
-	Floods        uint64 // deliveries to edges that were not synced
+	Floods        uint64 // deliveries to edges whose interest in the topic was not known
+	Registrations uint64 // topics that edges have registered
 	Subscriptions uint64 // deliveries to peers and backends
 	Forwards      uint64
 	Buffered      uint64 // publishes that were buffered, including Parked
@@ -72,6 +73,7 @@ func (x *Exchange) Stats() Stats {
 	for _, g := range slices.Compact(slices.Clone(x.groups[:])) { // without Parallel, they are all the same
 		c.Add(g.delivered)
 		s.Congested += g.rejected
+		s.Registrations += g.registered
 		for from, n := range g.publishes {
 			s.Publishes[from] += n
 		}
@@ -143,7 +145,7 @@ func (x *Exchange) Topic(topic string) TopicInfo {
 	for _, e := range x.audience.Edges.All() {
 		switch {
 		case e.Away:
-		case !e.Synced:
+		case x.audience.Edges.Floods(e, topic):
 			add(e.Hello.GetId(), ReasonFlood)
 		case slices.Contains(interested, e):
 			add(e.Hello.GetId(), ReasonInterest)

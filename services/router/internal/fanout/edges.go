@@ -92,7 +92,7 @@ type Edges struct {
 	owners   *ownership.Owners
 	peers    peers.Set
 	byID     map[string]*Edge
-	flood    []*Edge               // those that are not synced
+	unsynced []*Edge
 	report   *meshv1.AttachedEdges // those that are not away; immutable
 	attached peers.Edges           // the same
 	fence    uint64                // number of the last one
@@ -103,19 +103,46 @@ func NewEdges(o *ownership.Owners, p peers.Set) *Edges {
 	return &Edges{owners: o, peers: p, byID: map[string]*Edge{}, report: &meshv1.AttachedEdges{}}
 }
 
-// deliver sends b to the synced edges with interest in its topic, and floods the edges that
-// are not synced.
+// deliver sends b to the edges with interest in its topic, and floods the edges whose entry for
+// the topic may be missing.
 func (es *Edges) deliver(group int, b *meshv1.Broadcast) (interests, floods, dropped int) {
+	topic := floodCheck{self: es.owners.Self, topic: b.GetTopic()}
 	for _, a := range es.Interests.groups[group].of(b.GetTopic()) {
-		if a.current() && a.edge.Synced {
+		if a.current() && !topic.floods(a.edge) {
 			interests++
 			dropped += a.edge.deliver(b)
 		}
 	}
-	for _, e := range es.flood {
-		dropped += e.deliver(b)
+	for _, e := range es.unsynced {
+		if topic.floods(e) {
+			floods++
+			dropped += e.deliver(b)
+		}
 	}
-	return interests, len(es.flood), dropped
+	return interests, floods, dropped
+}
+
+// Floods reports whether e receives the messages of a topic even without an entry.
+func (es *Edges) Floods(e *Edge, topic string) bool {
+	return (&floodCheck{self: es.owners.Self, topic: topic}).floods(e)
+}
+
+// floodCheck decides that for one topic. It keeps its last result, because most edges have the same view.
+type floodCheck struct {
+	self, topic string
+	ring        uint64 // hash of the ring of that result
+	owned       bool
+}
+
+// floods is true for all topics of an edge whose stream broke before it was synced, because its view is unknown.
+func (c *floodCheck) floods(e *Edge) bool {
+	if e.Synced || e.interests == nil || !e.Lost.IsZero() {
+		return !e.Synced
+	}
+	if known := &e.interests.known; known.Hash() != c.ring {
+		c.ring, c.owned = known.Hash(), known.Owner(c.topic) == c.self
+	}
+	return !c.owned
 }
 
 // floodAll sends b to all edges.
@@ -212,20 +239,26 @@ func (es *Edges) changed() {
 // LinkUp reports the attached edges over a new link.
 func (es *Edges) LinkUp(id string) { es.peers.Send(id, &meshv1.PeerRequest{Edges: es.report}) }
 
-// Reset deletes the interest entries of e, which begins to register its topics under a view.
-func (es *Edges) Reset(e *Edge, view uint64) {
-	if es.byID[e.Hello.GetId()] == e {
-		es.Interests.replace(e, newAnnouncement(e, view))
+// Begins reports whether a step is the first one of an edge under a view.
+func Begins(step *meshv1.Interest) bool { return step.GetReset_() || len(step.GetRouters()) > 0 }
+
+// Begin prepares for the topics of such a step. A reset deletes the interest entries of e.
+func (es *Edges) Begin(e *Edge, step *meshv1.Interest) {
+	if step.GetReset_() && es.byID[e.Hello.GetId()] == e {
+		es.Interests.replace(e, newAnnouncement(e, step.GetView()))
+	}
+	if e.interests != nil {
+		e.interests.follow(step, es.owners.Self)
 	}
 }
 
 // Sync determines which edges are synced. The caller calls it after every change.
 func (es *Edges) Sync() {
-	clear(es.flood)
-	es.flood = es.flood[:0]
+	clear(es.unsynced)
+	es.unsynced = es.unsynced[:0]
 	for _, e := range es.byID {
 		if e.Synced = e.synced(es.owners); !e.Synced {
-			es.flood = append(es.flood, e)
+			es.unsynced = append(es.unsynced, e)
 		}
 	}
 }

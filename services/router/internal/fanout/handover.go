@@ -16,7 +16,8 @@ const HandOverTime = 400 * time.Millisecond
 const maxNames = 5000
 
 // HandOver sends the interest entries of a leaving router to the new owners, so that they
-// need not flood its edges.
+// need not flood its edges. That is only necessary with an edge or a new owner of an earlier
+// release, between which a flood has all topics instead of those that move.
 type HandOver struct {
 	edges   *Edges
 	views   uint64 // number of adopted views at the start
@@ -43,7 +44,8 @@ func (es *Edges) HandOver() *HandOver {
 	h := &HandOver{edges: es, views: o.Views, parcels: map[destination]*parcel{}}
 	for _, e := range es.byID {
 		for id, p := range es.peers {
-			if o.Gone == o.Self && e.registered(o.Before) && o.Ring.Has(id) && p.Link != nil {
+			if o.Gone == o.Self && e.registered(o.Before) && o.Ring.Has(id) && p.Link != nil &&
+				(!e.interests.selfContained() || !p.Hello.GetKeepsInterests()) {
 				h.parcels[destination{e.interests, id}] = &parcel{link: p.Link}
 			}
 		}
@@ -108,7 +110,7 @@ type handed struct {
 // TakeOver adds interest entries that a peer hands over.
 func (es *Edges) TakeOver(from string, m *meshv1.TransferredInterests, now time.Time) {
 	e := es.byID[m.GetEdge()]
-	if e == nil || e.interests == nil || e.Hello.GetIncarnation() != m.GetIncarnation() {
+	if e == nil || e.interests == nil || e.interests.selfContained() || e.Hello.GetIncarnation() != m.GetIncarnation() {
 		return
 	}
 	h := e.handed[from]

@@ -14,8 +14,10 @@ import (
 // invalidates all entries of an edge immediately, and [Interests.sweep] removes them later.
 type announcement struct {
 	edge     *Edge
-	view     uint64 // for which the edge selected its topics
-	complete bool   // the edge has registered all of them
+	view     uint64    // for which the edge selected its topics
+	routers  ring.Ring // of that view; empty for an edge of an earlier release
+	complete bool      // the edge has registered all of them
+	known    ring.Ring // no entry is missing for the topics that this router would own in this ring
 	topics   atomic.Int64
 	alone    []*announcement // only itself; the entries of all topics that no other edge has
 }
@@ -25,6 +27,25 @@ func newAnnouncement(e *Edge, view uint64) *announcement {
 	a.alone = []*announcement{a}
 	return a
 }
+
+// follow continues a under the view of a step. Until it is complete again, the router self knows the
+// topics that it owns in both views. These are the topics that it would own among the routers of both.
+func (a *announcement) follow(step *meshv1.Interest, self string) {
+	var routers []ring.Member
+	for _, id := range step.GetRouters() {
+		routers = append(routers, ring.Member{ID: id})
+	}
+	a.view, a.routers, a.complete = step.GetView(), ring.New(routers...), false
+	if a.known.Has(self) && a.routers.Has(self) {
+		a.known = ring.New(append(routers, a.known.Members()...)...)
+	} else {
+		a.known = ring.Ring{}
+	}
+}
+
+// selfContained reports whether the edge registers only moved topics after a change of the view. It
+// would never remove an entry that another router has added for it.
+func (a *announcement) selfContained() bool { return len(a.routers.Members()) > 0 }
 
 // current reports whether a is the latest announcement of its edge.
 func (a *announcement) current() bool { return a.edge.interests == a }
@@ -43,8 +64,12 @@ func (e *Edge) Advances(step *meshv1.Interest) bool {
 
 // Advance applies such a change.
 func (e *Edge) Advance(step *meshv1.Interest) {
-	if e.Advances(step) {
-		e.interests.complete = !e.interests.complete
+	if !e.Advances(step) {
+		return
+	}
+	a := e.interests
+	if a.complete, a.known = !a.complete, (ring.Ring{}); a.complete {
+		a.known = a.routers
 	}
 }
 
