@@ -117,7 +117,7 @@ func attachments(f Fleet) []Finding {
 		if routers := unsynced[e.ID]; len(routers) > 0 {
 			all = append(all, Finding{
 				EdgeNotReady, e.ID, fmt.Sprintf("edge %s has not registered its topics with %s", e.ID, strings.Join(routers, ", ")),
-				"These routers send it every message. No message is lost, but the traffic is higher.",
+				"These routers also send it messages that it does not need. No message is lost, but the traffic is higher.",
 				"This is normal for a moment after a router has started or stopped. If it lasts, check the CPU usage of the edge and of these routers with skein top.",
 			})
 		}

@@ -23,7 +23,7 @@ func (a *app) membersCommand() *cobra.Command {
 		Aliases: []string{"status"},
 		Short:   "List all routers, presence instances and edges",
 		Long: "Lists all processes of the fleet, and reports whether all routers have the same view, which decides who owns a topic.\n" +
-			"SYNCED counts the routers that know all topics of an edge; the others send it every message.",
+			"SYNCED counts the routers that know all topics of an edge; the others also send it messages that it may not need.",
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {

@@ -208,7 +208,7 @@ type AttachedEdge struct {
 	// Version of the software.
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Synced is true if the router knows all topics that the edge needs from it. Until
-	// then, it sends every message to the edge.
+	// then, it also sends messages that the edge may not need.
 	Synced bool `protobuf:"varint,4,opt,name=synced,proto3" json:"synced,omitempty"`
 	// Topics is the number of topics that the edge has registered at this router.
 	Topics        uint64 `protobuf:"varint,5,opt,name=topics,proto3" json:"topics,omitempty"`
