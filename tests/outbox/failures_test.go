@@ -66,6 +66,23 @@ func TestOthersTakeOverFromAKilledOrSuspendedReader(t *testing.T) {
 	}
 }
 
+func TestReaderIsKilledAfterACallWithManyRowsOfATopic(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	s := r.subscribe()
+	d.insert("short:1", 1, 300) // its history is shorter than the call
+	first := d.reader(proxy{inOrder: func(ctx context.Context, req *request) (*response, error) {
+		r.inOrder(ctx, req)
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}.start(t), "--timeout", "1m")
+	s.await("short:1", 300)
+	first.end(syscall.SIGKILL)
+	d.reader(r.grpc, "--poll", "20ms")
+	d.awaitNone("true")
+	s.expect("short:1", numbered(1, 300)...)
+}
+
 // The topic has no history, so no key hides a repetition.
 func TestSeveralReadersAndStopsRepeatNothing(t *testing.T) {
 	t.Parallel()

@@ -41,12 +41,12 @@ func TestColumnsOfferWhatAPublishOffers(t *testing.T) {
 	d.exec(`INSERT INTO skein_outbox (topic, event, payload, binary_payload, idempotency_key) VALUES
 		('room:1', 'e', '{"b": "ü",  "a": 1}', NULL, NULL), ('room:1', 'e', NULL, 'bytes', NULL), ('room:1', 'typing', '{"skips":1}', NULL, NULL),
 		('room:1', 'e', '{"first":1}', NULL, 'k'), ('room:1', 'e', '{"second":1}', NULL, 'k'), ('plain', 'e', '{"n":1}', NULL, 'k');
-		INSERT INTO skein_outbox (topic, event, exclude_user, exclude_connection_id, skip_history) VALUES ('room:2', 'options', 'ada', 'c', true)`)
+		INSERT INTO skein_outbox (topic, event, exclude_user, exclude_connection_id, skip_history, latest_key) VALUES ('room:2', 'options', 'ada', 'c', true, 'price')`)
 	d.insert("plain", 2, 5)
 	d.awaitNone("failed_at IS NULL")
 	s.expect("room:1", `{"b": "ü",  "a": 1}`, "bytes", `{"skips":1}`, `{"first":1}`)
 	s.expect("plain", numbered(1, 5)...)
-	want := &routerv1.PublishRequest{Topic: "room:2", Event: "options", ExcludeUser: "ada", ExcludeConnectionId: "c", SkipHistory: true}
+	want := &routerv1.PublishRequest{Topic: "room:2", Event: "options", ExcludeUser: "ada", ExcludeConnectionId: "c", SkipHistory: true, LatestKey: "price"}
 	if !proto.Equal(options.Load(), want) {
 		t.Errorf("got %v, want %v", options.Load(), want)
 	}

@@ -212,8 +212,9 @@ func (r *row) malformed() bool {
 func (r *row) message(withKey bool) *routerv1.PublishRequest {
 	m := &routerv1.PublishRequest{
 		Topic: r.topic, Event: r.event, ExcludeUser: r.excludeUser, ExcludeConnectionId: r.excludeConnection, SkipHistory: r.skipHistory,
+		LatestKey: r.latestKey,
 	}
-	if withKey && !r.skipHistory {
+	if withKey && !r.skipHistory && r.latestKey == "" {
 		m.IdempotencyKey = cmp.Or(r.key, r.uuid)
 	}
 	if r.payload != nil {

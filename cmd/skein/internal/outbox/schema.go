@@ -11,6 +11,7 @@ CREATE TABLE IF NOT EXISTS skein_outbox (
   payload               json,
   binary_payload        bytea,
   idempotency_key       text,
+  latest_key            text,
   exclude_user          text,
   exclude_connection_id text,
   skip_history          boolean NOT NULL DEFAULT false,
@@ -25,7 +26,7 @@ CREATE TABLE IF NOT EXISTS skein_outbox (
   error      text,
   topic_hash bigint GENERATED ALWAYS AS (hashtextextended(topic, 0)) STORED,
   size       bigint GENERATED ALWAYS AS (
-    octet_length(topic || event || coalesce(payload::text, '') || coalesce(idempotency_key, '')
+    octet_length(topic || event || coalesce(payload::text, '') || coalesce(idempotency_key, '') || coalesce(latest_key, '')
       || coalesce(exclude_user, '') || coalesce(exclude_connection_id, '')) + coalesce(octet_length(binary_payload), 0)
   ) STORED
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000);

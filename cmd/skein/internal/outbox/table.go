@@ -29,7 +29,7 @@ type row struct {
 	rank                int // 1 for the first row of its topic in this round
 	uuid                string
 
-	topic, event, key              string
+	topic, event, key, latestKey   string
 	payload                        *string
 	binary                         []byte
 	excludeUser, excludeConnection string
@@ -91,7 +91,7 @@ WITH chosen AS (
 const boundedSQL = `
 SELECT id, topic_hash, size, rank, uuid::text, topic, event, coalesce(idempotency_key, ''),
   CASE WHEN size <= $2 THEN payload::text END, CASE WHEN size <= $2 THEN binary_payload END,
-  coalesce(exclude_user, ''), coalesce(exclude_connection_id, ''), skip_history
+  coalesce(exclude_user, ''), coalesce(exclude_connection_id, ''), skip_history, coalesce(latest_key, '')
 FROM (SELECT *, sum(size) OVER (ORDER BY rank, topic_hash, id) AS total FROM chosen) summed
 WHERE total <= $1 OR total = size ORDER BY rank, topic_hash, id`
 
@@ -128,7 +128,7 @@ func read(ctx context.Context, tx pgx.Tx, query string, args ...any) ([]*row, er
 	return pgx.CollectRows(rows, func(from pgx.CollectableRow) (*row, error) {
 		r := &row{}
 		return r, from.Scan(&r.id, &r.topicHash, &r.size, &r.rank, &r.uuid, &r.topic, &r.event, &r.key,
-			&r.payload, &r.binary, &r.excludeUser, &r.excludeConnection, &r.skipHistory)
+			&r.payload, &r.binary, &r.excludeUser, &r.excludeConnection, &r.skipHistory, &r.latestKey)
 	})
 }
 
