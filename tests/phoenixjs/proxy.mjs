@@ -48,9 +48,9 @@ export class Proxy {
     const { method, url, headers } = request;
     const onward = http.request({ host, port, method, path: url, headers }, (answer) => {
       response.writeHead(answer.statusCode, answer.headers);
-      answer.pipe(response);
+      answer.on("error", () => response.destroy()).pipe(response);
     });
-    onward.on("error", () => response.writeHead(502).end());
+    onward.on("error", () => (response.headersSent ? response.destroy() : response.writeHead(502).end()));
     response.on("close", () => onward.destroy());
     request.pipe(onward);
   }
