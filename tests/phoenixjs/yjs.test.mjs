@@ -1,0 +1,71 @@
+// Runs the code of docs/yjs.md as it is printed.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { test } from "node:test";
+import * as Y from "yjs";
+import { resume, send } from "../../clients/js/index.js";
+import { handlerService } from "../../clients/node/index.js";
+import { Client, versions } from "./client.mjs";
+import { addresses, Fleet } from "./fleet.mjs";
+import { eventually } from "./wait.mjs";
+
+const grpc = createRequire(new URL("../../clients/node/", import.meta.url))("@grpc/grpc-js");
+const [handler] = await addresses(1);
+const page = readFileSync(new URL("../../docs/yjs.md", import.meta.url), "utf8").replaceAll("127.0.0.1:50051", handler);
+const [config, backend, frontend] = [...page.matchAll(/```\w+\n(.*?)```/gs)].map((match) => match[1]);
+const run = (code, scope, result) => new Function(...Object.keys(scope), `${code.replace(/^import .*$/gm, "")}\nreturn ${result}`)(...Object.values(scope));
+
+test("documents converge through edits offline, a failing store, a killed edge and a lost history", async (t) => {
+  const rows = [];
+  let failures = 0;
+  const store = {
+    async add(topic, update) {
+      if (failures > 0 && failures--) throw new Error("the store is down");
+      rows.push(update);
+    },
+    list: async () => rows,
+  };
+  const { server, load } = run(backend, { grpc, handlerService, Y, store, console: { error() {} } }, "{ server, load }");
+  const fetch = async (url) => new Response(await load(url.replace("/documents/", "")));
+  const share = run(frontend, { resume, send, Y, fetch }, "share");
+  const fleet = new Fleet({ routers: 1, presence: 0, edges: 2, config });
+  const [users, errors] = [[], []];
+  t.after(() => {
+    for (const { socket } of users) socket.disconnect();
+    server.forceShutdown();
+    return fleet.stop();
+  });
+  await fleet.start();
+  const open = (edge) => {
+    const [{ socket }, doc] = [new Client(versions["1.8.17"], edge.socket), new Y.Doc()];
+    users.push({ socket, text: doc.getText(), channel: share(socket, "doc:1", doc, (error) => errors.push(error)) });
+    return users.at(-1);
+  };
+  const allShow = (pattern) => eventually(`all documents match ${pattern}`, () => users.every(({ text }) => pattern.test(text) && `${text}` === `${users[0].text}`));
+
+  const [ada, grace] = fleet.edges.map(open);
+  await eventually("both have joined", () => users.every(({ channel }) => channel.isJoined()));
+  failures = 1;
+  ada.text.insert(0, "Hello world");
+  await allShow(/^Hello world$/);
+  await assert.rejects(send(ada.channel, "update", new Uint8Array([9, 9, 9])), { reason: "the payload is no update of Yjs" });
+  await assert.rejects(send(ada.channel, "update", { text: "JSON" }), { reason: "the payload is no update of Yjs" });
+
+  await fleet.edges[0].stop("SIGKILL");
+  for (let i = 0; i < 6000; i++) { // more than send can queue
+    ada.text.insert(ada.text.length, "!");
+    await null;
+  }
+  grace.text.delete(0, 5);
+  grace.text.insert(0, "Goodbye");
+  await fleet.edges[0].start();
+  await allShow(/^Goodbye world!{6000}$/);
+
+  await fleet.routers[0].restart("SIGKILL");
+  grace.text.delete(13, 5999);
+  open(fleet.edges[0]); // has only the store
+  await allShow(/^Goodbye world!$/);
+  assert.deepEqual(errors, []);
+});
