@@ -10,5 +10,5 @@ export default defineConfig(
   // Tests run in Node, and contain functions that run in a page.
   { languageOptions: { globals: { ...globals.nodeBuiltin, ...globals.browser } } },
   { files: ["**/*.cjs"], languageOptions: { globals: globals.node } },
-  { files: ["**/*.{ts,mts,cts}"], extends: [typescript.configs.recommended] },
+  { files: ["**/*.{ts,tsx,mts,cts}"], extends: [typescript.configs.recommended] },
 );

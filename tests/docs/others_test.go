@@ -44,6 +44,7 @@ var elsewhere = []struct {
 	{ref{"examples/phoenix/README.md", "export SKEIN_HANDLER_SECRET"}, "tests/recipe/readme_test.go", "TestCommandsOfTheReadme"},
 	{ref{"examples/go-chat/README.md", "./run"}, "tests/e2e/examples/chat_test.go", "TestGoChat"},
 	{ref{"examples/python-inbox/README.md", "./run"}, "tests/inbox/browser_test.go", "TestInboxInChromium"},
+	{ref{"examples/workspace/README.md", "./run"}, "tests/workspace/browser_test.go", "TestWorkspaceInChromium"},
 	{ref{"examples/node-chat/README.md", "npm start"}, "tests/e2e/examples/chat_test.go", "TestNodeChat"},
 }
 

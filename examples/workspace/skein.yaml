@@ -1,0 +1,29 @@
+grpc: 127.0.0.1:5000 # the server and skein outbox publish here
+demo: false
+sse: true
+
+connect: handler
+connect_handler: 127.0.0.1:50051
+check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
+
+namespaces:
+  - topics: chat
+    push: handler
+    handler: 127.0.0.1:50051
+    history: {size: 1000, ttl: 1h}
+  - topics: "answer:*" # one topic for each answer
+    push: deny
+    history: {size: 1000, ttl: 1h}
+    replay: 1000 # a page that joins late receives the answer from its beginning
+  - topics: board
+    join: handler
+    handler: 127.0.0.1:50051
+    presence: {key: handler}
+    push: relay_others
+    client_events: [cursor]
+    latest_events: [cursor] # a slow client skips positions instead of falling behind
+    sender: from
+  - topics: feed
+    push: deny
+    history: {size: 1000, ttl: 24h}
+    replay: 100

@@ -1,0 +1,2 @@
+// Package workspace tests examples/workspace, and the recipes that quote it.
+package workspace

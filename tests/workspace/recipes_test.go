@@ -1,0 +1,32 @@
+package workspace
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Each block of code begins with a comment that names its file.
+func TestRecipesQuoteTheExample(t *testing.T) {
+	block, indentation := regexp.MustCompile("(?s)```(?:tsx?|yaml)\n[#/]+ (.*?)\n(.*?)```"), regexp.MustCompile(`(?m)^ +`)
+	read := func(file string) string {
+		text, err := os.ReadFile("../../" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return indentation.ReplaceAllString(string(text), "")
+	}
+	for _, page := range []string{"docs/chat.md", "docs/streamed-answers.md"} {
+		text := read(page)
+		quotes := block.FindAllStringSubmatch(text, -1)
+		if len(quotes) == 0 || 2*len(quotes) != strings.Count(text, "```") {
+			t.Errorf("%s: only %d blocks name their file", page, len(quotes))
+		}
+		for _, quote := range quotes {
+			if code := strings.TrimPrefix(quote[2], "namespaces:\n"); !strings.Contains(read("examples/workspace/"+quote[1]), code) {
+				t.Errorf("%s: %s does not contain\n%s", page, quote[1], code)
+			}
+		}
+	}
+}
