@@ -136,6 +136,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), httpapi.Services{Router: r.backends, Presence: r.presence}, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
 			return nil, err
 		}
+		r.http.PublishDirectly(deps.Security.Direct(access(), tel))
 	}
 	deps.Register(r.server)
 	return r, nil

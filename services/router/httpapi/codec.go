@@ -130,6 +130,10 @@ func (*codec) Unmarshal(text []byte, v any) error {
 		return fmt.Errorf("unexpected request type %T", v)
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff")) // .NET and PowerShell write this mark
+	if decodePlain(text, request) {
+		return nil
+	}
+	proto.Reset(request)
 	if err := decode(text, request); err != nil {
 		return fmt.Errorf("body: %s", plain(err))
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -34,12 +35,14 @@ type backend struct {
 	request any
 	header  metadata.MD
 	caller  string
+	trace   trace.TraceID
 }
 
 func (b *backend) record(ctx context.Context, req any) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.request, b.caller = req, rpc.Caller(ctx)
+	b.trace = trace.SpanContextFromContext(ctx).TraceID()
 	b.header, _ = metadata.FromIncomingContext(ctx)
 	return b.fails
 }
@@ -117,6 +120,7 @@ func serveWith(t *testing.T, b *backend, access httpapi.Access) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
+	server.PublishDirectly(rpc.Security{}.Direct(nil, telemetry.Nop()))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- server.Run(ctx) }()

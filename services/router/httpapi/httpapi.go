@@ -1,7 +1,8 @@
 // Package httpapi serves skein.router.v1 and skein.presence.v1 as JSON over HTTP, for curl and for
 // languages without gRPC. Each request becomes a call to an in-memory gRPC server with
 // the same interceptors as the public gRPC server. API keys, limits, metrics and traces
-// are therefore the same for both.
+// are therefore the same for both. Publishes can pass these checks without that server: see
+// [Server.PublishDirectly].
 //
 // The paths are generated from the protos. [OpenAPI] describes them; it is written by
 // hand, because payloads and errors differ from the JSON form of the protos.
@@ -75,7 +76,10 @@ type Server struct {
 	grpc     *grpc.Server
 	memory   *bufconn.Listener
 	conn     *grpc.ClientConn // to grpc
-	log      *slog.Logger
+	tel      *telemetry.Telemetry
+	router   routerv1.RouterServiceServer
+	screen   *screen
+	routes   http.Handler // behind the screen
 }
 
 // Services are called by the API.
@@ -88,7 +92,7 @@ type Services struct {
 // of the public gRPC server, without its credentials. If no API keys are configured, the
 // Host header of a request must be in tel.Hosts, see package hostcheck.
 func New(listener net.Listener, services Services, tel *telemetry.Telemetry, access Access, options ...grpc.ServerOption) (*Server, error) {
-	s := &Server{listener: listener, memory: bufconn.Listen(memorySize), log: tel.Log}
+	s := &Server{listener: listener, memory: bufconn.Listen(memorySize), tel: tel, router: services.Router}
 	options = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(restoreAddress)}, options...)
 	// All callers share one connection, so a limit of streams per connection would
 	// affect all of them.
@@ -101,12 +105,12 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	if err != nil {
 		return nil, err
 	}
-	handler, err := newHandler(s.conn)
-	if err != nil {
+	if s.routes, err = newHandler(s.conn); err != nil {
 		return nil, err
 	}
+	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)}
 	s.http = &http.Server{
-		Handler:           &screen{next: traced(handler, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)},
+		Handler:           s.screen,
 		ReadHeaderTimeout: headerTime,
 		IdleTimeout:       idleTime,
 		MaxHeaderBytes:    maxHeader,
@@ -158,7 +162,7 @@ func noHeader(string) (string, bool) { return "", false }
 // End subscriptions earlier, because open streams are interrupted after this second.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.conn.Close() //nolint:errcheck // the connection is not used any more
-	s.log.InfoContext(ctx, "HTTP API", "http", s.listener.Addr().String())
+	s.tel.Log.InfoContext(ctx, "HTTP API", "http", s.listener.Addr().String())
 	return lifecycle.Run(ctx,
 		lifecycle.Func(func(ctx context.Context) error { return rpc.Serve(ctx, s.grpc, s.memory) }),
 		lifecycle.Func(s.serve))

@@ -203,7 +203,11 @@ func TestForwardedHeaders(t *testing.T) {
 	b := &backend{}
 	s := serve(t, b)
 	const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	s.call(t, "POST", "/v1/publish", `{}`, "Authorization", "Bearer key", "Traceparent", trace,
+	s.call(t, "POST", "/v1/publish", `{}`, "Authorization", "Bearer key", "Traceparent", trace, "Cookie", "c=1")
+	if _, header := b.last(); len(header) != 1 || !slices.Equal(header.Get("authorization"), []string{"Bearer key"}) || trace[3:35] != b.trace.String() {
+		t.Errorf("a publish has the metadata %v and the trace %s", header, b.trace)
+	}
+	s.call(t, "POST", "/v1/disconnect", `{}`, "Authorization", "Bearer key", "Traceparent", trace,
 		"Grpc-Metadata-Skein-Asked-By-Router", "r2", "Cookie", "c=1", "Accept", "*/*")
 	_, header := b.last()
 	if !slices.Equal(header.Get("authorization"), []string{"Bearer key"}) || !slices.Equal(header.Get("traceparent"), []string{trace}) {

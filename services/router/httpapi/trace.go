@@ -13,11 +13,23 @@ import (
 
 // traced gives each request a span. Streams have none, because they last for hours.
 func traced(next http.Handler, tel *telemetry.Telemetry) http.Handler {
+	if !tel.Tracer.Records() { // other services may still record the trace of the caller
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header["Traceparent"] != nil && spanned(r) {
+				r = r.WithContext(telemetry.FromHeader(r.Context(), r.Header))
+			}
+			next.ServeHTTP(w, r)
+		})
+	}
 	return otelhttp.NewHandler(next, "",
 		otelhttp.WithTracerProvider(tel.TracerProvider()),
 		otelhttp.WithPropagators(propagation.TraceContext{}),
 		otelhttp.WithSpanNameFormatter(func(_ string, r *http.Request) string { return r.Method + " " + r.URL.Path }),
-		otelhttp.WithFilter(func(r *http.Request) bool { return r.URL.Path != "/v1/subscribe" && r.URL.Path != "/v1/presence/watch" }))
+		otelhttp.WithFilter(spanned))
+}
+
+func spanned(r *http.Request) bool {
+	return r.URL.Path != "/v1/subscribe" && r.URL.Path != "/v1/presence/watch"
 }
 
 // sendTrace passes the span of a request to the services.

@@ -1,0 +1,38 @@
+package httpapi
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+const usualPublish = `{"topic":"room:\u00e9", "event":"e", "idempotencyKey":"k", "skip_history":true, "payload":{"b":1,"a":[2]}}`
+
+func TestUsualPublishesArePlain(t *testing.T) {
+	if !decodePlain([]byte(usualPublish), new(routerv1.PublishRequest)) || !decodePlain([]byte(`{"messages":[`+usualPublish+`]}`), new(routerv1.PublishBatchRequest)) {
+		t.Error("a usual request needs the translation")
+	}
+}
+
+func FuzzPlainAgreesWithTheTranslation(f *testing.F) {
+	for _, text := range []string{
+		usualPublish, `{"topic":"a","topic":"b"}`, `{"exclude_user":"a","excludeUser":"b"}`, `{"topic":"\ud800"}`, `{"topic":"a"} x`, `{"payload":{,}}`,
+		`{"topic":"a",}`, `{"payload":null}`, `{"topic":""}`, `["topic"]`, "{\"topic\":\"\xff\"}", `{"skip_history":false}`,
+	} {
+		f.Add([]byte(text))
+		f.Add([]byte(`{"messages":[` + text + `]}`))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		for _, plain := range []proto.Message{new(routerv1.PublishRequest), new(routerv1.PublishBatchRequest)} {
+			translated := proto.Clone(plain)
+			if !decodePlain(text, plain) {
+				continue
+			}
+			if err := decode(text, translated); err != nil || !proto.Equal(plain, translated) {
+				t.Errorf("got %v, but the translation has %v, %v", plain, translated, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,88 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// PublishDirectly lets publishes call the service as a function, through checks in place of the
+// options of [New]. See [rpc.Security.Direct]. Call it before Run.
+func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
+	s.screen.next = traced(&publishes{others: s.routes, checks: checks, service: s.router, codec: newCodec(lines())}, s.tel)
+}
+
+// publishes serves the two most frequent routes without the gateway and the gRPC connection, which
+// would cost more than the publish.
+type publishes struct {
+	others  http.Handler
+	checks  grpc.UnaryServerInterceptor
+	service routerv1.RouterServiceServer
+	codec   *codec
+}
+
+// ServeHTTP implements [http.Handler].
+func (p *publishes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch key := r.Header["Authorization"]; {
+	case r.Method != http.MethodPost || r.URL.RawPath != "" || r.Header["Grpc-Timeout"] != nil || len(key) > 1 || len(key) == 1 && !printableASCII(key[0]):
+		p.others.ServeHTTP(w, r) // the gateway interprets these
+	case r.URL.Path == "/v1/publish":
+		call(p, w, r, routerv1.RouterService_Publish_FullMethodName, new(routerv1.PublishRequest), p.service.Publish)
+	case r.URL.Path == "/v1/publish/batch":
+		call(p, w, r, routerv1.RouterService_PublishBatch_FullMethodName, new(routerv1.PublishBatchRequest), p.service.PublishBatch)
+	default:
+		p.others.ServeHTTP(w, r)
+	}
+}
+
+func printableASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
+}
+
+func call[Req, Resp proto.Message](p *publishes, w http.ResponseWriter, r *http.Request, name string, req Req, method func(context.Context, Req) (Resp, error)) {
+	text, err := readAll(r.Body)
+	if err == nil && len(bytes.TrimSpace(text)) > 0 {
+		err = p.codec.Unmarshal(text, req)
+	}
+	if err != nil {
+		fail(w, status.Error(codes.InvalidArgument, err.Error()))
+		return
+	}
+	resp, err := p.checks(callerOf(r), req, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, _ any) (any, error) { return method(ctx, req) })
+	if err == nil {
+		text, err = p.codec.Marshal(resp)
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", jsonType)
+	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
+	_, _ = w.Write(text) // fails only if the client has disconnected
+}
+
+// callerOf returns the context of a request as a gRPC server would have it.
+func callerOf(r *http.Request) context.Context {
+	ctx := r.Context()
+	key := r.Header["Authorization"]
+	if key != nil {
+		ctx = metadata.NewIncomingContext(ctx, metadata.MD{"authorization": key})
+	}
+	if address, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
+		ctx = peer.NewContext(ctx, &peer.Peer{Addr: net.TCPAddrFromAddrPort(address)})
+	}
+	return ctx
+}
