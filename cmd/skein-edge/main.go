@@ -13,7 +13,6 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
-	"github.com/skein-mesh/skein/internal/cores"
 	"github.com/skein-mesh/skein/internal/logpipe"
 	"github.com/skein-mesh/skein/internal/reclaim"
 	"github.com/skein-mesh/skein/internal/reload"
@@ -77,7 +76,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), lifecycle.Func(cores.Run), tel, reloads, e)
+	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), tel, reloads, e)
 }
 
 // listen opens the edge's ports. An address that is empty opens none.
