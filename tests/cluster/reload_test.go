@@ -167,12 +167,12 @@ func TestCursorsEndWithTheirHistory(t *testing.T) {
 	}
 }
 
-// busy has a client in twelve topics on each edge, and publishes to them while f runs. It checks that
+// busy has a client in twelve topics of a prefix on each edge, and publishes to them while f runs. It checks that
 // all channels continue without a loss.
-func (c *fleet) busy(f func()) {
+func (c *fleet) busy(prefix string, f func()) {
 	var publishers []*publisher
 	for i := range 12 {
-		p := c.joined(fmt.Sprint("room:", i))[0].publisher(fmt.Sprint("room:", i), "e")
+		p := c.joined(fmt.Sprint(prefix, i))[0].publisher(fmt.Sprint(prefix, i), "e")
 		publishers = append(publishers, p)
 	}
 	listeners := slices.Clone(c.clients)
@@ -198,7 +198,7 @@ func TestChannelsContinueWhenRoutersAddOrRemoveTheirHistory(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/", pause), func(t *testing.T) {
 				p.run(t, layout{size{edges: 2, routers: 3, seed: 2}, []string{store}}, func(w *world) {
 					s := w.sites[0]
-					s.busy(func() {
+					s.busy("room:", func() {
 						for _, history := range []int{100, 0} {
 							s.reloadRouters(s.size.withHistory(history), pause)
 							time.Sleep(time.Second) // virtual time
@@ -212,11 +212,83 @@ func TestChannelsContinueWhenRoutersAddOrRemoveTheirHistory(t *testing.T) {
 
 func TestChannelsContinueWhenSitesAddAHistoryToOneRedis(t *testing.T) {
 	startPrograms(t).run(t, layout{size{edges: 1, routers: 2, seed: 2}, []string{firstRedis, firstRedis}}, func(w *world) {
-		w.sites[0].busy(func() {
+		w.sites[0].busy("room:", func() {
 			for _, s := range w.sites {
 				s.reloadRouters(s.size.withHistory(100), time.Second)
 			}
 		})
+	})
+}
+
+// inBothOrders calls test with a function that reloads all processes of a site, seconds apart.
+func inBothOrders(t *testing.T, s size, test func(w *world, reload func(size))) {
+	p := startPrograms(t)
+	for name, store := range map[string]string{"memory": inMemory, "Redis": firstRedis} {
+		for _, first := range []string{"edges", "routers"} {
+			t.Run(name+"/"+first, func(t *testing.T) {
+				p.run(t, layout{s, []string{store}}, func(w *world) {
+					here := w.sites[0]
+					test(w, func(next size) {
+						var steps []func()
+						for _, e := range here.edges {
+							steps = append(steps, func() { here.reloadEdge(e, next) })
+						}
+						for _, r := range here.routers {
+							steps = append(steps, func() { here.reloadRouter(r, next) })
+						}
+						if first == "routers" {
+							slices.Reverse(steps)
+						}
+						for _, step := range steps {
+							step()
+							here.send(1)
+							time.Sleep(time.Second) // virtual time
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+// Pages resume in the rooms, whose rules stay. Other clients are in the namespace that changes.
+func TestTheOrderOfReloadsDoesNotMatter(t *testing.T) {
+	news := namespace.Namespace{Topics: "news:*", Join: namespace.JoinHandler, Handler: "10.7.1.1:1"}
+	base := size{edges: 2, routers: 2, seed: 3, history: 1000}.with(news)
+	inBothOrders(t, base, func(w *world, reload func(size)) {
+		here, next := w.sites[0], news
+		_, stop := here.serveUsher(news.Handler)
+		defer stop()
+		moved, stop := here.serveUsher("10.7.1.2:1")
+		defer stop()
+		here.openPage("websocket", rooms...)
+		away := here.openPage("websocket", rooms...)
+		here.openStream(rooms...)
+		w.verify()
+		away.disconnect()
+		here.busy("news:", func() {
+			next.History.Size = 10
+			reload(base.with(next, namespace.Namespace{Topics: "new:*"}))
+			next.History.Size, next.Handler = 0, "10.7.1.2:1"
+			reload(base.with(next))
+		})
+		here.connect(here.edges[0]).join("news:last")
+		w.verify()
+		if w.noNotices(); w.browser.channelErrors.Load() > 0 || moved.joins.Load() == 0 {
+			w.t.Errorf("%d channels of pages have ended, and the new handler has %d joins", w.browser.channelErrors.Load(), moved.joins.Load())
+		}
+	})
+}
+
+func TestPagesLearnThatTheirHistoryHasEnded(t *testing.T) {
+	base := size{edges: 2, routers: 2, seed: 3, history: 1000}
+	inBothOrders(t, base, func(w *world, reload func(size)) {
+		w.sites[0].openPage("websocket", rooms...)
+		away := w.sites[0].openPage("websocket", rooms...)
+		w.verify()
+		away.disconnect()
+		reload(base.withHistory(0))
+		reload(base)
 	})
 }
 
