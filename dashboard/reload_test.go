@@ -11,7 +11,7 @@ import (
 func TestSessionsFollowTheKeys(t *testing.T) {
 	s := start(t, settings.Dashboard{})
 	reload := func(keys ...apikey.Key) {
-		replace, err := s.security.PrepareKeys(apikey.List{APIKeys: keys})
+		replace, err := s.security.PrepareKeys(t.Context(), apikey.List{APIKeys: keys})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/node"
+	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -179,7 +180,7 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	for i, t := range r.targets {
 		if err := t.apply(ctx, next); err != nil {
 			for _, done := range r.targets[:i] {
-				err = errors.Join(err, done.apply(ctx, r.running))
+				err = errors.Join(err, done.apply(rpc.Undoing(ctx), r.running))
 			}
 			return nil, err
 		}

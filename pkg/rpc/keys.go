@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"net"
 	"slices"
@@ -12,27 +13,38 @@ import (
 
 var errWouldOpen = errors.New("api-keys: the list is empty, so every caller could make all calls; keep a key, or restart the process if you want that")
 
+type undoKey struct{}
+
+// Undoing marks the context of a reload that restores the previous configuration, because another
+// service of the process has rejected the new one.
+func Undoing(ctx context.Context) context.Context { return context.WithValue(ctx, undoKey{}, true) }
+
 // PrepareKeys reads the files of a valid list, and returns the function that makes its keys
-// replace the current ones. It refuses to open servers that need a key so far. The zero value
-// stays without protection.
-func (s Security) PrepareKeys(list apikey.List) (replace func(), _ error) {
+// replace the current ones. It refuses to open servers that need a key so far, except for
+// [Undoing]. The zero value stays without protection.
+func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace func(), _ error) {
 	switch {
 	case s.keys == nil:
 		return func() {}, nil
-	case len(list.APIKeys) > 0:
-	case s.tls == nil && s.Keys().Len() > 0:
+	case len(list.APIKeys) == 0 && s.tls == nil && s.Keys().Len() > 0 && ctx.Value(undoKey{}) == nil:
 		return nil, errWouldOpen
-	default:
-		return func() { s.keys.Replace(nil) }, nil
 	}
-	if s.own != nil {
-		list.APIKeys = append(slices.Clip(list.APIKeys), *s.own)
-	}
-	keys, err := apikey.Load(list)
+	keys, err := s.loadKeys(list)
 	if err != nil {
 		return nil, err
 	}
 	return func() { s.keys.Replace(keys) }, nil
+}
+
+// loadKeys returns nil for an empty list.
+func (s Security) loadKeys(list apikey.List) (*apikey.Keys, error) {
+	if len(list.APIKeys) == 0 {
+		return nil, nil
+	}
+	if s.own != nil {
+		list.APIKeys = append(slices.Clip(list.APIKeys), *s.own)
+	}
+	return apikey.Load(list)
 }
 
 // WatchKeys is [apikey.Current.Watch] for the keys of s.

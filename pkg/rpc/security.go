@@ -55,11 +55,11 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 		hash := apikey.SHA256(s.OwnKey)
 		security.own = &apikey.Key{Name: "skein-dev-" + hash[:8], SHA256: hash, Scopes: []string{string(apikey.Admin)}}
 	}
-	replace, err := security.PrepareKeys(s.Keys)
+	keys, err := security.loadKeys(s.Keys)
 	if err != nil {
 		return Security{}, err
 	}
-	replace()
+	security.keys.Replace(keys)
 	return security, nil
 }
 

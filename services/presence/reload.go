@@ -13,11 +13,11 @@ func (p *Presence) Node() *node.Node { return p.node }
 
 // Reload applies the API keys and the settings for rebalancing. All other options must have their
 // running values. After an error, nothing has changed. Calls must not overlap.
-func (p *Presence) Reload(_ context.Context, cfg Config) error {
+func (p *Presence) Reload(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	replaceKeys, err := p.deps.Security.PrepareKeys(cfg.List)
+	replaceKeys, err := p.deps.Security.PrepareKeys(ctx, cfg.List)
 	if err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
-	for r.exchange.Appends(removed) && sleep(ctx, step) { //nolint:revive // it only waits
+	for r.exchange.Appends(removed) && sleep(ctx, step) { // the last appends would issue cursors after the gap
 	}
 	err := store.Invalidate(ctx, func(topic string) bool {
 		_, agrees := r.exchange.OwnerAgrees(topic)

@@ -2,6 +2,7 @@ package router_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -123,6 +124,10 @@ func TestKeysRotateInTheirFile(t *testing.T) {
 		}
 		if err := anonymous(); status.Code(err) != codes.Unauthenticated {
 			t.Errorf("a stream without a key: %v", err)
+		}
+		f.config.APIKeys = nil
+		if err := errors.Join(n.Reload(rpc.Undoing(t.Context()), f.config), n.publish(t, "lobby", "e")); err != nil {
+			t.Errorf("the keys were not undone: %v", err)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	replaceKeys, err := r.deps.Security.PrepareKeys(cfg.List)
+	replaceKeys, err := r.deps.Security.PrepareKeys(ctx, cfg.List)
 	if err != nil {
 		return err
 	}

@@ -198,7 +198,7 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 // Join implements [session.Backend].
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
-	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) { //nolint:revive // the form of a method
+	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) {
 		return to.Join(joincall.In(ctx, ns.Topics, ns.Handler), req, opts...)
 	}
 	send(c, c.spec("join", ns, who, params), req, join, converted(joinResponse, done))
