@@ -11,7 +11,7 @@ import (
 type values struct {
 	*latest.Pacer
 
-	settings *Settings
+	settings *Settings   // of the latest value
 	timer    *time.Timer // nil unless it runs
 	reported bool        // the connection was reported as slow since it has been behind
 }
@@ -51,12 +51,13 @@ func (c *Conn) SendLatest(s *Settings, value latest.Value) (slow bool) {
 	}
 	now := s.Backlog.Now()
 	if c.values == nil {
-		c.values = &values{Pacer: latest.NewPacer(&c.Out), settings: s}
+		c.values = &values{Pacer: latest.NewPacer(&c.Out)}
 		if c.greeting != noPings {
 			c.values.Measure(now, c.greeting == answered)
 		}
 	}
 	v := c.values
+	v.settings = s
 	v.Add(now, value, s.Backlog)
 	c.followValues()
 	slow, v.reported = v.Behind() && !v.reported, v.Behind()
