@@ -37,8 +37,8 @@ web: ## regenerate web/dist, the pages of the demo and the dashboard
 release: ## build reproducible archives, Debian packages, images and checksums for all systems, in dist/
 	@.ci/release
 
-images: ## build the Docker images of all four programs for amd64 and arm64: make images TAG=1.2.3
-	@.ci/images $(or $(TAG),local)
+images: ## build the Docker images of all four programs for amd64 and arm64: make images, or make images TAG=test
+	@.ci/images $(TAG)
 
 lint: ## check formatting, linters, protos, generated code and generated docs
 	@.ci/lint
@@ -58,7 +58,7 @@ bench: build ## compare Skein with uWebSockets: make bench ROWS='rooms|tls' ARGS
 bench-fleet: build ## compare fleets with 24,000 and 240,000 sockets; needs several GB of memory
 	@.ci/bench fleet $(ARGS)
 
-gen: ## regenerate the Go code of proto/, docs/configuration.md and deploy/kubernetes
+gen: ## regenerate the Go code of proto/, the reference pages, deploy/kubernetes and the version of the packages
 	@.ci/gen
 
 clean: ## remove all build results and installed npm packages

@@ -5,7 +5,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD
 
-# Programs and data of these commits must keep working. The oldest is first.
+# The number of the next release.
+version=$(<pkg/version/VERSION)
+
+# Programs and data of these commits must keep working: 0.1.0 and 0.2.0.
 releases=(5d8c853 b7450d6)
 
 # Tools and the builds of the released versions, for all checkouts.
@@ -48,12 +51,15 @@ locked() (
 # module for each CPU at a time.
 download() { GOMAXPROCS=16 go list -deps "$@" >/dev/null; }
 
-# binaries SYSTEM ARCHITECTURE VERSION FOLDER: builds all programs for a release, without
+# commit: prints the commit that programs report after their number, or nothing without git.
+commit() { [ ! -e .git ] || git describe --always --dirty --exclude '*' --abbrev=8 2>/dev/null || true; }
+
+# binaries SYSTEM ARCHITECTURE BUILD FOLDER: builds all programs for a release, without
 # paths, times or settings of this machine.
 binaries() {
-  step "build $1/$2 ($3)"
+  step "build $1/$2 ($version $3)"
   GOOS=$1 GOARCH=$2 GOFLAGS=$build_flags GOAMD64=v1 GOARM64=v8.0 go build -buildvcs=false \
-    -ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.Version=$3" -o "$4/" ./cmd/...
+    -ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.build=$3" -o "$4/" ./cmd/...
 }
 
 # go_files: prints all Go files that are not generated, including untracked files,

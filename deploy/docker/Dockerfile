@@ -14,10 +14,11 @@ FROM golang:1.26-bookworm AS compiled
 WORKDIR /src
 COPY . .
 ARG SERVICE=skein-edge
-ARG VERSION=unknown
+# The program reports this text after the number of the release. A number replaces it.
+ARG VERSION=
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false \
-	-ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.Version=$VERSION" \
+	-ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.build=$VERSION" \
 	-o /image/skein "./cmd/$SERVICE"
 
 FROM scratch AS prebuilt

@@ -102,7 +102,7 @@ spec:
             secretName: skein-edge-tls
       containers:
         - name: edge
-          image: skein-edge:local
+          image: skein-edge:0.3.0
           ports:
             - {name: clients, containerPort: 4000}
             - {name: admin, containerPort: 4001}

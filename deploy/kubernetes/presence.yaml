@@ -136,7 +136,7 @@ spec:
             secretName: skein-presence-tls
       containers:
         - name: presence
-          image: skein-presence:local
+          image: skein-presence:0.3.0
           ports:
             - {name: grpc, containerPort: 6000}
             - {name: admin, containerPort: 6001}

@@ -102,7 +102,7 @@ spec:
             secretName: skein-router-tls
       containers:
         - name: router
-          image: skein-router:local
+          image: skein-router:0.3.0
           ports:
             - {name: grpc, containerPort: 5000}
             - {name: admin, containerPort: 5001}

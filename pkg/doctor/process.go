@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/skein-mesh/skein/pkg/version"
 )
 
 // maxSkew is the maximum difference between clocks. Times in tokens have a precision of
@@ -59,10 +61,10 @@ func clocks(f Fleet) []Finding {
 func versions(f Fleet) []Finding {
 	versions := map[string]string{}
 	for _, m := range f.members() {
-		versions[m.ID] = m.Version
+		versions[m.ID] = version.Display(m.Version)
 	}
 	for _, e := range f.Edges {
-		versions[e.ID] = e.Version
+		versions[e.ID] = version.Display(e.Version)
 	}
 	groups := grouped(versions)
 	if len(groups) < 2 {

@@ -2,52 +2,91 @@
 // include it, so that operators see which versions a fleet runs.
 package version
 
-import "runtime/debug"
+import (
+	_ "embed"
+	"regexp"
+	"runtime/debug"
+	"strings"
+)
 
-// Version of this binary: the value that the linker set with
+// number is the number of this release. The scripts in .ci read the same file for the
+// packages, the images and the chart.
+//
+//go:embed VERSION
+var number string
+
+// Version of this binary, such as 0.3.0+1a2b3c4d: the number of the release, and the build
+// if it is known. Rebalancing recognizes an update by this text, so builds of different
+// commits differ. It does not change at run time. The linker can replace it with
 //
 //	-ldflags "-X github.com/skein-mesh/skein/pkg/version.Version=1.2.3"
-//
-// or the version that the module or version control system recorded, or "dev". It does
-// not change at run time.
 var Version string //nolint:gochecknoglobals // the linker can only set a package variable
+
+// build is the commit or the tag of an image, if the linker has set one.
+var build string //nolint:gochecknoglobals // the linker can only set a package variable
 
 // The linker only sets variables that have no initializer of their own.
 var _ = setDefault(&Version)
 
 func setDefault(v *string) bool { //nolint:unparam // an initializer has a value
 	if *v == "" {
-		*v = unknown
-		if info, ok := debug.ReadBuildInfo(); ok {
-			*v = fromBuild(info)
-		}
+		info, _ := debug.ReadBuildInfo()
+		*v = compose(strings.TrimSpace(number), build, info)
 	}
 	return true
 }
 
-const unknown = "dev"
-
-// fromBuild returns the version of a build without the linker option: the version of a
-// released module, or the commit of a working tree.
-func fromBuild(info *debug.BuildInfo) string {
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
+// compose returns the version of a build. An operator's own number replaces that of the
+// release, because a fleet that has such numbers accepts only their neighbours.
+func compose(current, linked string, info *debug.BuildInfo) string {
+	if numbered(linked) {
+		return linked
 	}
-	commit, modified := "", false
+	if linked == "" && info != nil {
+		linked = recorded(info)
+	}
+	if linked == "" || linked == "v"+current {
+		return current
+	}
+	return current + "+" + linked
+}
+
+// commitLen is the length of a commit in a version. .ci/lib.sh uses the same.
+const commitLen = 8
+
+// recorded returns the build that Go has recorded: the commit of a working tree, or the
+// commit or tag that go install has downloaded.
+func recorded(info *debug.BuildInfo) string {
+	commit, modified := "", ""
 	for _, s := range info.Settings {
-		switch s.Key {
-		case "vcs.revision":
+		switch {
+		case s.Key == "vcs.revision":
 			commit = s.Value
-		case "vcs.modified":
-			modified = s.Value == "true"
+		case s.Key == "vcs.modified" && s.Value == "true":
+			modified = "-dirty"
 		}
 	}
-	if commit == "" {
-		return unknown
+	if commit != "" {
+		return commit[:min(commitLen, len(commit))] + modified
 	}
-	name := unknown + "-" + commit[:min(12, len(commit))]
-	if modified {
-		name += "-modified"
+	if pseudo := regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`).FindStringSubmatch(info.Main.Version); pseudo != nil {
+		return pseudo[1][:commitLen]
 	}
-	return name
+	if info.Main.Version == "(devel)" {
+		return ""
+	}
+	return info.Main.Version
 }
+
+// Display returns a version for people. The releases 0.1.0 and 0.2.0 report only their
+// commit, so it adds their number. Pass the reported version to [Compatible], not this text.
+func Display(reported string) string {
+	for commit, name := range map[string]string{"5d8c853": "0.1.0", "b7450d6": "0.2.0"} {
+		if !numbered(reported) && strings.Contains(reported, commit) {
+			return name + "+" + reported
+		}
+	}
+	return reported
+}
+
+func numbered(v string) bool { return parse(v) != release{} }

@@ -77,7 +77,7 @@ var layers = []struct {
 	{"pkg/phx/", []string{"pkg/channel/", "pkg/wsframe/"}},
 	{"pkg/pump/", []string{"pkg/queue/"}},
 	{"pkg/node/", []string{"pkg/", "proto/gen/skein/admin/"}},
-	{"pkg/doctor/", []string{"proto/gen/skein/admin/", "proto/gen/skein/fleet/"}},
+	{"pkg/doctor/", []string{"pkg/version/", "proto/gen/skein/admin/", "proto/gen/skein/fleet/"}},
 	{"pkg/daemon/", []string{"pkg/", "proto/gen/skein/admin/"}},
 	{"pkg/kube/", []string{"pkg/version/"}},
 	{"pkg/cluster/", []string{"pkg/channel/", "pkg/conf/", "pkg/kube/", "pkg/metrics/", "pkg/refusal/", "pkg/version/", "pkg/bubble/", "pkg/lifecycle/", "proto/gen/skein/admin/", "proto/gen/skein/mesh/"}},

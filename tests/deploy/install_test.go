@@ -25,7 +25,25 @@ func TestGoInstall(t *testing.T) {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	reportsVersion(t, programs)
 	servesPages(t, filepath.Join(programs, "skein"))
+}
+
+// number returns the number of the release.
+func number(t *testing.T) string {
+	t.Helper()
+	return strings.TrimSpace(read(t, filepath.Join(root, "pkg/version/VERSION")))
+}
+
+// reportsVersion checks that the programs in a folder report the number and the commit.
+func reportsVersion(t *testing.T, folder string) {
+	t.Helper()
+	version := number(t) + "+" + printed(t, "git", "rev-parse", "HEAD")[:8]
+	for _, program := range []string{"skein", "skein-edge", "skein-router", "skein-presence"} {
+		if got := printed(t, "sh", "-c", `"$0" --version 2>&1`, filepath.Join(folder, program)); !strings.HasPrefix(got, program+" "+version) {
+			t.Errorf("got %q, want %s %s", got, program, version)
+		}
+	}
 }
 
 // The context of the image lists folders, and the compiler needs all that the programs import.
@@ -43,9 +61,9 @@ func TestImageContextHasAllSources(t *testing.T) {
 // unpacked uses the archive of a release.
 func unpacked(t *testing.T, dist string) {
 	t.Helper()
-	archives, _ := filepath.Glob(filepath.Join(dist, "*.tar.gz"))
 	folder := t.TempDir()
-	printed(t, "tar", "-xzf", archives[0], "-C", folder, "--strip-components=1")
+	printed(t, "tar", "-xzf", filepath.Join(dist, "skein-"+number(t)+"-linux-amd64.tar.gz"), "-C", folder, "--strip-components=1")
+	reportsVersion(t, folder)
 	documented(t, folder, folder)
 	servesPages(t, filepath.Join(folder, "skein"))
 }

@@ -108,6 +108,9 @@ func installed(t *testing.T, dist string) {
 	if err != nil || len(debs) != 1 {
 		t.Fatalf("%q, %v", debs, err)
 	}
+	if got := printed(t, "dpkg-deb", "--field", debs[0], "Version"); got != number(t) {
+		t.Errorf("the package has the version %s, want %s", got, number(t))
+	}
 	system := newSystem(t)
 	system.dpkg("--install", debs[0])
 	complete(t, system.dir)

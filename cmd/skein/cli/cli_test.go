@@ -16,6 +16,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/golden"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -236,9 +237,9 @@ func TestHelpVersionAndCompletion(t *testing.T) {
 		{"Available Commands:", []string{"rebalance"}},
 		{"Available Commands:", []string{"rollout"}},
 		{"--interval duration", []string{"top", "--help"}},
-		{"skein dev (go", []string{"version"}},
-		{"skein dev\n", []string{"--version"}},
-		{`"version": "dev"`, []string{"version", "-o", "json"}},
+		{"skein " + version.Version + " (go", []string{"version"}},
+		{"skein " + version.Version + "\n", []string{"--version"}},
+		{`"version": "` + version.Version + `"`, []string{"version", "-o", "json"}},
 		{"bash completion", []string{"completion", "bash"}},
 		{"presence", []string{"__complete", "config", "show", ""}},
 		{"--grpc\t", []string{"__complete", "dev", "--gr"}},

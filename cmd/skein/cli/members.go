@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -97,7 +98,7 @@ func (a *app) fleet(ctx context.Context) (*fleet, error) {
 	}
 	f := &fleet{Router: first.GetSelf(), Routers: []routerLine{}, Presence: []presenceLine{}, Edges: []edgeLine{}}
 	for _, m := range first.GetMembers() {
-		line := member{words(m.GetState(), "STATE_"), m.GetVersion(), m.GetAddress(), m.GetIncarnation(), uptime(m.GetIncarnation(), time.Now())}
+		line := member{words(m.GetState(), "STATE_"), version.Display(m.GetVersion()), m.GetAddress(), m.GetIncarnation(), uptime(m.GetIncarnation(), time.Now())}
 		if m.GetRole() == adminv1.Role_ROLE_ROUTER {
 			f.Routers = append(f.Routers, routerLine{ID: m.GetId(), member: line})
 		} else {
@@ -172,7 +173,7 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse) {
 		for _, e := range response.GetEdges() {
 			line := edges[e.GetId()]
 			if line == nil {
-				line = &edgeLine{ID: e.GetId(), Version: e.GetVersion(), Incarnation: e.GetIncarnation(), Up: uptime(e.GetIncarnation(), time.Now())}
+				line = &edgeLine{ID: e.GetId(), Version: version.Display(e.GetVersion()), Incarnation: e.GetIncarnation(), Up: uptime(e.GetIncarnation(), time.Now())}
 				edges[e.GetId()] = line
 			}
 			line.Attached++

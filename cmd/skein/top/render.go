@@ -6,6 +6,7 @@ import (
 
 	"charm.land/lipgloss/v2"
 
+	"github.com/skein-mesh/skein/pkg/version"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -56,7 +57,7 @@ func columns() []column {
 		{"IN/S", 6, false, 1, func(e *edge) string { return thousands(e.in.now()) }},
 		{"OUT/S", 6, false, 0, func(e *edge) string { return thousands(e.out.now()) }},
 		{"GROUP", 8, true, 4, func(e *edge) string { return e.last.GetGroup() }},
-		{"VERSION", 12, true, 4, func(e *edge) string { return e.last.GetVersion() }},
+		{"VERSION", 14, true, 4, func(e *edge) string { return version.Display(e.last.GetVersion()) }},
 	}
 }
 
