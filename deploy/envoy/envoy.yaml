@@ -1,4 +1,4 @@
-# Envoy in front of Skein: WebSockets, long-poll and pages.
+# Envoy in front of Skein: WebSockets, long-poll, server-sent events and pages.
 #
 #   envoy -c envoy.yaml
 #
@@ -51,6 +51,18 @@ static_resources:
                       routes:
                         # If an edge is unreachable or stops, Envoy tries another one, so that no
                         # client is rejected. A push over long-poll is a POST, and is never repeated.
+                        - match: {safe_regex: {regex: ".*/sse/?"}, headers: [{name: ":method", string_match: {exact: GET}}]}
+                          route:
+                            cluster: skein-edges
+                            timeout: 0s          # a stream of server-sent events does not end
+                            retry_policy:
+                              retry_on: connect-failure,reset,retriable-status-codes
+                              retriable_status_codes: [503]
+                              num_retries: 5
+                              host_selection_retry_max_attempts: 5
+                              retry_host_predicate:
+                                - name: envoy.retry_host_predicates.previous_hosts
+                                  typed_config: {"@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate}
                         - match: {prefix: /, headers: [{name: ":method", string_match: {exact: GET}}]}
                           route:
                             cluster: skein-edges
