@@ -3,10 +3,13 @@
 package bench
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strconv"
@@ -30,6 +33,7 @@ type population struct {
 	Spread         time.Duration // of the first connects
 	Secret         string
 	TLS            bool
+	Streams        bool // the clients read server-sent events, and count only their joins
 }
 
 // firstEdge returns the index of the edge to which a client connects first.
@@ -111,6 +115,9 @@ func (c *clients) session(id int, edge string) error {
 	c.connecting <- struct{}{}
 	connected := sync.OnceFunc(func() { <-c.connecting })
 	defer connected()
+	if c.Streams {
+		return c.stream(id, edge, connected)
+	}
 	socket, err := c.dial(id, edge)
 	if err != nil {
 		return err
@@ -145,16 +152,48 @@ func (c *clients) session(id int, edge string) error {
 	}
 }
 
-func (c *clients) dial(id int, edge string) (*wsclient.Conn, error) {
-	path := wsclient.Path
-	if c.Secret != "" {
-		user := fmt.Sprint("user-", id)
-		claims := jwt.MapClaims{"sub": user, "email": user + "@example.com", "role": "member", "exp": time.Now().Add(time.Hour).Unix()}
-		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(c.Secret))
-		if err != nil {
-			return nil, err
+// stream is session for server-sent events.
+func (c *clients) stream(id int, edge string, connected func()) error {
+	path, err := c.withToken(fmt.Sprint("/socket/sse?user_id=u", id), id)
+	if err != nil {
+		return err
+	}
+	for j := range c.Joins {
+		path += "&topic=" + topicName(id/c.PerTopic*c.Joins+j)
+	}
+	conn, err := (&net.Dialer{KeepAlive: -1}).Dial("tcp", edge)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nAccept: text/event-stream\r\n\r\n", path, edge)
+	joined, lines := 0, bufio.NewScanner(conn)
+	for lines.Scan() {
+		if lines.Text() == "event: skein:joined" {
+			joined++
+			c.count(func(n *counts) { n.Joined++ })
+			connected()
 		}
-		path += "&token=" + token
+	}
+	c.count(func(n *counts) { n.Joined, n.Interrupted = n.Joined-joined, n.Interrupted+joined })
+	return cmp.Or(lines.Err(), io.EOF)
+}
+
+// withToken adds the token of a client to a path with a query, if the clients have tokens.
+func (c *clients) withToken(path string, id int) (string, error) {
+	if c.Secret == "" {
+		return path, nil
+	}
+	user := fmt.Sprint("user-", id)
+	claims := jwt.MapClaims{"sub": user, "email": user + "@example.com", "role": "member", "exp": time.Now().Add(time.Hour).Unix()}
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(c.Secret))
+	return path + "&token=" + token, err
+}
+
+func (c *clients) dial(id int, edge string) (*wsclient.Conn, error) {
+	path, err := c.withToken(wsclient.Path, id)
+	if err != nil {
+		return nil, err
 	}
 	conn, err := (&net.Dialer{KeepAlive: -1}).Dial("tcp", edge)
 	if err != nil {

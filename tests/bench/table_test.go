@@ -60,6 +60,7 @@ func TestTable(t *testing.T) {
 		{"edges", manyEdges},
 		{"token", withToken},
 		{"tls", withTLS},
+		{"sse", idleStreams},
 		{"overload", overload},
 		{"reload", reloads},
 	} {
@@ -223,6 +224,40 @@ func withTLS(t *testing.T, c contender) []figure {
 	files := tlstest.New(t).Files(t, t.TempDir(), tlstest.Leaf{Name: "edge"})
 	each := authenticated(t, c, setup{cert: files.Cert, key: files.Key})
 	return []figure{{"memory per socket, KB", each.kilobytes, atMost(1.2)}, {"CPU per connect and 5 joins, us", each.micros, target{}}}
+}
+
+// idleStreams compares streams of server-sent events with WebSockets: in a shared topic, and with a
+// token and five topics of their own that have a history.
+func idleStreams(t *testing.T, c contender) (figures []figure) {
+	if c != skein(t) {
+		return nil
+	}
+	secret, file := rand.Text()+"!"+rand.Text(), filepath.Join(t.TempDir(), "secret")
+	check(t, os.WriteFile(file, []byte(secret), 0o600))
+	for _, load := range []struct {
+		name, config string
+		population
+	}{
+		{"shared topic", "sse: true", population{PerTopic: idleSockets, Joins: 1}},
+		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret}},
+	} {
+		for _, transport := range []string{"socket", "stream"} {
+			f := figure{name: fmt.Sprintf("%s, KB per %s", load.name, transport)}
+			t.Run(f.name, func(t *testing.T) {
+				s, p := c.start(t, setup{config: load.config, flags: []string{"--token-keys", file}}), load.population
+				p.Edges, p.Sockets, p.Concurrency, p.Streams = s.listen, idleSockets, 50, transport == "stream"
+				s.routers = nil // they do not know the transport
+				f.value = s.measure(t, idleSockets, func() {
+					connect(t, p)
+					<-time.After(quietTime)
+				}).kilobytes
+			})
+			figures = append(figures, f)
+		}
+		n := len(figures)
+		figures = append(figures, figure{name: "ratio; the target is at most 2", value: figures[n-1].value / figures[n-2].value})
+	}
+	return figures
 }
 
 // authenticated opens sockets that have a token and five topics of their own.

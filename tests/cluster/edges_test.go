@@ -18,6 +18,7 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	cfg := edge.Default()
 	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{c.seedName()}
 	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
+	cfg.SSE = true
 	address, agent := host+":4000", host+":4002"
 	e, err := edge.New(cfg, edge.Deps{
 		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),

@@ -1,0 +1,191 @@
+package sse
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/transport"
+)
+
+// wire is a connection that keeps its frames.
+type wire struct {
+	Conn
+	frames [][]byte
+	code   wsframe.Code
+}
+
+func (w *wire) Send(f wsframe.Frame) { w.frames = append(w.frames, f.Wire()) }
+
+func (*wire) HasRoom() bool { return true }
+
+func (w *wire) Close(code wsframe.Code, _ string) bool {
+	w.code = code
+	return true
+}
+
+func (w *wire) response(t *testing.T) (status int, body string) {
+	t.Helper()
+	response, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(bytes.Join(w.frames, nil))), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return response.StatusCode, string(text)
+}
+
+// opened returns a stream of the topics a and b, of which only a is joined.
+func opened(t *testing.T) (*Stream, *wire) {
+	t.Helper()
+	r, w := NewRequest(http.Header{}), new(wire)
+	if no := r.Parse(http.MethodGet, &handshake.Request{Params: url.Values{"topic": {"a", "b"}}}); no.Status != 0 {
+		t.Fatal(no)
+	}
+	s := New(w, r)
+	s.Open(func(transport.Conn) transport.Handler { return transport.NoHandler{} })
+	t.Cleanup(s.Closed)
+	s.Send(joined("a"))
+	return s, w
+}
+
+func joined(topic string) wsframe.Frame { return phx.Stream.OK(`"1"`, `"1"`, phx.Text(topic)) }
+
+func broadcast(offset uint64, payload string) wsframe.Frame {
+	f, _ := phx.Stream.BroadcastAt(channel.Broadcast{Topic: "a", Event: "entry", Payload: []byte(payload), Position: channel.Position{Epoch: 1, Offset: offset}})
+	return f
+}
+
+func TestNothingPrecedesTheLastJoin(t *testing.T) {
+	s, w := opened(t)
+	s.Send(broadcast(1, "{}"))
+	s.Beat()
+	if len(w.frames) > 0 || s.HasRoom() {
+		t.Fatalf("sent %q, and room for replays is %t", w.frames, s.HasRoom())
+	}
+	s.Send(joined("b"))
+	status, body := w.response(t)
+	got := regexp.MustCompile(`(?m)^event: .*`).FindAllString(body, -1)
+	if want := []string{"event: skein:joined", "event: entry", "event: skein:joined"}; status != http.StatusOK || !slices.Equal(got, want) || !s.HasRoom() {
+		t.Errorf("got %d with %s", status, body)
+	}
+}
+
+func TestEachEndBeforeTheLastJoinHasAStatus(t *testing.T) {
+	for _, c := range []struct {
+		reason string
+		status int
+		end    func(s *Stream)
+	}{
+		{"no", http.StatusForbidden, func(s *Stream) { s.Send(phx.Stream.Refusal(`"1"`, `"1"`, `"b"`, "no")) }},
+		{"join crashed", http.StatusBadGateway, func(s *Stream) { s.Send(phx.Stream.Refusal(`"1"`, `"1"`, `"b"`, "join crashed")) }},
+		{"unavailable", http.StatusServiceUnavailable, func(s *Stream) { s.Send(phx.Stream.Error(`"1"`, `"a"`, "unavailable")) }},
+		{"drain", http.StatusServiceUnavailable, func(s *Stream) { s.Close(wsframe.CodeRestart, "drain") }},
+		{"timeout", http.StatusServiceUnavailable, func(*Stream) {
+			time.Sleep(joinTimeout) // virtual time
+			synctest.Wait()
+		}},
+		{"overloaded", http.StatusServiceUnavailable, func(s *Stream) {
+			for i := range uint64(maxHeld) {
+				s.Send(broadcast(i+1, "{}"))
+			}
+		}},
+	} {
+		t.Run(c.reason, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s, w := opened(t)
+				s.Send(broadcast(1, `{"secret":1}`))
+				c.end(s)
+				s.Send(joined("b"))
+				if status, body := w.response(t); status != c.status || !strings.Contains(body, c.reason) || len(w.frames) != 1 || w.code == 0 {
+					t.Errorf("sent %q, closed with %d", w.frames, w.code)
+				}
+			})
+		})
+	}
+}
+
+func TestStreamsShareLargeEvents(t *testing.T) {
+	s, w := opened(t)
+	s.Send(joined("b"))
+	f := broadcast(5, `"`+strings.Repeat("x", maxCopied)+`"`)
+	s.Send(f)
+	text, id := w.frames[len(w.frames)-2], w.frames[len(w.frames)-1]
+	if &text[0] != &phx.ParseStreamEvent(f).Text[0] || !bytes.HasSuffix(text, []byte("x\"}\n")) || !bytes.HasSuffix(id, []byte(":1:5\n\n")) {
+		t.Errorf("sent a copy, or not one event: %q and %q", text, id)
+	}
+}
+
+// The session sends this cursor if broadcasts are missing although the history does not know it.
+func TestAnInvalidCursorLeavesTheID(t *testing.T) {
+	s, w := opened(t)
+	s.Send(joined("b"))
+	s.Send(broadcast(5, "{}"))
+	f, _ := phx.Stream.BroadcastAt(channel.Broadcast{Topic: "a", Event: eventCursor, Payload: []byte("{}"), Position: channel.Position{Offset: 1}})
+	s.Send(f)
+	if got := string(w.frames[len(w.frames)-1]); got != "id: -\n\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestTheLongestIDFitsIntoAHeader(t *testing.T) {
+	var all, read topics
+	for i := range MaxTopics {
+		topic := newTopic(strings.Repeat("t", 1000) + strconv.Itoa(i))
+		read = append(read, topic)
+		topic.at = channel.Position{Epoch: math.MaxUint64, Offset: math.MaxUint64}
+		all = append(all, topic)
+	}
+	id := idOf(all)
+	if read.resume(id, true); len(id) > 8000 || !slices.Equal(read, all) {
+		t.Errorf("an id of %d bytes restores %v", len(id), read)
+	}
+}
+
+func idOf(all topics) string { return strings.TrimSpace(string(all.appendID(nil)[len("id: "):])) }
+
+// Whatever a client sends, the id that it gets back is harmless, and its joins are valid messages.
+func FuzzRequest(f *testing.F) {
+	key := strconv.FormatUint(uint64(newTopic("a").key), base)
+	for _, id := range []string{"", "-", "s:1:2", key + ":1:2", key + ":closed," + key + ":0:1", ",,:", "1\n\ndata: x", key + ":zzzzzzzzzzzzzzzzz:-1"} {
+		f.Add("topic=a&topic=%22%0A&_skein=1&x=%5C&x=2", id)
+		f.Add("topic=a&last_event_id="+url.QueryEscape(id), "")
+	}
+	harmless := regexp.MustCompile(`\Aid: [-0-9a-z:,]+\n\n\z`)
+	f.Fuzz(func(t *testing.T, query, id string) {
+		params, err := handshake.ParseParams(query)
+		r := NewRequest(http.Header{"Last-Event-Id": {id}})
+		if err != nil || r.Parse(http.MethodGet, &handshake.Request{Params: params}).Status != 0 {
+			return
+		}
+		if (id != "" || r.id != nil) && !harmless.Match(r.id) {
+			t.Errorf("the id is %q", r.id)
+		}
+		again := slices.Clone(r.topics)
+		if again.resume(idOf(r.topics), true); !slices.Equal(again, r.topics) {
+			t.Errorf("the id of %v restores %v", r.topics, again)
+		}
+		for _, topic := range r.topics {
+			if m, err := phx.Stream.Decode(r.join(topic), false); err != nil || m.Topic != topic.name || !m.Object {
+				t.Errorf("the join is %s, error %v", r.join(topic), err)
+			}
+		}
+	})
+}
