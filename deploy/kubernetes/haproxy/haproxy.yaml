@@ -16,7 +16,7 @@ metadata:
   labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
 data:
   http.cfg: |
-    # HAProxy in front of Skein, in HTTP mode: WebSockets, long-poll and pages.
+    # HAProxy in front of Skein, in HTTP mode: WebSockets, long-poll, server-sent events and pages.
     #
     #   EDGE_1=10.0.0.1 EDGE_2=10.0.0.2 haproxy -W -f http.cfg
     #
@@ -44,10 +44,11 @@ data:
     	timeout http-request 10s    # for all headers of a request; protects against slowloris
     	timeout http-keep-alive 930s # longer than a proxy in front reuses connections, shorter than http-idle-timeout of the edges
     	timeout client 930s         # also applies between requests
-    	timeout server 60s          # longer than a long-poll request, which takes up to 10 s
+    	timeout server 60s          # longer than a long-poll request, which takes up to 10 s, and the 15 s between the heartbeats of a stream
     	timeout tunnel 1h           # WebSockets; clients send a heartbeat every 30 s, and edges close idle ones
     	timeout client-fin 5s       # for clients that disappear while their connection closes
     	timeout server-fin 5s
+    	option abortonclose         # otherwise, a closed stream stays in presence lists for two heartbeats
     
     	# If an edge is unreachable or stops, HAProxy tries another one, so that no client is
     	# rejected.
@@ -69,6 +70,18 @@ data:
     	http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless trusted { req.hdr(X-Forwarded-Proto) -m found }
     	http-request disable-l7-retry unless METH_GET   # never repeat a push over long-poll
     	default_backend edges
+    
+    	# EventSource stops for good after any status but 200. So if no edge responds, it gets an empty
+    	# stream, and tries again.
+    	http-request set-var(txn.stream) bool(true) if { path_end /sse /sse/ } { req.hdr(Accept) -m sub text/event-stream }
+    	acl stream var(txn.stream) -m bool
+    	acl no_edge status 502 503 504
+    	http-request set-var(txn.origin) req.fhdr(Origin) if stream
+    	http-request return status 503 content-type text/event-stream string "retry: 2000\n" if stream { nbsrv(edges) eq 0 }
+    	http-after-response set-header Access-Control-Allow-Origin %[var(txn.origin)] if stream no_edge
+    	http-after-response set-header Access-Control-Allow-Credentials true if stream no_edge
+    	http-after-response set-header Content-Type text/event-stream if stream no_edge
+    	http-after-response set-status 200 if stream no_edge
     
     backend edges
     	balance roundrobin          # applies weight changes at run time, and needs no connection counts
@@ -151,7 +164,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "5f7ff046a0c3a214"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "de5d8efcb5176e43"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
