@@ -33,6 +33,7 @@ type population struct {
 	Spread         time.Duration // of the first connects
 	Secret         string
 	TLS            bool
+	Resume         bool // the sockets follow the cursors of their topics, as streams always do
 	Streams        bool // the clients read server-sent events, and count only their joins
 }
 
@@ -123,9 +124,13 @@ func (c *clients) session(id int, edge string) error {
 		return err
 	}
 	defer socket.Close()
+	resume := ""
+	if c.Resume {
+		resume = `,"_skein":{}`
+	}
 	for j := range c.Joins {
 		topic := topicName(id/c.PerTopic*c.Joins + j)
-		if err := socket.Text(fmt.Sprintf(`["%d","%[1]d",%q,"phx_join",{"user_id":"u%d"}]`, j, topic, id)); err != nil {
+		if err := socket.Text(fmt.Sprintf(`["%d","%[1]d",%q,"phx_join",{"user_id":"u%d"%s}]`, j, topic, id, resume)); err != nil {
 			return err
 		}
 	}

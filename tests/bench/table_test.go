@@ -226,8 +226,8 @@ func withTLS(t *testing.T, c contender) []figure {
 	return []figure{{"memory per socket, KB", each.kilobytes, atMost(1.2)}, {"CPU per connect and 5 joins, us", each.micros, target{}}}
 }
 
-// idleStreams compares streams of server-sent events with WebSockets: in a shared topic, and with a
-// token and five topics of their own that have a history.
+// idleStreams compares streams of server-sent events with WebSockets: in a shared topic, with a token
+// and five topics of their own, and with histories in these topics, which both follow.
 func idleStreams(t *testing.T, c contender) (figures []figure) {
 	if c != skein(t) {
 		return nil
@@ -239,7 +239,8 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 		population
 	}{
 		{"shared topic", "sse: true", population{PerTopic: idleSockets, Joins: 1}},
-		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret}},
+		{"token, 5 topics", "sse: true", population{PerTopic: 1, Joins: 5, Secret: secret}},
+		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
 	} {
 		for _, transport := range []string{"socket", "stream"} {
 			f := figure{name: fmt.Sprintf("%s, KB per %s", load.name, transport)}

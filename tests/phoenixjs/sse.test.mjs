@@ -41,19 +41,21 @@ const fleet = new Fleet({
   - {topics: "short:*", history: {size: 2}}
   - {topics: "room:*"}
   - {topics: "lobby:*", presence: {key: params.user_id}}
-  - {topics: "private:*", join: token, history: {size: 100}}
-  - {topics: "ticket:*", join: handler, handler: "${site}"}
+  - {topics: "private:*", join: token, history: {size: 10000}}
+  - {topics: "long:*", history: {size: 10000}}
+  - {topics: "ticket:*", join: handler, handler: "${site}", timeout: 30s}
 token_keys: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s
 connect_handler: "${site}"
 check_origin: ["${site}"]
-idle_timeout: 3s
+connect_timeout: 30s
 max_joins: 5
 rejection_limit: 1000
 mounts:
   - {path: /members, connect: token, explain_rejections: true, close_reason_event: true}
   - {path: "/app/:team", connect: handler, connect_cookies: [session]}
+  - {path: /quick, idle_timeout: 3s}
   - {path: /plain, sse: false}
 `,
 });
@@ -130,7 +132,7 @@ for (const [engine, edge] of [["epoll", 0], ["portable", 2]]) {
     const [a, b, short, room] = ["feed:a", "feed:b", "short:", "room:"].map((topic) => topic + engine);
     const first = await open(`/socket/sse?topic=${a}&topic=${b}&topic=${a}&topic=${short}&topic=${room}`, { edge });
     for (const [n, topic] of [a, b, short, room].entries()) await publish(topic, n);
-    assert.deepEqual(numbers(await first.sees("entry", 4)), [0, 1, 2, 3]);
+    assert.deepEqual(numbers(await first.sees("entry", 4)).sort(), [0, 1, 2, 3]);
     assert.deepEqual(first.named("skein:gap"), []);
     first.close();
     for (const [n, topic] of [a, b, b, short, short, short, room].entries()) await publish(topic, 10 + n);
@@ -144,7 +146,7 @@ for (const [engine, edge] of [["epoll", 0], ["portable", 2]]) {
   test(`${engine}: a stream has heartbeats, outlives idle_timeout, and is listed until its client leaves`, async () => {
     const topic = `lobby:${engine}`;
     const watcher = await open(`/socket/sse?topic=${topic}`, { edge: 1 });
-    const ada = await open(`/socket/sse?topic=${topic}&user_id=ada`, { edge });
+    const ada = await open(`/quick/sse?topic=${topic}&user_id=ada`, { edge });
     await ada.sees("presence_state");
     await eventually("four comments", () => ada.body.split("\n:\n").length > 4);
     assert.equal((await conns("--topic", topic)).match(/ sse /g).length, 2);
@@ -158,6 +160,7 @@ for (const [engine, edge] of [["epoll", 0], ["portable", 2]]) {
     await call("disconnect", { user: engine, reason: "role\nchanged" });
     await stream.ends();
     assert.deepEqual(stream.events.at(-1), { type: "skein:disconnected", event: "skein:disconnected", topic: null, payload: { reason: "role\nchanged" } });
+    await eventually("operators see the ending", async () => /kicked/.test(await conns("--user", engine)));
   });
 }
 
@@ -246,7 +249,7 @@ test("an expired token is an event, and ends a stream that needs it", async () =
     return needs.status === 200 && stays.status === 200;
   });
   await needs.ends();
-  assert.deepEqual(needs.events.slice(2).map(({ event, payload }) => [event, payload.reason]), [["skein:token_expired", "token expired"], ["skein:disconnected", "token expired"]]);
+  assert.deepEqual(needs.events.filter(({ event }) => event !== "skein:joined").map(({ event, payload }) => [event, payload.reason]), [["skein:token_expired", "token expired"], ["skein:disconnected", "token expired"]]);
   await stays.sees("skein:token_expired");
   await publish("room:e", 1);
   await stays.sees("entry");
@@ -309,11 +312,11 @@ test("Chromium: EventSource receives each message once through a drain and a kil
   const proxy = await new Proxy(() => [fleet.edges[current].host]).start();
   t.after(() => proxy.stop());
   const page = await browser.page(site);
-  const awaits = await listen(page, `${proxy.url}/socket/sse?topic=feed:even&topic=feed:uneven`, ["entry", "skein:joined", "skein:gap", "skein:disconnected"]);
+  const awaits = await listen(page, `${proxy.url}/socket/sse?topic=long:even&topic=long:uneven`, ["entry", "skein:joined", "skein:gap", "skein:disconnected"]);
   await awaits("skein:joined", 2);
   let [sent, stopping] = [0, false];
   const publishing = eventually("the faults are over", async () => {
-    await (++sent % 2 ? publish("feed:uneven", sent) : call("publish", { topic: "feed:even", event: "entry", binary: btoa(sent) }));
+    await (++sent % 2 ? publish("long:uneven", sent) : call("publish", { topic: "long:even", event: "entry", binary: btoa(sent) }));
     return stopping;
   }, 600_000);
 

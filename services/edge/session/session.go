@@ -211,12 +211,12 @@ func (s *Session) Has(user, topic string) bool {
 	return own && topic == ""
 }
 
-// TokenExpires returns the end of the socket's token; zero for never. It may be called by any
-// goroutine.
-func (s *Session) TokenExpires() time.Time {
+// TokenExpires returns the end of the socket's token, which is zero for never, and whether the
+// socket has a token. It may be called by any goroutine.
+func (s *Session) TokenExpires() (time.Time, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.client.TokenExpires()
+	return s.client.TokenExpires(), s.client.HasToken()
 }
 
 // ConnectionID returns [Conn.ID], also after the connection has closed.

@@ -97,6 +97,13 @@ func (c *Conn) beat() {
 // rawConn is a connection as its stream uses it.
 type rawConn struct{ *Conn }
 
+// SendBoth implements [sse.Conn].
+func (c rawConn) SendBoth(first, second wsframe.Frame) {
+	if slow, _ := c.core.Send(c.settings(), first, second); slow {
+		c.mount.server.opts.Slow(c.Conn)
+	}
+}
+
 // Close implements [transport.Conn].
 func (c rawConn) Close(code wsframe.Code, reason string) bool {
 	return c.core.Close(phx.EndingOf(code), reason)

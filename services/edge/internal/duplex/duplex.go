@@ -86,8 +86,8 @@ func (c *Conn) Init(d Driver) { c.driver, c.handler = d, transport.NoHandler{} }
 
 // Send implements the method of [transport.Conn]. slow reports that the outbox has just
 // become long. dropped is the number of frames that were dropped because the client reads
-// too slowly.
-func (c *Conn) Send(s *Settings, f wsframe.Frame) (slow bool, dropped int) {
+// too slowly. rest are small frames that must follow f directly.
+func (c *Conn) Send(s *Settings, f wsframe.Frame, rest ...wsframe.Frame) (slow bool, dropped int) {
 	c.Mu.Lock()
 	if c.phase != Open {
 		c.Mu.Unlock()
@@ -100,6 +100,9 @@ func (c *Conn) Send(s *Settings, f wsframe.Frame) (slow bool, dropped int) {
 		c.BeginClose(phx.EndedSlow, tooSlow)
 		c.Mu.Unlock()
 		return false, dropped
+	}
+	for _, next := range rest {
+		c.Out.PushLast(next)
 	}
 	wake := !c.scheduled
 	c.scheduled = true

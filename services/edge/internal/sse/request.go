@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -36,7 +37,7 @@ const (
 // Request is a request for a stream, until it has a response.
 type Request struct {
 	topics  topics
-	params  []byte // of the joins, as a JSON object
+	params  url.Values
 	id      []byte // with which the client came, as from [topics.appendID]; nil for none
 	headers http.Header
 }
@@ -61,6 +62,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	case len(names) > MaxTopics:
 		return bad(http.StatusBadRequest, "a stream can have at most %d topics, got %d", MaxTopics, len(names))
 	}
+	r.topics = make(topics, 0, len(hello.Params[topicParam]))
 	for _, name := range hello.Params[topicParam] {
 		if err := channel.ValidateTopic(name); err != nil {
 			return bad(http.StatusBadRequest, "%v", err)
@@ -77,22 +79,30 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	if r.topics.open() == 0 {
 		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
 	}
-	r.params = []byte("{")
-	for name, values := range hello.Params {
-		if name != topicParam && name != idParam && name != "_skein" {
-			r.params = fmt.Appendf(r.params, "%s:%s,", phx.Text(name), phx.Text(values[len(values)-1]))
-		}
-	}
+	r.params = hello.Params
 	return handshake.Refusal{}
 }
 
-// join returns the message that joins a topic at the client's cursor.
-func (r *Request) join(t topic) []byte {
-	since := phx.Null
-	if t.at.Epoch != 0 {
-		since = phx.Text(t.at.String())
+// joins returns the messages that join the open topics at the client's cursors. A token that the
+// connection has already is left out, because each channel would verify and keep it again.
+func (r *Request) joins(hasToken bool) (all [][]byte) {
+	var params []byte
+	for name, values := range r.params {
+		isToken := name == "token" || name == "access_token"
+		if name != topicParam && name != idParam && name != "_skein" && (!isToken || !hasToken) {
+			params = append(phx.AppendText(append(phx.AppendText(params, name), ':'), values[len(values)-1]), ',')
+		}
 	}
-	return fmt.Appendf(nil, `["1","1",%s,"phx_join",%s"_skein":{"since":%s}}]`, t.name, r.params, since)
+	for _, t := range r.topics {
+		since := phx.Null
+		if t.at.Epoch != 0 {
+			since = phx.Text(t.at.String())
+		}
+		if !t.closed {
+			all = append(all, fmt.Appendf(nil, `["1","1",%s,"phx_join",{%s"_skein":{"since":%s}}]`, t.name, params, since))
+		}
+	}
+	return all
 }
 
 // Refuse returns the complete HTTP response for a refusal.

@@ -32,6 +32,10 @@ type wire struct {
 
 func (w *wire) Send(f wsframe.Frame) { w.frames = append(w.frames, f.Wire()) }
 
+func (w *wire) SendBoth(first, second wsframe.Frame) {
+	w.frames = append(w.frames, first.Wire(), second.Wire())
+}
+
 func (*wire) HasRoom() bool { return true }
 
 func (w *wire) Close(code wsframe.Code, _ string) bool {
@@ -165,7 +169,7 @@ func idOf(all topics) string { return strings.TrimSpace(string(all.appendID(nil)
 func FuzzRequest(f *testing.F) {
 	key := strconv.FormatUint(uint64(newTopic("a").key), base)
 	for _, id := range []string{"", "-", "s:1:2", key + ":1:2", key + ":closed," + key + ":0:1", ",,:", "1\n\ndata: x", key + ":zzzzzzzzzzzzzzzzz:-1"} {
-		f.Add("topic=a&topic=%22%0A&_skein=1&x=%5C&x=2", id)
+		f.Add("topic=a&topic=%22%0A&_skein=1&x=%5C&x=2&token=t", id)
 		f.Add("topic=a&last_event_id="+url.QueryEscape(id), "")
 	}
 	harmless := regexp.MustCompile(`\Aid: [-0-9a-z:,]+\n\n\z`)
@@ -182,9 +186,10 @@ func FuzzRequest(f *testing.F) {
 		if again.resume(idOf(r.topics), true); !slices.Equal(again, r.topics) {
 			t.Errorf("the id of %v restores %v", r.topics, again)
 		}
-		for _, topic := range r.topics {
-			if m, err := phx.Stream.Decode(r.join(topic), false); err != nil || m.Topic != topic.name || !m.Object {
-				t.Errorf("the join is %s, error %v", r.join(topic), err)
+		for _, join := range r.joins(true) {
+			m, err := phx.Stream.Decode(join, false)
+			if err != nil || r.topics.find([]byte(m.Topic)) == nil || !m.Object || phx.Members(m.Payload, "token")[0] != nil {
+				t.Errorf("the join is %s, error %v", join, err)
 			}
 		}
 	})

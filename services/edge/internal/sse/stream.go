@@ -48,6 +48,8 @@ type Conn interface {
 	transport.Conn
 	transport.Outbox
 	latest.Outbox
+	// SendBoth queues two frames, with no value of a latest event between them.
+	SendBoth(first, second wsframe.Frame)
 }
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
@@ -68,7 +70,7 @@ type Stream struct {
 // opening is the state of a stream whose status is not known yet.
 type opening struct {
 	*Request
-	joins   int // without a reply
+	waiting int // joins without a reply
 	expires time.Time
 	held    []wsframe.Frame
 	bytes   int // of held
@@ -77,24 +79,24 @@ type opening struct {
 
 // New returns the stream of a request that [Request.Parse] has accepted.
 func New(conn Conn, r *Request) *Stream {
-	return &Stream{Conn: conn, session: transport.NoHandler{}, topics: r.topics, opening: &opening{Request: r, joins: r.topics.open()}}
+	return &Stream{Conn: conn, session: transport.NoHandler{}, topics: r.topics, opening: &opening{Request: r, waiting: r.topics.open()}}
 }
 
 // Open creates the session and joins the topics. The response follows the last reply.
 func (s *Stream) Open(create func(transport.Conn) transport.Handler) {
 	session := create(s)
-	var expires time.Time
-	if t, ok := session.(interface{ TokenExpires() time.Time }); ok {
-		expires = t.TokenExpires()
+	expires, hasToken := time.Time{}, false
+	if t, ok := session.(interface{ TokenExpires() (time.Time, bool) }); ok {
+		expires, hasToken = t.TokenExpires()
 	}
 	s.Attach(session)
-	for _, join := range s.begin(expires) {
+	for _, join := range s.begin(expires, hasToken) {
 		session.Message(wsframe.Text, join)
 	}
 }
 
 // begin returns the joins.
-func (s *Stream) begin(expires time.Time) (joins [][]byte) {
+func (s *Stream) begin(expires time.Time, hasToken bool) [][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended {
@@ -102,12 +104,7 @@ func (s *Stream) begin(expires time.Time) (joins [][]byte) {
 	}
 	s.opening.expires = expires
 	s.timer = time.AfterFunc(joinTimeout, s.timeOut)
-	for _, t := range s.topics {
-		if !t.closed {
-			joins = append(joins, s.opening.join(t))
-		}
-	}
-	return joins
+	return s.opening.joins(hasToken)
 }
 
 func (s *Stream) timeOut() {
@@ -226,7 +223,7 @@ func (s *Stream) replied(t *topic, payload []byte) {
 		s.writeWithID(notice(t.name, eventGap, []byte("{}")))
 	}
 	s.writeWithID(notice(t.name, eventJoined, response))
-	if o.joins--; o.joins == 0 && !s.ended {
+	if o.waiting--; o.waiting == 0 && !s.ended {
 		s.respond()
 	}
 }
@@ -270,12 +267,16 @@ func (s *Stream) endIfEmpty() {
 // writeWithID sends an event with the current cursors. The id is its last field, so that no client
 // has the id of an event that was cut off.
 func (s *Stream) writeWithID(text []byte) {
-	if text = text[:len(text)-1]; len(text) > maxCopied {
-		s.write(text)
-		text = nil
-	}
 	const entry = 32 // usual size of a cursor in the id
-	s.write(s.topics.appendID(append(make([]byte, 0, len(text)+entry*len(s.topics)), text...)))
+	switch text = text[:len(text)-1]; {
+	case len(text) <= maxCopied:
+		s.write(s.topics.appendID(append(make([]byte, 0, len(text)+entry*len(s.topics)), text...)))
+	case s.opening != nil:
+		s.write(text)
+		s.write(s.topics.appendID(nil))
+	default:
+		s.SendBoth(wsframe.Raw(text), wsframe.Raw(s.topics.appendID(nil)))
+	}
 }
 
 func (s *Stream) write(text []byte) {
@@ -343,13 +344,20 @@ func (*Stream) Message(wsframe.Opcode, []byte) {}
 func (*Stream) Frame() {}
 
 // Closed implements [transport.Handler].
-func (s *Stream) Closed() {
+func (s *Stream) Closed() { s.Ended(phx.EndedLost) }
+
+// Ended implements [transport.EndHandler].
+func (s *Stream) Ended(why phx.Ending) {
 	s.mu.Lock()
 	if s.ended = true; s.timer != nil {
 		s.timer.Stop()
 	}
 	s.mu.Unlock()
-	s.Handler().Closed()
+	if session, ok := s.Handler().(transport.EndHandler); ok {
+		session.Ended(why)
+	} else {
+		s.Handler().Closed()
+	}
 }
 
 // statusOf returns the status for the reason of a rejected join.
