@@ -90,7 +90,7 @@ export class UserPage {
         el("tbody", {}, ...connections.map((connection) => {
           const { connectionId, address, transport, mount, age, idleTime, channels, pendingPushes, queueBytes, closing } = connection;
           const cells: Child[] = [
-            el("button", { type: "button", class: "id", "data-connection": connectionId, "aria-pressed": String(connection === current) }, connectionId), address, `${transport === "longpoll" ? "Long-poll" : "WebSocket"}, ${mount ?? ""}`,
+            el("button", { type: "button", class: "id", "data-connection": connectionId, "aria-pressed": String(connection === current) }, connectionId), address, `${transport === "longpoll" ? "Long-poll" : transport === "sse" ? "Server-sent events" : "WebSocket"}, ${mount ?? ""}`,
             duration(seconds(age)), `${duration(seconds(idleTime))} ago`, count(channels), count(pendingPushes), bytes(queueBytes),
             closing ? el("span", { class: "soft" }, "closing") : act("Disconnect…", { action: "disconnect", connection: connectionId }),
           ];
