@@ -267,6 +267,13 @@ func TestYAMLReadsBack(t *testing.T) {
 	}
 }
 
+func TestReferenceSpellsOptionsAsKeys(t *testing.T) {
+	got := withKeys("like tls-ca, for long-poll; see --tls-key and cluster")
+	if want := "like `tls_ca`, for long-poll; see --tls-key and cluster"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestMarkdown(t *testing.T) {
 	want := "| `--outbox-bytes` | `SKEIN_OUTBOX_BYTES` | `outbox_bytes` | `1024` | maximum number of pending bytes for one socket |\n"
 	if got := Markdown(defaults()); !strings.Contains(got, want) {

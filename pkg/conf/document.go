@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -52,10 +53,24 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 
 // meaning returns the description of the option for a cell of a table.
 func (o *option) meaning() string {
-	if o.reload == reloadAll {
-		return "**Reloadable.** " + cell(o.usage)
+	text := cell(withKeys(o.usage))
+	if o.isTable() {
+		text += fmt.Sprintf(" ([keys of an element](#the-keys-of-%s))", o.key)
 	}
-	return cell(o.usage)
+	if o.reload == reloadAll {
+		return "**Reloadable.** " + text
+	}
+	return text
+}
+
+// withKeys spells the options in a help text as the keys of a file.
+func withKeys(usage string) string {
+	return regexp.MustCompile(`[\w-]+`).ReplaceAllStringFunc(usage, func(word string) string {
+		if key := snake(word); key != word && slices.Contains(strings.Fields(fleetKeys), key) {
+			return code(key)
+		}
+		return word
+	})
 }
 
 // claim returns the first program that has a text.

@@ -191,7 +191,7 @@ func TestTableIsDocumented(t *testing.T) {
 	cfg := &painted{Shades: []shade{{Name: "a", Colour: "grey", Fade: time.Minute, Key: "hunter2", Tint: tint{Names: []string{"x"}}}}}
 	text := Markdown(cfg)
 	for _, want := range []string{
-		"| `--shades` | `SKEIN_SHADES` | `shades` | `[{name: \"a\", fade: 1m0s, tint: {names: [\"x\"]}}]` | the shades |\n",
+		"| `--shades` | `SKEIN_SHADES` | `shades` | `[{name: \"a\", fade: 1m0s, tint: {names: [\"x\"]}}]` | the shades ([keys of an element](#the-keys-of-shades)) |\n",
 		"\nEach element of `shades` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n| `name` |  | of the shade |\n",
 		"| `colour` | `grey` | of the light |\n| `fade` | `1s` | how long it takes |\n",
 		"| `tint.depth` | `0` | how deep \\| how dark |\n",
