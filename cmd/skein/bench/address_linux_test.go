@@ -3,7 +3,6 @@ package bench
 import (
 	"net"
 	"net/http"
-	"strings"
 	"testing"
 )
 
@@ -20,13 +19,5 @@ func TestRequestReachesAnIPv6AddressWithItsToken(t *testing.T) {
 	Join(t.Context(), o)
 	if len(queries) == 0 || <-queries != "token=a&vsn=2.0.0" {
 		t.Error("the server has not received both parameters")
-	}
-}
-
-func TestURLIsNoAddress(t *testing.T) {
-	o := DefaultJoin()
-	o.Edge = []string{"wss://localhost/socket"}
-	if err := o.Validate(); err == nil || !strings.Contains(err.Error(), "HOST:PORT") {
-		t.Errorf("got %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,11 +22,16 @@ var (
 	errStuck = errors.New("the server does not read")
 )
 
+// errNoData means that a socket has to wait for its next event. It is a temporary net.Error,
+// so a connection of crypto/tls stays usable after it.
+var errNoData = os.ErrDeadlineExceeded
+
 // state is the state of a socket.
 type state uint8
 
 const (
 	connecting state = iota
+	securing         // in the handshake of TLS
 	shaking
 	open
 	dropped
@@ -33,8 +39,8 @@ const (
 
 // conn is the socket of one client. It belongs to the loop, except for write.
 type conn struct {
-	edge      string
-	path      string
+	edge      *endpoint
+	secure    *secured // nil without TLS
 	index     int
 	topic     int // index of the only topic, if messages are published
 	joins     int // number of confirmed joins
@@ -53,18 +59,24 @@ type conn struct {
 	state state
 }
 
+// upgrade begins the handshake of WebSocket.
+func (c *conn) upgrade() error {
+	c.state = shaking
+	return c.write(c.request())
+}
+
 // request returns the upgrade request of RFC 6455 with typical headers of a browser.
 func (c *conn) request() []byte {
 	var key [16]byte
 	_, _ = rand.Read(key[:]) // never fails
 	c.key = base64.StdEncoding.EncodeToString(key[:])
-	path := c.path + "?"
-	if strings.Contains(c.path, "?") {
-		path = c.path + "&"
+	path := c.edge.path + "?"
+	if strings.Contains(c.edge.path, "?") {
+		path = c.edge.path + "&"
 	}
 	return fmt.Appendf(nil, "GET %svsn=2.0.0 HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
-		"Origin: http://%s\r\nUser-Agent: Mozilla/5.0 (X11; Linux x86_64) skein-bench\r\nAccept-Language: en\r\n"+
-		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: %s\r\n\r\n", path, c.edge, c.edge, c.key)
+		"Origin: %s\r\nUser-Agent: Mozilla/5.0 (X11; Linux x86_64) skein-bench\r\nAccept-Language: en\r\n"+
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: %s\r\n\r\n", path, c.edge.host, c.edge.origin, c.key)
 }
 
 // acceptance returns the Sec-WebSocket-Accept header for a key.
@@ -102,9 +114,32 @@ func (c *conn) keep(b []byte, err error) error {
 	return err
 }
 
+// receive reads what has arrived, below TLS.
+func (c *conn) receive(b []byte) (int, error) {
+	n, err := rawRead(c.fd, b)
+	switch {
+	case errors.Is(err, syscall.EAGAIN):
+		return 0, errNoData
+	case err != nil:
+		return 0, fmt.Errorf("read: %w", err)
+	case n == 0:
+		return 0, errEnded
+	}
+	return n, nil
+}
+
 // write sends all of b. If the server does not read, it waits for up to five seconds. It
 // may be called by any goroutine.
 func (c *conn) write(b []byte) error {
+	if c.secure == nil {
+		return c.send(b)
+	}
+	_, err := c.secure.tls.Write(b)
+	return err
+}
+
+// send is write below TLS.
+func (c *conn) send(b []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	deadline := time.Time{}
@@ -136,6 +171,9 @@ func wait(d time.Duration) { <-time.After(d) }
 
 // drop closes the socket immediately.
 func (c *conn) drop() {
+	if c.secure != nil {
+		defer c.secure.abandon() // without the lock, because the handshake may try to send an alert
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.state != dropped {

@@ -179,6 +179,9 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 	if err := r.wait(ctx, o.Cooldown); err != nil {
 		return nil, err
 	}
+	if o.onPublish != nil {
+		o.onPublish()
+	}
 	return result, r.publish(ctx, o, result, router)
 }
 

@@ -1,8 +1,10 @@
 package bench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"syscall"
@@ -121,24 +123,45 @@ func (l *loop) handle(c *conn) error {
 		if err := syscall.EpollCtl(l.epoll, syscall.EPOLL_CTL_MOD, c.fd, &event); err != nil {
 			return fmt.Errorf("epoll: %w", err)
 		}
-		c.state = shaking
-		return c.write(c.request())
+		if c.edge.tls == nil {
+			return c.upgrade()
+		}
+		c.state, c.secure = securing, newSecured(c)
 	}
+	var err error
+	switch {
+	case c.secure == nil:
+		err = l.read(c, c.receive)
+	case c.state == securing:
+		if err = c.secure.handshake(); err == nil {
+			err = c.upgrade()
+		}
+	default:
+		c.secure.readable = true
+		for err == nil { // epoll does not report the records that TLS has buffered
+			err = l.read(c, c.secure.tls.Read)
+		}
+	}
+	if errors.Is(err, errNoData) {
+		return nil
+	}
+	return err
+}
+
+// read reads once, and handles the frames that are complete afterwards.
+func (l *loop) read(c *conn, from func([]byte) (int, error)) error {
 	if need := len(c.rest) + readSize; need > len(l.buf) {
 		l.buf = make([]byte, 2*need)
 	}
-	n, err := rawRead(c.fd, l.buf[copy(l.buf, c.rest):])
-	if err != nil {
-		if errors.Is(err, syscall.EAGAIN) {
-			return nil
-		}
-		return fmt.Errorf("read: %w", err)
+	n, err := from(l.buf[copy(l.buf, c.rest):])
+	if n > 0 {
+		l.now = time.Since(l.began)
+		err = cmp.Or(l.consume(c, l.buf[:len(c.rest)+n]), err)
 	}
-	if n == 0 {
+	if errors.Is(err, io.EOF) {
 		return errEnded
 	}
-	l.now = time.Since(l.began)
-	return l.consume(c, l.buf[:len(c.rest)+n])
+	return err
 }
 
 // consume handles all complete frames of b and stores the remaining bytes.

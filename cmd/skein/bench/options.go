@@ -11,8 +11,8 @@
 package bench
 
 import (
+	"crypto/tls"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -20,13 +20,20 @@ import (
 
 // Common has the options of all scenarios.
 type Common struct {
-	Edge        []string      `conf:"edge"        usage:"addresses where edges accept clients without TLS and PROXY protocol; the sockets are distributed over them"`
-	Path        string        `conf:"path"        usage:"path of the WebSocket endpoint, with parameters such as ?token=TOKEN; the mount must allow the topics bench:*"`
+	Edge        []string      `conf:"edge"        usage:"addresses for clients, without PROXY protocol: HOST:PORT, or the URL of phoenix.js, such as wss://chat.example.com/socket; the sockets are distributed over them"`
+	Path        string        `conf:"path"        usage:"path of the WebSocket endpoint for edges without one, and parameters for all, such as ?token=TOKEN; the mount must allow the topics bench:*"`
 	Concurrency int           `conf:"concurrency" usage:"maximum number of concurrent handshakes and joins"`
 	Pids        []string      `conf:"pids"        usage:"processes whose CPU and memory are measured, each as PID or NAME=PID"`
 	Cooldown    time.Duration `conf:"cooldown"      usage:"idle time before memory is measured and before publishing starts, such as 2s"`
 	Floor       bool          `conf:"floor"       usage:"first run the same load against a minimal epoll server, and print the ratios"`
+	SkipVerify  bool          `conf:"tls-skip-verify" usage:"accept any certificate of an edge with wss://; otherwise the authorities of the system and of tls-ca must have signed it"`
+
+	tls *tls.Config
 }
+
+// Trust sets the authorities for edges with wss://, and the name of edges whose URL has an IP
+// address. nil trusts the authorities of the system.
+func (c *Common) Trust(config *tls.Config) { c.tls = config }
 
 func defaultCommon() Common {
 	return Common{Edge: []string{"127.0.0.1:4000"}, Path: "/socket/websocket", Concurrency: 64, Cooldown: 2 * time.Second}
@@ -35,7 +42,8 @@ func defaultCommon() Common {
 func (c *Common) check(p *conf.Problems) {
 	p.Check(len(c.Edge) > 0, "edge: at least one address is required")
 	for _, edge := range c.Edge {
-		p.Check(!strings.Contains(edge, "://"), "edge: give HOST:PORT of an edge without TLS instead of a URL; skein verify accepts URLs")
+		_, err := c.endpoint(edge)
+		p.Check(err == nil, "edge: %v", err)
 	}
 	p.Check(len(c.Path) > 0 && c.Path[0] == '/', "path: does not begin with /") // it can contain a token
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
@@ -82,7 +90,13 @@ type FanoutOptions struct {
 	Payload    conf.Size     `conf:"payload"      usage:"size of the payload"`
 	Duration   time.Duration `conf:"duration"     usage:"time to publish, such as 10s"`
 	Grace      time.Duration `conf:"grace"        usage:"time without a message after which the run ends, such as 2s"`
+
+	onPublish func()
 }
+
+// OnPublish sets a function that is called when all sockets have joined, just before the
+// measurement starts.
+func (o *FanoutOptions) OnPublish(call func()) { o.onPublish = call }
 
 // DefaultFanout returns options that publish 50 messages per second to a topic with 1,000
 // subscribers.

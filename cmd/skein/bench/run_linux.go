@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"syscall"
 	"time"
@@ -17,7 +16,7 @@ type run struct {
 	common  Common
 	loop    *loop
 	began   time.Time
-	edges   []netip.AddrPort
+	edges   []*endpoint
 	connect *phase
 	join    *phase
 	joins   int                      // number of topics that each socket joins
@@ -47,11 +46,14 @@ func newRun(common Common, sockets int) (*run, error) {
 		name: topicName, params: func(*conn) string { return "{}" },
 	}
 	for _, e := range common.Edge {
-		address, err := resolve(e)
+		edge, err := common.endpoint(e)
 		if err != nil {
+			return nil, fmt.Errorf("edge: %w", err)
+		}
+		if edge.resolved, err = resolve(edge.address); err != nil {
 			return nil, err
 		}
-		r.edges = append(r.edges, address)
+		r.edges = append(r.edges, edge)
 	}
 	var err error
 	if r.loop, err = newLoop(r.began); err != nil {
@@ -68,7 +70,7 @@ func (r *run) opened(c *conn) {
 
 func (r *run) closed(c *conn, err error) {
 	if r.first == nil {
-		r.first = fmt.Errorf("socket %d to %s: %w", c.index, c.edge, err)
+		r.first = fmt.Errorf("socket %d to %s: %w", c.index, c.edge.address, err)
 	}
 	switch {
 	case !c.opened:
@@ -126,8 +128,8 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 		}
 		for begun < n && begun-r.connect.done-r.connect.failed < r.common.Concurrency {
 			c, edge := next(begun)
-			c.edge, c.path = r.common.Edge[edge], r.common.Path
-			if err := r.loop.dial(c, r.edges[edge]); err != nil {
+			c.edge = r.edges[edge]
+			if err := r.loop.dial(c, c.edge.resolved); err != nil {
 				return err
 			}
 			begun++

@@ -35,7 +35,7 @@ func (a *app) joinCommand() *cobra.Command {
 		Args:    exactly(),
 		Example: "  skein bench join --sockets 10000 --topics 100 --pids edge=$(pidof skein-edge) --floor",
 	}
-	resolve := a.bind(cmd, &options)
+	resolve := a.bindBench(cmd, &options, &options.Common)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := resolve(); err != nil {
 			return err
@@ -56,7 +56,7 @@ func (a *app) fanoutCommand() *cobra.Command {
 			"  skein bench fanout --topics 200 --sockets 10 --publishers 200 --rate 2000\n" +
 			"  skein bench fanout --publishers 8 --rate 0 --via grpc",
 	}
-	resolve := a.bind(cmd, &options)
+	resolve := a.bindBench(cmd, &options, &options.Common)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := resolve(); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (a *app) benchPresenceCommand() *cobra.Command {
 		Example: "  skein bench presence --users 10000 --topics 100 --edge 127.0.0.1:4000,127.0.0.1:4010 --hold 30s\n" +
 			"  skein bench presence --users 2000 --pids edge=$(pidof skein-edge)",
 	}
-	resolve := a.bind(cmd, &options)
+	resolve := a.bindBench(cmd, &options, &options.Common)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := resolve(); err != nil {
 			return err
@@ -112,6 +112,19 @@ func (a *app) report(report *bench.Report, err error) error {
 		return errors.Join(err, errors.New("bench: "+failed))
 	}
 	return err
+}
+
+// bindBench is bind for a scenario, whose clients also need the authorities of --tls-ca.
+func (a *app) bindBench(cmd *cobra.Command, cfg conf.Config, common *bench.Common) (resolve func() error) {
+	load := a.bind(cmd, cfg)
+	return func() error {
+		if err := load(); err != nil {
+			return err
+		}
+		config, err := a.publicTLS()
+		common.Trust(config)
+		return err
+	}
 }
 
 // bind adds the flags of a configuration to a command. The returned function loads their
