@@ -34,6 +34,7 @@ type audience struct {
 	requests  []*json.Encoder
 	responses []*json.Decoder
 	round     int // of the latest broadcasts
+	unheard   int // further topics, which have no subscriber
 }
 
 // connect returns when all clients have joined. They end with the test.
@@ -61,6 +62,8 @@ func connect(t *testing.T, p population) *audience {
 
 func (a *audience) complete(n counts) bool { return n.Joined == a.Sockets*a.Joins }
 
+func (a *audience) topics() int { return (a.Sockets+a.PerTopic-1)/a.PerTopic*a.Joins + a.unheard }
+
 func (a *audience) counts(t *testing.T) (sum counts) {
 	t.Helper()
 	for _, request := range a.requests {
@@ -71,6 +74,9 @@ func (a *audience) counts(t *testing.T) (sum counts) {
 		check(t, response.Decode(&n))
 		if n.Disordered > 0 {
 			t.Fatalf("%d broadcasts were duplicated or reordered", n.Disordered)
+		}
+		if n.Unrecovered > 0 {
+			t.Fatalf("%d channels could not resume", n.Unrecovered)
 		}
 		sum.Joined += n.Joined
 		sum.Interrupted += n.Interrupted
@@ -96,9 +102,16 @@ func (a *audience) await(t *testing.T, what string, done func(counts) bool) {
 // broadcast publishes, and waits until every client has received every message.
 func (a *audience) broadcast(t *testing.T, rounds int, call backend) {
 	t.Helper()
-	want := a.counts(t).Delivered + rounds*a.Sockets
+	want := a.counts(t).Delivered + rounds*a.Sockets*a.Joins
 	a.publish(t, rounds, call)
 	a.await(t, fmt.Sprint(want, " broadcasts are delivered"), func(n counts) bool { return n.Delivered == want })
+}
+
+// awaitAll waits until every client has received every message since the first round.
+func (a *audience) awaitAll(t *testing.T) {
+	t.Helper()
+	want := a.round * a.Sockets * a.Joins
+	a.await(t, fmt.Sprint(want, " broadcasts are delivered"), func(n counts) bool { return n.Delivered == want && a.complete(n) })
 }
 
 // publish sends one message to each topic in each round.
@@ -109,7 +122,7 @@ func (a *audience) publish(t *testing.T, rounds int, call backend) {
 	for first := range calls {
 		callers.Go(func() error {
 			for round := range rounds {
-				for topic := first; topic*a.PerTopic < a.Sockets; topic += calls {
+				for topic := first; topic < a.topics(); topic += calls {
 					if err := call(t.Context(), topicName(topic), payloadOf(a.round+round+1)); err != nil {
 						return err
 					}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"regexp"
 	"strconv"
 	"sync"
 	"time"
@@ -33,8 +34,9 @@ type population struct {
 	Spread         time.Duration // of the first connects
 	Secret         string
 	TLS            bool
-	Resume         bool // the sockets follow the cursors of their topics, as streams always do
-	Streams        bool // the clients read server-sent events, and count only their joins
+	Resume         bool   // the sockets follow the cursors of their topics, as streams always do
+	Streams        bool   // the clients read server-sent events, and count only their joins
+	Standby        string // edge for all reconnects; empty for Edges
 }
 
 // firstEdge returns the index of the edge to which a client connects first.
@@ -61,6 +63,7 @@ type counts struct {
 	Interrupted int // channels that were joined and have ended
 	Delivered   int
 	Disordered  int    // broadcasts that were repeated, or came after a later one
+	Unrecovered int    // joins with a cursor whose missed messages were not available
 	Error       string // the latest reason for a reconnect
 }
 
@@ -98,21 +101,33 @@ func (c *clients) count(change func(*counts)) {
 	change(&c.counts)
 }
 
+// channel is what a client knows about one of its topics.
+type channel struct {
+	round  int    // of the latest broadcast
+	cursor string // as JSON; empty before the first join
+}
+
+var cursorField = regexp.MustCompile(`"cursor":("[^"]+")`)
+
 // run keeps one client connected. The clients of a failed edge spread over all edges.
 func (c *clients) run(id int) {
+	channels := make([]channel, c.Joins)
 	for attempt := range 100 {
-		edge := c.firstEdge(id)
+		edge := c.Edges[c.firstEdge(id)]
 		if attempt > 0 {
-			edge = id/len(c.Edges) + attempt
+			edge = cmp.Or(c.Standby, c.Edges[(id/len(c.Edges)+attempt)%len(c.Edges)])
 		}
-		err := c.session(id, c.Edges[edge%len(c.Edges)])
+		if !c.Resume {
+			clear(channels)
+		}
+		err := c.session(id, edge, channels)
 		c.count(func(n *counts) { n.Error = err.Error() })
 		<-time.After(time.Duration(attempt) * 100 * time.Millisecond)
 	}
 }
 
 // session connects, joins, and reads until the socket or one of its channels ends.
-func (c *clients) session(id int, edge string) error {
+func (c *clients) session(id int, edge string, channels []channel) error {
 	c.connecting <- struct{}{}
 	connected := sync.OnceFunc(func() { <-c.connecting })
 	defer connected()
@@ -124,29 +139,41 @@ func (c *clients) session(id int, edge string) error {
 		return err
 	}
 	defer socket.Close()
-	resume := ""
-	if c.Resume {
-		resume = `,"_skein":{}`
-	}
-	for j := range c.Joins {
-		topic := topicName(id/c.PerTopic*c.Joins + j)
+	byTopic := map[string]*channel{}
+	for j := range channels {
+		topic, resume := topicName(id/c.PerTopic*c.Joins+j), ""
+		byTopic[strconv.Quote(topic)] = &channels[j]
+		if c.Resume {
+			resume = `,"_skein":{"since":` + cmp.Or(channels[j].cursor, "null") + `}`
+		}
 		if err := socket.Text(fmt.Sprintf(`["%d","%[1]d",%q,"phx_join",{"user_id":"u%d"%s}]`, j, topic, id, resume)); err != nil {
 			return err
 		}
 	}
-	joined, last := 0, 0
+	joined := 0
 	defer c.count(func(n *counts) { n.Joined, n.Interrupted = n.Joined-joined, n.Interrupted+joined })
 	for {
 		_, frame, err := socket.Read()
-		switch round := roundOf(frame); {
-		case err != nil:
+		if err != nil {
 			return err
-		case round > last:
-			last = round
+		}
+		fields := bytes.SplitN(frame, []byte(","), 4) // join_ref, ref, topic and the rest
+		if len(fields) < 4 || byTopic[string(fields[2])] == nil {
+			return fmt.Errorf("received %s", frame)
+		}
+		switch ch, round := byTopic[string(fields[2])], roundOf(frame); {
+		case round > ch.round:
+			ch.round, ch.cursor = round, string(fields[1])
 			c.count(func(n *counts) { n.Delivered++ })
 		case round > 0:
 			c.count(func(n *counts) { n.Disordered++ })
 		case bytes.Contains(frame, []byte(`"status":"ok"`)):
+			if ch.cursor != "" && !bytes.Contains(frame, []byte(`"recovered":true`)) {
+				c.count(func(n *counts) { n.Unrecovered++ })
+			}
+			if cursor := cursorField.FindSubmatch(frame); cursor != nil {
+				ch.cursor = string(cursor[1])
+			}
 			c.count(func(n *counts) { n.Joined++ })
 			if joined++; joined == c.Joins {
 				connected()

@@ -85,7 +85,7 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
 		{"killed edge: all joined again, s", edgeLost, target{}},
 		{"no failure: all topics deliver, s", usual, target{}},
-		{"killed router: all topics deliver, s", routerLost, target{}},
+		{"killed router: all topics deliver, s", routerLost, upTo(1)},
 		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
 	}
 }

@@ -42,11 +42,12 @@ func overload(t *testing.T, c contender) (figures []figure) {
 	s := c.start(t, setup{edges: 2, flags: []string{"--idle-timeout", "1h"}})
 	isolate(t, s.edges[0].Cmd.Process.Pid, os.Getpid(), s.edges[1].Cmd.Process.Pid, s.routers[0].Cmd.Process.Pid)
 	var o overloaded
-	for range busySockets {
+	for range sized(busySockets) {
 		counting(t, s.listen[0], "busy", mark, &o.busy)
 	}
 	o.speaker = counting(t, s.listen[0], "quiet", mark, &o.quiet)
 	ways := s.publishers(t, &o.accepted)
+	defer s.profile(t)()
 	before := o.maximum(t, ways["gRPC"])
 	for _, name := range []string{"clients", "gRPC", "HTTP"} {
 		rate := o.offer(ways[name], 5*before)
@@ -70,7 +71,7 @@ type overloaded struct {
 func (o *overloaded) maximum(t *testing.T, publish func()) float64 {
 	defer o.await(t)
 	return o.rate(func(time.Duration) {
-		for o.accepted.Load()-o.busy.Load()/busySockets < 10*loadBatch {
+		for o.accepted.Load()-o.busy.Load()/int64(sized(busySockets)) < 10*loadBatch {
 			publish()
 		}
 	})
@@ -95,7 +96,7 @@ func (o *overloaded) rate(step func(passed time.Duration)) float64 {
 	for ; time.Since(began) < 2**duration; <-time.After(2 * time.Millisecond) {
 		step(time.Since(began))
 	}
-	return float64(o.busy.Load()-before) / busySockets / time.Since(began).Seconds()
+	return float64(o.busy.Load()-before) / float64(sized(busySockets)) / time.Since(began).Seconds()
 }
 
 func (o *overloaded) await(t *testing.T) {
@@ -104,7 +105,7 @@ func (o *overloaded) await(t *testing.T) {
 		t.Logf("%d deliveries of %d busy messages, %d of %d quiet ones", o.busy.Load(), o.accepted.Load(), o.quiet.Load(), o.sent.Load())
 	}()
 	process.Eventually(t, 30*time.Second, "all accepted and all quiet messages arrive", func() bool {
-		return o.busy.Load() == busySockets*o.accepted.Load() && o.quiet.Load() == o.sent.Load()
+		return o.busy.Load() == int64(sized(busySockets))*o.accepted.Load() && o.quiet.Load() == o.sent.Load()
 	})
 }
 

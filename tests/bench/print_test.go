@@ -17,15 +17,21 @@ type figure struct {
 	target target
 }
 
-// target limits the ratio of the first column to the last one. The zero value is no target.
-type target struct{ min, max float64 }
+// target limits the ratio of the first column to the last one, or the value of the first
+// column. The zero value is no target.
+type target struct{ min, max, value float64 }
 
 func atMost(ratio float64) target  { return target{max: ratio} }
 func atLeast(ratio float64) target { return target{min: ratio} }
+func upTo(value float64) target    { return target{value: value} }
 
-func (g target) judge(ratio float64) string {
+func (g target) judge(value, ratio float64) string {
 	met := map[bool]string{true: "met", false: "missed"}
 	switch {
+	case g.value > 0 && !math.IsNaN(value):
+		return fmt.Sprintf("value up to %g: %s", g.value, met[value <= g.value])
+	case math.IsNaN(ratio):
+		return ""
 	case g.max > 0:
 		return fmt.Sprintf("at most %g: %s", g.max, met[ratio <= g.max])
 	case g.min > 0:
@@ -55,6 +61,7 @@ func (c column) median(i int) float64 {
 
 // printHead begins a table in Markdown.
 func printHead(columns []column) {
+	fmt.Printf("\n%s\n\n", maxProcs()) //nolint:forbidigo // the table is the output
 	var cells []string
 	for _, c := range columns {
 		cells = append(cells, c.name)
@@ -74,10 +81,7 @@ func printRows(row string, columns []column) {
 			cells = append(cells, number(c.median(i)))
 		}
 		ratio := columns[0].median(i) / columns[len(columns)-1].median(i)
-		if math.IsNaN(ratio) {
-			f.target = target{}
-		}
-		printLine(row, f.name, append(cells, number(ratio)), f.target.judge(ratio))
+		printLine(row, f.name, append(cells, number(ratio)), f.target.judge(columns[0].median(i), ratio))
 	}
 }
 
@@ -86,7 +90,7 @@ func printLine(row, name string, cells []string, goal string) {
 	for _, cell := range cells {
 		fmt.Fprintf(&line, " %14s |", cell)
 	}
-	fmt.Printf("| %-10s | %-36s |%s %-20s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
+	fmt.Printf("| %-10s | %-40s |%s %-23s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
 }
 
 // number rounds to three digits.

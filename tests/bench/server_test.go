@@ -23,6 +23,7 @@ type setup struct {
 	cert, key      string   // files; empty without TLS
 	flags          []string // of edges
 	config         string   // YAML
+	tap            *tap     // carries the connections to routers; nil for direct ones
 }
 
 // server is a running fleet, or independent processes of uWebSockets as its edges.
@@ -30,7 +31,12 @@ type server struct {
 	edges, routers []*process.Process
 	listen         []string // of each edge
 	grpc, http     string   // for backends; uWebSockets has no gRPC
+	seed, gossip   string   // of the first router, for edges and for other routers
+	config         string   // file
 }
+
+// maxProcs returns the variable that gives all servers the same number of threads on every machine.
+func maxProcs() string { return "GOMAXPROCS=" + cmp.Or(os.Getenv("GOMAXPROCS"), "2") }
 
 // contender is one column of the results.
 type contender struct {
@@ -43,29 +49,50 @@ func (c contender) start(t *testing.T, want setup) *server {
 	if c.folder == "" {
 		return startPeer(t, want)
 	}
-	s, config := &server{}, filepath.Join(t.TempDir(), "skein.yaml")
-	check(t, os.WriteFile(config, []byte(cmp.Or(want.config, "{}")), 0o600))
-	var join []string
-	for i := range max(want.routers, 1) {
-		id, a := fmt.Sprint("router-", i), process.Addresses(t, 4)
-		args := append([]string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3], "--config", config}, join...)
-		if i == 0 {
-			s.grpc, s.http, join = a[1], a[2], []string{"--join", a[3]}
-		}
-		s.routers = append(s.routers, process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...))
-		s.routers[i].Start(t)
+	s := &server{config: filepath.Join(t.TempDir(), "skein.yaml")}
+	check(t, os.WriteFile(s.config, []byte(cmp.Or(want.config, "{}")), 0o600))
+	for range max(want.routers, 1) {
+		c.addRouter(t, s, want.tap).Start(t)
 	}
 	for i := range max(want.edges, 1) {
 		id, a := fmt.Sprint("edge-", i), process.Addresses(t, 2)
 		args := append([]string{
-			"--id", id, "--admin", a[0], "--listen", a[1], "--agent", "", "--routers", s.grpc, "--config", config,
+			"--id", id, "--admin", a[0], "--listen", a[1], "--agent", "", "--routers", s.seed, "--config", s.config,
 			"--public-tls-cert", want.cert, "--public-tls-key", want.key,
 		}, want.flags...)
 		s.listen = append(s.listen, a[1])
-		s.edges = append(s.edges, process.New(t, id, filepath.Join(c.folder, "skein-edge"), a[0], args...))
+		s.edges = append(s.edges, process.New(t, id, filepath.Join(c.folder, "skein-edge"), a[0], args...).With(maxProcs()))
 		s.edges[i].Start(t)
 	}
 	return s
+}
+
+// addRouter returns a further router that has not started yet.
+func (c contender) addRouter(t *testing.T, s *server, through *tap) *process.Process {
+	t.Helper()
+	id, a := fmt.Sprint("router-", len(s.routers)), process.Addresses(t, 4)
+	args := []string{"--id", id, "--admin", a[0], "--grpc", a[1], "--http", a[2], "--gossip", a[3], "--config", s.config}
+	advertised := a[1]
+	if through != nil {
+		advertised = through.before(t, a[1])
+		args = append(args, "--grpc-advertise", advertised)
+	}
+	if len(s.routers) == 0 {
+		s.grpc, s.http, s.seed, s.gossip = a[1], a[2], advertised, a[3]
+	} else {
+		args = append(args, "--join", s.gossip)
+	}
+	p := process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...).With(maxProcs())
+	s.routers = append(s.routers, p)
+	return p
+}
+
+// receiver returns the part of the server that backends call.
+func (s *server) receiver() *server {
+	if len(s.routers) == 0 {
+		return s
+	}
+	return &server{routers: s.routers}
 }
 
 func startPeer(t *testing.T, want setup) *server {
@@ -74,7 +101,7 @@ func startPeer(t *testing.T, want setup) *server {
 	s := &server{listen: process.Addresses(t, max(want.edges, 1))}
 	for i, address := range s.listen {
 		p := process.New(t, fmt.Sprint("uws-", i), filepath.Join(folder, "node_modules/.bin/bun"), "", "server.mjs", address, want.cert, want.key)
-		p.In(folder).With("DO_NOT_TRACK=1").Launch(t) // Bun would upload reports of crashes
+		p.In(folder).With(maxProcs(), "DO_NOT_TRACK=1").Launch(t) // Bun would upload reports of crashes
 		process.Eventually(t, time.Minute, "uWebSockets listens", func() bool {
 			p.Alive(t)
 			return strings.Contains(p.Output.String(), "listening")
@@ -101,6 +128,7 @@ type cost struct {
 // measure returns the cost of work, which consists of a number of operations.
 func (s *server) measure(t *testing.T, operations int, work func()) cost {
 	t.Helper()
+	defer s.profile(t)()
 	cpu, rss, own := s.usage(t)
 	took := seconds(work)
 	cpuAfter, rssAfter, ownAfter := s.usage(t)

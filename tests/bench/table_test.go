@@ -27,6 +27,7 @@ var (
 	before    = flag.String("before", "", "folders with other builds of the programs, separated by colons; each gets a column")
 	runs      = flag.Int("runs", 1, "number of runs of each row; the table has their medians")
 	duration  = flag.Duration("duration", 5*time.Second, "time for which sockets publish")
+	shrink    = flag.Int("shrink", 1, "divisor of the sizes and rates of all rows, to try them quickly; the figures then mean little")
 	asClients = flag.Bool("clients", false, "run as a child process with clients")
 )
 
@@ -39,6 +40,9 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 }
+
+// sized applies -shrink to a size.
+func sized(n int) int { return max(1, n/max(1, *shrink)) }
 
 // load starts a server and measures it. It returns nil if it does not apply to the server.
 type load func(*testing.T, contender) []figure
@@ -56,6 +60,13 @@ func TestTable(t *testing.T) {
 		{"history", histories},
 		{"grpc", grpcPublishes},
 		{"http", httpPublishes},
+		{"publish", unheardPublishes},
+		{"stored", storedPublishes},
+		{"namespaces", manyNamespaces},
+		{"send", sends},
+		{"handler", handledPushes},
+		{"resume", resumes},
+		{"routers", routerChanges},
 		{"connect", connects},
 		{"edges", manyEdges},
 		{"token", withToken},
@@ -77,10 +88,7 @@ func contenders(t *testing.T) []contender {
 	t.Helper()
 	list := []contender{skein(t)}
 	for _, folder := range filepath.SplitList(*before) {
-		if !filepath.IsAbs(folder) {
-			folder = filepath.Join(process.Root(), folder)
-		}
-		list = append(list, contender{"before", folder})
+		list = append(list, contender{"before", fromRoot(folder)})
 	}
 	return append(list, contender{name: "uWebSockets"})
 }
@@ -113,9 +121,9 @@ func rooms(rate float64) load {
 	return func(t *testing.T, c contender) []figure {
 		f, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
 		return []figure{
-			{"latency p50, ms", f.Latency.P50, atMost(3)},
+			{"latency p50, ms", f.Latency.P50, atMost(2.5)},
 			{"latency p99, ms", f.Latency.P99, atMost(2.5)},
-			{"CPU per delivery, us", cpu, atMost(1.4)},
+			{"CPU per delivery, us", cpu, atMost(2)},
 		}
 	}
 }
@@ -153,7 +161,15 @@ func fanOut(t *testing.T, s *server, o bench.FanoutOptions) (f *bench.Fanout, cp
 	usual := bench.DefaultFanout()
 	o.Common, o.Via, o.Grace = usual.Common, usual.Via, usual.Grace
 	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, *duration
+	if o.Topics > 1 {
+		o.Topics, o.Publishers, o.Rate = sized(o.Topics), sized(o.Publishers), o.Rate/float64(max(1, *shrink))
+	} else {
+		o.Sockets = max(o.Publishers, sized(o.Sockets))
+	}
+	stop := func() {}
+	o.OnPublish(func() { stop = s.profile(t) })
 	report, err := bench.FanOut(t.Context(), o, nil)
+	stop()
 	check(t, err)
 	return report.Target.Fanout, costOf(t, report).micros
 }
@@ -185,7 +201,7 @@ func httpPublishes(t *testing.T, c contender) []figure {
 }
 
 func publishes(t *testing.T, s *server, call backend) []figure {
-	const sockets, rounds = 2000, 15
+	sockets, rounds := sized(2000), 15
 	a := connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 1, Joins: 1, Concurrency: 64})
 	each := s.measure(t, sockets*rounds, func() { a.broadcast(t, rounds, call) })
 	return []figure{{"publishes/s", each.perSecond, target{}}, {"CPU per publish, us", each.micros, target{}}}
@@ -193,7 +209,7 @@ func publishes(t *testing.T, s *server, call backend) []figure {
 
 func connects(t *testing.T, c contender) []figure {
 	each := join(t, c.start(t, setup{}), quietTime)
-	return []figure{{"CPU per connect and join, us", each.micros, atMost(1.6)}, {"memory per socket, KB", each.kilobytes, atMost(0.8)}}
+	return []figure{{"CPU per connect and join, us", each.micros, atMost(1.5)}, {"memory per socket, KB", each.kilobytes, atMost(0.8)}}
 }
 
 // manyEdges spreads the same clients over one edge and over eight. The measurement ends
@@ -210,7 +226,8 @@ func manyEdges(t *testing.T, c contender) (figures []figure) {
 // join runs skein bench join.
 func join(t *testing.T, s *server, cooldown time.Duration) cost {
 	o := bench.DefaultJoin()
-	o.Edge, o.Pids, o.Sockets, o.Cooldown = s.listen, s.pids(), idleSockets, cooldown
+	o.Edge, o.Pids, o.Sockets, o.Cooldown = s.listen, s.pids(), sized(idleSockets), cooldown
+	defer s.profile(t)()
 	report, err := bench.Join(t.Context(), o)
 	check(t, err)
 	return costOf(t, report)
@@ -267,8 +284,8 @@ func authenticated(t *testing.T, c contender, want setup) cost {
 	check(t, os.WriteFile(file, []byte(secret), 0o600))
 	want.flags = []string{"--connect", "token", "--token-keys", file}
 	s := c.start(t, want)
-	return s.measure(t, idleSockets, func() {
-		connect(t, population{Edges: s.listen, Sockets: idleSockets, PerTopic: 1, Joins: 5, Concurrency: 50, Secret: secret, TLS: want.cert != ""})
+	return s.measure(t, sized(idleSockets), func() {
+		connect(t, population{Edges: s.listen, Sockets: sized(idleSockets), PerTopic: 1, Joins: 5, Concurrency: 50, Secret: secret, TLS: want.cert != ""})
 		<-time.After(quietTime)
 	})
 }

@@ -1,0 +1,132 @@
+//go:build bench && linux
+
+package bench
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/tests/wsclient"
+)
+
+const pushTopics = 500 // each has a sender and one further subscriber
+
+// sends compares plain pushes to topics with a history with those of send, which have keys.
+func sends(t *testing.T, c contender) []figure {
+	if c.folder == "" {
+		return nil
+	}
+	s := c.start(t, setup{config: withHistory})
+	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true})
+	from := joinSenders(t, s, a.topics(), `{"_skein":{"since":null,"connections":[]}}`)
+	plain := a.costOfMessage(t, s, from.backend(func() string { return "2" }))
+	keyed := cost{micros: math.NaN(), perSecond: math.NaN()}
+	if recognizesKeys(t, s) {
+		keyed = a.costOfMessage(t, s, from.backend(func() string { return "2;key=" + rand.Text() }))
+	} else if c == skein(t) {
+		t.Fatal("a repeated push was published twice")
+	}
+	return []figure{
+		{name: "CPU per push without a key, us", value: plain.micros},
+		{name: "CPU per push with a key, us", value: keyed.micros},
+		{name: "pushes with a key/s", value: keyed.perSecond},
+	}
+}
+
+// recognizesKeys repeats a push. Older versions take the key for a part of the ref.
+func recognizesKeys(t *testing.T, s *server) bool {
+	probe := joinSender(t, s, "room:probe", "{}")
+	for range 2 {
+		check(t, probe.push("2;key=same", "bench", payloadOf(1)))
+	}
+	return probe.broadcasts == 1
+}
+
+// handledPushes sends pushes to a handler that returns each as a broadcast. The requests are
+// signed. The CPU time of the handler does not count.
+func handledPushes(t *testing.T, c contender) []figure {
+	if c.folder == "" {
+		return nil
+	}
+	routes := http.NewServeMux()
+	routes.HandleFunc("POST /push", func(w http.ResponseWriter, r *http.Request) {
+		var push struct {
+			Payload json.RawMessage `json:"payload"`
+		}
+		if err := json.NewDecoder(r.Body).Decode(&push); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"reply":{"status":"ok"},"broadcasts":[{"event":{"name":"bench","payload":%s}}]}`, push.Payload)
+	})
+	handler := httptest.NewServer(routes)
+	t.Cleanup(handler.Close)
+	secret := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
+	s := c.start(t, setup{config: fmt.Sprintf("handler_secret: [whsec_%s]\nnamespaces: [{topics: 'room:*', push: handler, handler: %q}]\n", secret, handler.URL)})
+	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
+	each := a.costOfMessage(t, s, joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" }))
+	return []figure{{name: "CPU per push, us", value: each.micros}, {name: "pushes/s", value: each.perSecond}}
+}
+
+// sender is a client with one channel that waits for the reply to each push.
+type sender struct {
+	socket     *wsclient.Conn
+	topic      string
+	broadcasts int // that it has received
+}
+
+func joinSender(t *testing.T, s *server, topic, params string) *sender {
+	t.Helper()
+	socket, err := wsclient.Open(t.Context(), s.listen[0])
+	check(t, err)
+	t.Cleanup(func() { socket.Close() })
+	from := &sender{socket: socket, topic: topic}
+	check(t, from.push("1", "phx_join", params))
+	return from
+}
+
+func (s *sender) push(ref, event, payload string) error {
+	s.socket.SetDeadline(time.Now().Add(time.Minute))
+	if err := s.socket.Text(fmt.Sprintf(`["1",%q,%q,%q,%s]`, ref, s.topic, event, payload)); err != nil {
+		return err
+	}
+	for {
+		switch _, frame, err := s.socket.Read(); {
+		case err != nil:
+			return err
+		case roundOf(frame) > 0:
+			s.broadcasts++
+		case bytes.Contains(frame, []byte(`"status":"ok"`)):
+			return nil
+		default:
+			return fmt.Errorf("%s: received %s", event, frame)
+		}
+	}
+}
+
+// senders has one sender for each topic.
+type senders map[string]*sender
+
+func joinSenders(t *testing.T, s *server, topics int, params string) senders {
+	t.Helper()
+	all := senders{}
+	for i := range topics {
+		all[topicName(i)] = joinSender(t, s, topicName(i), params)
+	}
+	return all
+}
+
+// backend publishes with pushes.
+func (all senders) backend(ref func() string) backend {
+	return func(_ context.Context, topic, payload string) error { return all[topic].push(ref(), "bench", payload) }
+}
