@@ -255,7 +255,7 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 		name, config string
 		population
 	}{
-		{"shared topic", "sse: true", population{PerTopic: idleSockets, Joins: 1}},
+		{"shared topic", "sse: true", population{PerTopic: sized(idleSockets), Joins: 1}},
 		{"token, 5 topics", "sse: true", population{PerTopic: 1, Joins: 5, Secret: secret}},
 		{"token, 5 histories", "sse: true\nnamespaces: [{topics: 'room:*', history: {size: 10}}]", population{PerTopic: 1, Joins: 5, Secret: secret, Resume: true}},
 	} {
@@ -263,9 +263,9 @@ func idleStreams(t *testing.T, c contender) (figures []figure) {
 			f := figure{name: fmt.Sprintf("%s, KB per %s", load.name, transport)}
 			t.Run(f.name, func(t *testing.T) {
 				s, p := c.start(t, setup{config: load.config, flags: []string{"--token-keys", file}}), load.population
-				p.Edges, p.Sockets, p.Concurrency, p.Streams = s.listen, idleSockets, 50, transport == "stream"
+				p.Edges, p.Sockets, p.Concurrency, p.Streams = s.listen, sized(idleSockets), 50, transport == "stream"
 				s.routers = nil // they do not know the transport
-				f.value = s.measure(t, idleSockets, func() {
+				f.value = s.measure(t, sized(idleSockets), func() {
 					connect(t, p)
 					<-time.After(quietTime)
 				}).kilobytes
