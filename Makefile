@@ -62,4 +62,4 @@ gen: ## regenerate the Go code of proto/, the reference pages, deploy/kubernetes
 	@.ci/gen
 
 clean: ## remove all build results and installed npm packages
-	rm -rf bin dist {web,.ci/tools,clients/*,examples/*,tests/*,tests/bench/uws}/node_modules
+	rm -rf bin dist {web,.ci/pinned,clients/*,examples/*,tests/*,tests/bench/uws}/node_modules

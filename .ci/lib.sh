@@ -66,8 +66,15 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
-# declared PART: prints the programs of .ci/programs that a part needs, each with its packages.
-declared() { sed -nE "s/^(test|$1) +//p" .ci/programs; }
+# declared test|check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
+declared() {
+  local part program packages
+  while read -r part program packages; do
+    case $part:$1 in
+      test:test | test:check | check:check | test:"$program" | check:"$program") echo "$program $packages" ;;
+    esac
+  done <.ci/programs
+}
 
 # locate PROGRAM: prints the path of an installed program.
 locate() {
@@ -77,19 +84,6 @@ locate() {
     if PATH=$PATH:/usr/sbin type -P "$name"; then return; fi
   done
   return 1
-}
-
-# The Debian packages that apt_install installs.
-packages=()
-
-# want PROGRAM PACKAGE...: adds Debian packages to the list if PROGRAM is neither an
-# installed program nor an existing file.
-want() { locate "$1" >/dev/null || [ -e "$1" ] || packages+=("${@:2}"); }
-
-# apt_install: installs the packages of the list.
-apt_install() {
-  [ ${#packages[@]} -eq 0 ] || .ci/apt "${packages[@]}"
-  packages=()
 }
 
 # npm_install FOLDER: installs the packages of the lock file, if it changed.

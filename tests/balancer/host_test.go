@@ -51,7 +51,7 @@ func installed(t *testing.T, name string) string {
 		path, err = exec.LookPath(name)
 	}
 	if err != nil {
-		t.Fatalf("%v: run .ci/deps first", err)
+		t.Fatalf("%v: run .ci/install check first", err)
 	}
 	return path
 }

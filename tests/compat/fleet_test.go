@@ -24,7 +24,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
 		test(t, folder)
 		return
 	}
-	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/released"), "\n") {
+	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/baselines"), "\n") {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
 			t.Parallel()
 			test(t, filepath.Join(folder, "bin"))

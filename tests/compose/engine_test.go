@@ -33,7 +33,7 @@ func startEngine(t *testing.T) *engine {
 	daemon, err := exec.LookPath("dockerd")
 	if err != nil {
 		if daemon, err = exec.LookPath("/usr/sbin/dockerd"); err != nil {
-			t.Fatal("no container engine: .ci/deps installs docker.io and docker-compose: ", err)
+			t.Fatal("no container engine: .ci/install check installs docker.io and docker-compose: ", err)
 		}
 	}
 	host := "unix://" + filepath.Join(dir, "docker.sock")

@@ -93,7 +93,7 @@ var library = regexp.MustCompile(`/[^ ]+\.so[^ ]*`)
 func (i image) program(name string) {
 	path, err := exec.LookPath(name)
 	if err != nil {
-		i.t.Fatalf("%v: run .ci/deps first", err)
+		i.t.Fatalf("%v: run .ci/install check first", err)
 	}
 	i.file(path)
 	out, err := exec.CommandContext(i.t.Context(), "ldd", path).Output()

@@ -79,7 +79,7 @@ func (r *reader) process(name, program string, args ...string) *process.Process 
 	r.t.Helper()
 	path, err := exec.LookPath(program)
 	if err != nil {
-		r.t.Fatalf("%v: run .ci/deps first", err)
+		r.t.Fatalf("%v: run .ci/install check first", err)
 	}
 	return process.New(r.t, name, path, "", args...).In(r.dir).With(r.env...).AsGroup()
 }

@@ -91,7 +91,7 @@ func TestAlertsFireOnlyForTheirFault(t *testing.T) {
 		cmd := exec.Command("promtool", args...)
 		cmd.Dir = filepath.Join(process.Root(), "deploy", "observability")
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("promtool %s: %v (.ci/deps installs it)\n%s", strings.Join(args, " "), err, out)
+			t.Errorf("promtool %s: %v (.ci/install check installs it)\n%s", strings.Join(args, " "), err, out)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func startCollector(t *testing.T) collector {
 	t.Helper()
 	dir := t.TempDir()
 	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", filepath.Join(dir, "collector"), ".")
-	build.Dir = filepath.Join(process.Root(), ".ci", "tools", "collector")
+	build.Dir = filepath.Join(process.Root(), ".ci", "pinned", "collector")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the collector: %v\n%s", err, out)

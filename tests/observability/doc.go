@@ -4,5 +4,5 @@
 // alerts.
 //
 // Tests with processes have the build tag e2e, and use the programs that make build
-// created in bin/. They build the collector from .ci/tools/collector.
+// created in bin/. They build the collector from .ci/pinned/collector.
 package observability

@@ -122,7 +122,7 @@ func installed(tb testing.TB, pattern string) string {
 	}
 	path, err := exec.LookPath(filepath.Base(pattern))
 	if err != nil {
-		tb.Fatalf("%v: run .ci/deps check", err)
+		tb.Fatalf("%v: run .ci/install check", err)
 	}
 	return path
 }

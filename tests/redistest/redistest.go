@@ -44,7 +44,7 @@ func (s *Server) Run(tb testing.TB) {
 	tb.Helper()
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
-		tb.Fatalf("%v: run .ci/deps test first", err)
+		tb.Fatalf("%v: run .ci/install test first", err)
 	}
 	config := filepath.Join(s.folder, "redis.conf") // sentinels need a file; keep what they wrote
 	if _, err := os.Stat(config); err != nil {

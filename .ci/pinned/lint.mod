@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/lint
+module github.com/skein-mesh/skein/ci/pinned/lint
 
 go 1.26.0
 

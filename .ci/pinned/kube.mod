@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/kube
+module github.com/skein-mesh/skein/ci/pinned/kube
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/image
+module github.com/skein-mesh/skein/ci/pinned/image
 
 go 1.26.0
 

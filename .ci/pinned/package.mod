@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/package
+module github.com/skein-mesh/skein/ci/pinned/package
 
 go 1.26.0
 

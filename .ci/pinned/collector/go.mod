@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/collector
+module github.com/skein-mesh/skein/ci/pinned/collector
 
 go 1.26.0
 

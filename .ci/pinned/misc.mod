@@ -1,4 +1,4 @@
-module github.com/skein-mesh/skein/ci/tools/misc
+module github.com/skein-mesh/skein/ci/pinned/misc
 
 go 1.26.0
 
