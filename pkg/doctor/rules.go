@@ -155,7 +155,7 @@ func (k ruleKey) circle(r Rules) (string, bool) {
 	switch {
 	case r.Digests[k.option] == "": // another service or version
 		return "", false
-	case k.option == "log_level", k.option == "watch_config", k.option == "max_connections", strings.HasPrefix(k.option, "trace_"):
+	case slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option), strings.HasPrefix(k.option, "trace_"):
 		return "", false // operators set them for single processes
 	case k.option == "namespaces" && (k.field == "handler" || strings.HasPrefix(k.field, "history.")): // edges and routers both use them
 		return "", true

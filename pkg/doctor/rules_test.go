@@ -55,7 +55,7 @@ func TestCompareNamesTheMinority(t *testing.T) {
 		"routers need no rule for joins":     {ruled("e1 "+room+".join=t", "e2 "+room+".join=t", "r1 "+team), nil},
 		"one name in two services":           {ruled("e1 handler_calls=1", "r1 handler_calls=2", "r2 handler_calls=2", "p1 min_moves=1"), nil},
 		"an option of a later version":       {ruled("e1 a=x", "e2 a=x b=y"), nil},
-		"options for single processes":       {ruled("e1 log_level=1 max_connections=1 watch_config=1", "e2 log_level=2 max_connections=2 watch_config=2"), nil},
+		"options for single processes":       {ruled("e1 capacity=1 log_level=1 max_connections=1 watch_config=1", "e2 capacity=2 log_level=2 max_connections=2 watch_config=2"), nil},
 		"groups have their own clients":      {ruled("e1/web connect=a", "e2/web connect=a", "e3/admin connect=b"), nil},
 		"edges of one group agree":           {ruled("e1/web connect=b", "e2/web connect=a", "e3/admin connect=b"), []string{"[e1] [connect] [e2]"}},
 		"groups share the topics":            {ruled("e1/blue "+room, "e2/green "+room+".join=t"), []string{"[e1] [" + room + ".join] [e2]"}},
