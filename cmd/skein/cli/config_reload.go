@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -83,7 +84,8 @@ func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
 	var members, edges []*reloaded
 	var known []string
 	add := func(to *[]*reloaded, id, service string) {
-		if known = append(known, id); len(ids) == 0 || slices.Contains(ids, id) {
+		known = append(known, id)
+		if slices.Contains(ids, id) || len(ids) == 0 && !x.inRouter(fleet, id, service) {
 			*to = append(*to, &reloaded{Node: id, Service: service, Changed: []string{}, NeedsRestart: []string{}})
 		}
 	}
@@ -119,6 +121,18 @@ func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
 	}
 	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), func(c doctor.Comparison) bool { return len(c.Keys) == 0 })...)
 	return r, nil
+}
+
+// inRouter reports whether an edge or a presence instance is a part of skein dev. The reload of
+// its router includes it.
+func (x *examination) inRouter(fleet doctor.Fleet, id, service string) bool {
+	if !fleet.Local || service == "router" {
+		return false
+	}
+	own := x.responses.Processes[id].Node.GetConfiguration()
+	return service == "presence" || own != nil && slices.ContainsFunc(fleet.Routers, func(r doctor.Member) bool {
+		return proto.Equal(own.GetLoaded(), x.responses.Processes[r.ID].Node.GetConfiguration().GetLoaded())
+	})
 }
 
 // reload reloads one process of the examined fleet, and fills in its result.
