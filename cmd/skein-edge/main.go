@@ -46,12 +46,16 @@ func main() {
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
 	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
+	args, validate := reload.CutCheck(args)
 	reloader, cfg, err := reload.Load(edge.Default, conf.Source{
 		Name: "skein-edge", About: "Accepts client connections and exchanges their messages with the routers.",
 		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
 	}, func(c edge.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} })
 	if err != nil {
 		return err
+	}
+	if validate {
+		return reloader.Check(ctx, edge.CheckSecrets)
 	}
 	if check {
 		return healthcheck.Check(ctx, cfg.Admin)

@@ -38,10 +38,14 @@ func main() {
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
 	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
+	args, validate := reload.CutCheck(args)
 	src := conf.Source{Name: name, About: "Orders the messages of topics and sends them to the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
 	reloader, cfg, err := reload.Load(router.Default, src, func(c router.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
 	if err != nil {
 		return err
+	}
+	if validate {
+		return reloader.Check(ctx, router.CheckSecrets)
 	}
 	if check {
 		return healthcheck.Check(ctx, cfg.Admin)

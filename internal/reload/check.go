@@ -1,0 +1,27 @@
+package reload
+
+import (
+	"context"
+	"fmt"
+)
+
+// CutCheck removes the command check from the arguments of a program, if it is the first one.
+// With this command, a program checks its configuration and starts nothing. Hooks of the Helm
+// chart and the units of systemd use it.
+func CutCheck(args []string) (rest []string, found bool) {
+	if len(args) > 0 && args[0] == "check" {
+		return args[1:], true
+	}
+	return args, false
+}
+
+// Check returns an error if a running process would reject the loaded configuration, although it
+// is valid. secrets reads the files of its reloadable secrets.
+func (r *Reloader[C]) Check(ctx context.Context, secrets func(context.Context, C) error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.file.Path != "" && len(r.file.Keys()) == 0 {
+		return fmt.Errorf("%s has no options; check that the file is complete", r.file.Path)
+	}
+	return secrets(ctx, r.running)
+}

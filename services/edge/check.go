@@ -1,0 +1,19 @@
+package edge
+
+import (
+	"context"
+
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/token"
+)
+
+// CheckSecrets reads the token keys of a valid configuration, as a reload would. It does not
+// download a JWKS.
+func CheckSecrets(ctx context.Context, cfg Config) error {
+	quiet := telemetry.Nop()
+	tokens, err := token.New(cfg.Sockets.Config, quiet.Log, quiet.Meter)
+	if err == nil {
+		_, err = tokens.Prepare(ctx, cfg.Sockets.Config)
+	}
+	return err
+}

@@ -1,0 +1,13 @@
+package presence
+
+import (
+	"context"
+
+	"github.com/skein-mesh/skein/pkg/apikey"
+)
+
+// CheckSecrets reads the API keys of a valid configuration, as a reload would.
+func CheckSecrets(_ context.Context, cfg Config) error {
+	_, err := apikey.Load(cfg.List)
+	return err
+}

@@ -1,0 +1,15 @@
+package router
+
+import (
+	"context"
+	"errors"
+
+	"github.com/skein-mesh/skein/pkg/apikey"
+)
+
+// CheckSecrets reads the handler secrets and API keys of a valid configuration, as a reload would.
+func CheckSecrets(_ context.Context, cfg Config) error {
+	_, secrets := newSettings(cfg, nil)
+	_, keys := apikey.Load(cfg.List)
+	return errors.Join(secrets, keys)
+}
