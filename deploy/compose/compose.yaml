@@ -13,6 +13,8 @@
 #
 #   SKEIN_OTLP_ENDPOINT=http://collector:4317 docker compose -f deploy/compose/compose.yaml --profile observability up --build
 #
+# reload.yaml moves the rules into a file that you can change without a restart.
+#
 # It needs Docker with BuildKit. See docs/deploy.md.
 
 x-image: &image

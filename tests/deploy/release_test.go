@@ -195,6 +195,9 @@ func complete(t *testing.T, into string) {
 		if info, err := os.Stat(filepath.Join(into, "etc/skein", service+".env")); err != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("settings of %s: %v, %v", service, info, err)
 		}
+		if !strings.Contains(read(t, filepath.Join(into, "etc/skein", service+".env")), "\nSKEIN_CONFIG=/etc/skein/fleet.yaml\n") || gone(filepath.Join(into, "etc/skein/fleet.yaml")) {
+			t.Errorf("%s has no file to reload", service)
+		}
 	}
 }
 

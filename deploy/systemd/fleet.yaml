@@ -1,0 +1,12 @@
+# Options of skein-edge, skein-router and skein-presence; each ignores those of the others. Use
+# the same file on all machines. After a change, run "skein config reload" for the whole fleet,
+# or "systemctl reload" for one service. The variables in the .env files take precedence.
+#
+# All users can read this file. Before you add a secret, run:
+#
+#   chgrp skein /etc/skein/fleet.yaml && chmod 0640 /etc/skein/fleet.yaml
+log_level: info
+
+# check_origin: ["https://app.example"]
+# namespaces:
+#   - {topics: "room:*", history: {size: 1000}}
