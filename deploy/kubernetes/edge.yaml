@@ -16,6 +16,19 @@ metadata:
   labels: {app.kubernetes.io/name: skein-edge, app.kubernetes.io/part-of: skein}
 ---
 # Source: skein/templates/edge.yaml
+# The options that the pods reload without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: skein-edge-settings
+  labels: {app.kubernetes.io/name: skein-edge, app.kubernetes.io/part-of: skein}
+data:
+  skein.yaml: |
+    log_level: info
+    watch_config: true
+    ...
+---
+# Source: skein/templates/edge.yaml
 # For clients, behind an Ingress, a Gateway or a load balancer.
 apiVersion: v1
 kind: Service
@@ -100,6 +113,9 @@ spec:
             - key: ca.crt
               path: ca.crt
             secretName: skein-edge-tls
+        - configMap:
+            name: skein-edge-settings
+          name: skein-settings
       containers:
         - name: edge
           image: skein-edge:0.3.0
@@ -110,6 +126,7 @@ spec:
           lifecycle:
             preStop:
               httpGet: {path: /drain, port: admin, httpHeaders: [{name: Skein-Drain, value: "true"}]}   # the drain begins before SIGTERM
+          args: [--watch-config]   # a version that cannot reload rejects this flag, instead of ignoring changes
           envFrom:
             - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
@@ -151,8 +168,19 @@ spec:
               value: /etc/skein/tls/ca.crt
             - name: SKEIN_TLS_SERVER_NAME
               value: skein.internal
-            - name: SKEIN_LOG_LEVEL
-              value: info
+            - name: SKEIN_CONFIG
+              value: /etc/skein/settings/skein.yaml
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - mountPath: /etc/skein/tls
+              name: tls
+              readOnly: true
+            - mountPath: /etc/skein/settings
+              name: skein-settings
+              readOnly: true
           # A busy process needs time to respond. A failed probe would move its load to other processes.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
@@ -175,11 +203,3 @@ spec:
             requests:
               cpu: 500m
               memory: 512Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - mountPath: /etc/skein/tls
-              name: tls
-              readOnly: true

@@ -7,6 +7,9 @@
 #
 #   configMapGenerator: [{name: skein-cluster, literals: [SKEIN_CLUSTER=production]}]
 #
+# Pods reload the ConfigMaps skein-edge-settings, skein-router-settings and skein-presence-settings.
+# The component application shows how to replace them. Set options that need a restart as variables.
+#
 # Your overlay sets images, replicas, resources and settings, and selects components:
 #
 #   application      an example to copy: tokens, handlers, events, an API key and Redis

@@ -16,6 +16,19 @@ metadata:
   labels: {app.kubernetes.io/name: skein-presence, app.kubernetes.io/part-of: skein}
 ---
 # Source: skein/templates/presence.yaml
+# The options that the pods reload without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: skein-presence-settings
+  labels: {app.kubernetes.io/name: skein-presence, app.kubernetes.io/part-of: skein}
+data:
+  skein.yaml: |
+    log_level: info
+    watch_config: true
+    ...
+---
+# Source: skein/templates/presence.yaml
 # To set the annotation controller.kubernetes.io/pod-deletion-cost of edges.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -134,6 +147,9 @@ spec:
             - key: ca.crt
               path: ca.crt
             secretName: skein-presence-tls
+        - configMap:
+            name: skein-presence-settings
+          name: skein-settings
       containers:
         - name: presence
           image: skein-presence:0.3.0
@@ -143,6 +159,7 @@ spec:
             - {name: dashboard, containerPort: 6002}
             - {name: gossip-tcp, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          args: [--watch-config]   # a version that cannot reload rejects this flag, instead of ignoring changes
           envFrom:
             - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
@@ -179,8 +196,19 @@ spec:
               value: /etc/skein/tls/ca.crt
             - name: SKEIN_TLS_SERVER_NAME
               value: skein.internal
-            - name: SKEIN_LOG_LEVEL
-              value: info
+            - name: SKEIN_CONFIG
+              value: /etc/skein/settings/skein.yaml
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - mountPath: /etc/skein/tls
+              name: tls
+              readOnly: true
+            - mountPath: /etc/skein/settings
+              name: skein-settings
+              readOnly: true
           # A busy process needs time to respond. A failed probe would move its load to other processes.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
@@ -203,11 +231,3 @@ spec:
             requests:
               cpu: 100m
               memory: 128Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - mountPath: /etc/skein/tls
-              name: tls
-              readOnly: true

@@ -16,6 +16,19 @@ metadata:
   labels: {app.kubernetes.io/name: skein-router, app.kubernetes.io/part-of: skein}
 ---
 # Source: skein/templates/router.yaml
+# The options that the pods reload without a restart.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: skein-router-settings
+  labels: {app.kubernetes.io/name: skein-router, app.kubernetes.io/part-of: skein}
+data:
+  skein.yaml: |
+    log_level: info
+    watch_config: true
+    ...
+---
+# Source: skein/templates/router.yaml
 # For edges and backends.
 apiVersion: v1
 kind: Service
@@ -100,6 +113,9 @@ spec:
             - key: ca.crt
               path: ca.crt
             secretName: skein-router-tls
+        - configMap:
+            name: skein-router-settings
+          name: skein-settings
       containers:
         - name: router
           image: skein-router:0.3.0
@@ -109,6 +125,7 @@ spec:
             - {name: api, containerPort: 5002}
             - {name: gossip-tcp, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+          args: [--watch-config]   # a version that cannot reload rejects this flag, instead of ignoring changes
           envFrom:
             - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
           env:
@@ -143,8 +160,19 @@ spec:
               value: /etc/skein/tls/ca.crt
             - name: SKEIN_TLS_SERVER_NAME
               value: skein.internal
-            - name: SKEIN_LOG_LEVEL
-              value: info
+            - name: SKEIN_CONFIG
+              value: /etc/skein/settings/skein.yaml
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - mountPath: /etc/skein/tls
+              name: tls
+              readOnly: true
+            - mountPath: /etc/skein/settings
+              name: skein-settings
+              readOnly: true
           # A busy process needs time to respond. A failed probe would move its load to other processes.
           startupProbe:
             httpGet: {path: /healthz, port: admin}
@@ -167,11 +195,3 @@ spec:
             requests:
               cpu: 250m
               memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - mountPath: /etc/skein/tls
-              name: tls
-              readOnly: true

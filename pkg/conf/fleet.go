@@ -22,6 +22,21 @@ func Keys(cfg Config) []string {
 	return keys
 }
 
+// Reloadable reports whether the option of cfg with this YAML key can change while the program
+// runs. For a table whose elements are fixed, it returns their reloadable keys instead.
+func Reloadable(cfg Config, key string) (whole bool, keys []string) {
+	o := named(options(cfg), strings.ReplaceAll(key, "_", "-"))
+	if o == nil || o.reload != reloadRows {
+		return o != nil && o.reload == reloadAll, nil
+	}
+	for _, c := range columns(blank(o.field.Type())) {
+		if c.reload == reloadAll {
+			keys = append(keys, c.key)
+		}
+	}
+	return false, keys
+}
+
 // otherOptions returns the names of the options that only other services have.
 func otherOptions(opts []*option) []string {
 	all := strings.Fields(strings.ReplaceAll(fleetKeys, "_", "-"))

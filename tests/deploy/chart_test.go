@@ -50,7 +50,7 @@ func TestChartIsEqualToBase(t *testing.T) {
 	for _, components := range [][]string{
 		nil, {"insecure"}, {"insecure", "application", "http-api"}, slices.DeleteFunc(slices.Clone(all), func(c string) bool { return c == "insecure" }),
 	} {
-		args := []string{"template", "skein", "deploy/helm/skein", "--namespace=skein"}
+		args := []string{"template", "skein", "deploy/helm/skein", "--namespace=skein", "--no-hooks"}
 		for _, c := range components {
 			args = append(args, chartValues()[c])
 		}
@@ -65,12 +65,12 @@ func TestChartIsEqualToBase(t *testing.T) {
 	}
 }
 
-// TestChartSettings checks that the chart converts settings to variables, and that services
-// accept them.
+// TestChartSettings checks that the chart converts settings to variables for versions that cannot
+// reload, and that services accept them.
 func TestChartSettings(t *testing.T) {
 	t.Parallel()
 	f := fleet{has: map[string]bool{}, certificates: map[string]certificate{}, issuers: map[string]issuer{}}
-	f.decode(t, strings.TrimPrefix(helm(t, "template", "skein", "deploy/helm/skein", "--set-json",
+	f.decode(t, strings.TrimPrefix(helm(t, "template", "skein", "deploy/helm/skein", "--set=reload.enabled=false", "--set-json",
 		`settings={"log-level": "warn", "namespaces": [{"topics": "room:*", "history": {"size": 1000}}, {"topics": "*"}]}`, "--set-json",
 		`edge.settings={"max-connections": 2000000, "demo": true}`), "---\n"))
 	for name, cfg := range programs() {
@@ -99,16 +99,16 @@ patches:
       apiVersion: apps/v1
       kind: Deployment
       metadata: {name: skein-edge}
-      spec: {template: {spec: {containers: [{name: edge, env: [{name: SKEIN_LOG_LEVEL, value: debug}]}]}}}
+      spec: {template: {spec: {containers: [{name: edge, env: [{name: SKEIN_LOOPS, value: "2"}]}]}}}
 `
-	chart := []string{"template", "skein", "deploy/helm/skein"}
+	chart := []string{"template", "skein", "deploy/helm/skein", "--no-hooks"}
 	for tool, renders := range map[string][2]string{
-		"helm":      {helm(t, chart...), helm(t, append(chart, "--set", "edge.settings.log-level=debug")...)},
+		"helm":      {helm(t, chart...), helm(t, append(chart, "--set", "edge.settings.loops=2")...)},
 		"kustomize": {kustomize(t, overlay(t, nil, "")), kustomize(t, overlay(t, nil, patch))},
 	} {
 		got := changed(objects(t, renders[0]), objects(t, renders[1]))
 		if !slices.Equal(got, []string{"Deployment skein-edge"}) {
-			t.Errorf("%s: a new log level of edges changes %q", tool, got)
+			t.Errorf("%s: a new number of loops changes %q", tool, got)
 		}
 	}
 }
@@ -121,6 +121,13 @@ func objects(t *testing.T, manifests string) map[string]any {
 		var object map[string]any
 		if err := yaml.Unmarshal([]byte(text), &object); err != nil {
 			t.Fatalf("%v in\n%s", err, text)
+		}
+		if data, _ := object["data"].(map[string]any); data["skein.yaml"] != nil { // its layout has no meaning
+			var options any
+			if err := yaml.Unmarshal([]byte(data["skein.yaml"].(string)), &options); err != nil {
+				t.Fatalf("%v in\n%s", err, text)
+			}
+			data["skein.yaml"] = options
 		}
 		if object != nil {
 			metadata, _ := object["metadata"].(map[string]any)

@@ -128,7 +128,7 @@ func TestKubernetesDocsFleets(t *testing.T) {
 	}
 	manifests := kustomize(t, dir)
 	base := objects(t, strings.ReplaceAll(manifests, "  namespace: skein\n", "")) // Helm adds the namespace later
-	chart := objects(t, helm(t, "template", "skein", "deploy/helm/skein", "--values", filepath.Join(cluster, "values.yaml")))
+	chart := objects(t, helm(t, "template", "skein", "deploy/helm/skein", "--no-hooks", "--values", filepath.Join(cluster, "values.yaml")))
 	if names := changed(base, chart); len(names) > 0 {
 		t.Errorf("Helm and Kustomize create different objects: %q", names)
 	}

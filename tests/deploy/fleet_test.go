@@ -9,6 +9,7 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -88,7 +89,7 @@ func kinds(t *testing.T) *runtime.Scheme {
 	t.Helper()
 	scheme := runtime.NewScheme()
 	for _, add := range []func(*runtime.Scheme) error{
-		appsv1.AddToScheme, autoscalingv2.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme,
+		appsv1.AddToScheme, autoscalingv2.AddToScheme, batchv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme,
 	} {
 		if err := add(scheme); err != nil {
 			t.Fatal(err)
@@ -145,6 +146,30 @@ func programs() map[string]conf.Config {
 // for Secrets.
 func (f *fleet) environment(name string) map[string]string {
 	return f.environmentAt(name, "10.0.0.9")
+}
+
+// file returns the text of the configuration file of a deployment, or "" if it has none.
+func (f *fleet) file(name string) string {
+	pod := f.deployments[name].Spec.Template.Spec
+	folder, key := filepath.Split(f.environment(name)["SKEIN_CONFIG"])
+	for _, m := range pod.Containers[0].VolumeMounts {
+		for _, v := range pod.Volumes {
+			if m.MountPath+"/" == folder && v.Name == m.Name && v.ConfigMap != nil {
+				return of[*corev1.ConfigMap](f.objects)[v.ConfigMap.Name].Data[key]
+			}
+		}
+	}
+	return ""
+}
+
+// load fills cfg like the program of a deployment, from its arguments, its file and env.
+func (f *fleet) load(t *testing.T, name string, cfg conf.Config, env map[string]string) error {
+	t.Helper()
+	args := f.deployments[name].Spec.Template.Spec.Containers[0].Args
+	if text := f.file(name); text != "" {
+		args = append([]string{"--config", yamlFile(t, text)}, args...)
+	}
+	return conf.Load(cfg, conf.Source{Name: name, Args: args, Getenv: func(key string) string { return env[key] }})
 }
 
 // environmentAt returns the environment of a pod with this IP address.

@@ -39,16 +39,21 @@ func TestDocumentedValuesReachThePrograms(t *testing.T) {
 		for name, cfg := range programs() {
 			env, mounts := f.environment(name), f.deployments[name].Spec.Template.Spec.Containers[0].VolumeMounts
 			for variable, value := range env {
-				if key, ok := strings.CutPrefix(variable, "SKEIN_"); ok && !slices.Contains(conf.Keys(cfg), strings.ToLower(key)) {
+				if key, ok := strings.CutPrefix(variable, "SKEIN_"); ok && key != "CONFIG" && !slices.Contains(conf.Keys(cfg), strings.ToLower(key)) {
 					t.Errorf("%s does not read %s:\n%s", name, variable, values)
 				}
 				if filepath.IsAbs(value) && !slices.ContainsFunc(mounts, func(m corev1.VolumeMount) bool { return m.MountPath == filepath.Dir(value) }) {
 					t.Errorf("%s does not mount %s:\n%s", name, value, values)
 				}
 			}
+			for _, file := range regexp.MustCompile(`/etc/\S+`).FindAllString(f.file(name), -1) {
+				if !slices.ContainsFunc(mounts, func(m corev1.VolumeMount) bool { return m.MountPath == filepath.Dir(file) }) {
+					t.Errorf("%s does not mount %s:\n%s", name, file, values)
+				}
+			}
 			// The reader of the guides provides the content of Secrets, and a login for the dashboard.
 			env["SKEIN_HISTORY_STORE"], env["SKEIN_API_KEYS"] = "redis://redis", "[{name: sre, file: /key, scopes: [admin]}]"
-			if err := conf.Load(cfg, conf.Source{Getenv: func(key string) string { return env[key] }}); err != nil {
+			if err := f.load(t, name, cfg, env); err != nil {
 				t.Errorf("%s: %v\n%s", name, err, values)
 			}
 		}

@@ -159,7 +159,7 @@ func (f *fleet) settingsAreTaken(t *testing.T, podIP string) {
 				t.Errorf("%s: unknown setting %s", name, variable)
 			}
 		}
-		if err := conf.Load(cfg, conf.Source{Name: name, Getenv: func(key string) string { return env[key] }}); err != nil {
+		if err := f.load(t, name, cfg, env); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if insecure := env["SKEIN_INSECURE"] == "true"; insecure != f.has["insecure"] {
@@ -188,6 +188,12 @@ func (f *fleet) filesAreMounted(t *testing.T) {
 		}
 		var mounted, named []string
 		for _, v := range pod.Volumes {
+			if v.ConfigMap != nil {
+				for key := range of[*corev1.ConfigMap](f.objects)[v.ConfigMap.Name].Data {
+					mounted = append(mounted, path.Join(folders[v.Name], key))
+				}
+				continue
+			}
 			if v.Secret == nil || folders[v.Name] == "" {
 				t.Fatalf("%s: volume %s is not a mounted Secret", name, v.Name)
 			}
@@ -205,7 +211,7 @@ func (f *fleet) filesAreMounted(t *testing.T) {
 		}
 		slices.Sort(mounted)
 		slices.Sort(named)
-		if !slices.Equal(mounted, named) || (len(mounted) == 0) != f.has["insecure"] {
+		if !slices.Equal(mounted, named) || (len(mounted) == 1) != f.has["insecure"] {
 			t.Errorf("%s: the settings contain %q, but the mounted files are %q", name, named, mounted)
 		}
 	}
@@ -230,6 +236,9 @@ func (f *fleet) secrets() map[string][]string {
 	keys := map[string][]string{}
 	for _, d := range f.deployments {
 		for _, v := range d.Spec.Template.Spec.Volumes {
+			if v.Secret == nil {
+				continue
+			}
 			for _, item := range v.Secret.Items {
 				keys[v.Secret.SecretName] = append(keys[v.Secret.SecretName], item.Key)
 			}

@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge"
 	"github.com/skein-mesh/skein/services/router"
 )
@@ -24,7 +23,7 @@ func (f *fleet) oneStopsAtATime(t *testing.T) {
 	t.Helper()
 	cfg := edge.Default()
 	env := f.environment("skein-edge")
-	if err := conf.Load(&cfg, conf.Source{Name: "skein-edge", Getenv: func(key string) string { return env[key] }}); err != nil {
+	if err := f.load(t, "skein-edge", &cfg, env); err != nil {
 		t.Fatal(err)
 	}
 	drain := cfg.Delay + cfg.Spread + cfg.Wait

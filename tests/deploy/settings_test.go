@@ -108,7 +108,7 @@ func TestEveryOptionPassesThroughTheChart(t *testing.T) {
 		f := render(t, values)
 		for name, got := range programs() {
 			env, want := f.environment(name), programs()[name]
-			gotErr := conf.Load(got, conf.Source{Getenv: func(key string) string { return env[key] }})
+			gotErr := f.load(t, name, got, env)
 			wantErr := conf.Load(want, conf.Source{Args: []string{"--config", files[name]}, Getenv: func(string) string { return "" }})
 			if !reflect.DeepEqual(got, want) || reflect.DeepEqual(got, programs()[name]) {
 				t.Errorf("%s, sample %d:\nchart: %+v\nfile:  %+v", name, n, got, want)
@@ -125,6 +125,7 @@ func problems(err error) []string { return slices.Sorted(strings.SplitSeq(fmt.Sp
 func TestLaterValuesReplaceEarlierOnes(t *testing.T) {
 	t.Parallel()
 	f := render(t, `
+reload: {enabled: false}
 settings: {compress: true, trace-ratio: 1, filter-params: [a], group: blue, log-format: json}
 edge:
   settings: {compress: false, trace_ratio: 0, filter-params: [], group: "", drain-delay: 1m, drain-wait: 1500ms, advertise: "$(POD_IP):80"}

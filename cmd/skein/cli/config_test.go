@@ -29,6 +29,17 @@ func TestEveryServiceReadsTheFilesOfTheOthers(t *testing.T) {
 	}
 }
 
+// An option that the chart wrongly takes for reloadable would change without any effect.
+func TestChartKnowsTheReloadableOptions(t *testing.T) {
+	listed, err := os.ReadFile("../../../deploy/helm/skein/files/options.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := skein(t, nil, "", "config", "options").stdout; string(listed) != want {
+		t.Errorf("deploy/helm/skein/files/options.yaml is out of date: run make gen, which writes\n%s", want)
+	}
+}
+
 func TestEveryOptionHasAHeading(t *testing.T) {
 	for _, c := range configurations() {
 		text := conf.Markdown(c.config)

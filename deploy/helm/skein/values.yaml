@@ -21,6 +21,12 @@ discovery: dns
 settings:
   log-level: info
 
+# Pods reload the options that docs/configuration.md marks, from a ConfigMap. All other options
+# are variables, whose change replaces the pods.
+reload:
+  enabled: true         # false makes all options variables; images that lack --watch-config need it
+  check: true           # before each upgrade, Jobs check the new settings, and fail it if they are invalid
+
 # Edges serve client connections.
 edge:
   replicas: 3           # not used with autoscaling

@@ -2,17 +2,12 @@
 # and replace the addresses and topics. docs/kubernetes.md creates the Secrets.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+# Pods reload these files. With a hash in their names, each change would replace the pods.
+generatorOptions: {disableNameSuffixHash: true}
+configMapGenerator:
+  - {name: skein-edge-settings, behavior: merge, files: [skein.yaml=edge.yaml]}
+  - {name: skein-router-settings, behavior: merge, files: [skein.yaml=router.yaml]}
 patches:
-  - target: {kind: Deployment, name: skein-(edge|router)}
-    patch: |-
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value: {name: SKEIN_EVENTS_HANDLER, value: "http://app.default:8000/skein"}
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value:
-          name: SKEIN_NAMESPACES
-          value: '[{"handler":"http://app.default:8000/skein","history":{"size":1000},"join":"handler","topics":"room:*"}]'
   - patch: |-
       apiVersion: apps/v1
       kind: Deployment
@@ -22,9 +17,6 @@ patches:
           spec:
             containers:
               - name: edge
-                env:
-                  - {name: SKEIN_CONNECT, value: token}
-                  - {name: SKEIN_TOKEN_KEYS, value: /etc/skein/secrets/skein-tokens/token.key}
                 volumeMounts: [{name: secret-0, mountPath: /etc/skein/secrets/skein-tokens, readOnly: true}]
             volumes: [{name: secret-0, secret: {secretName: skein-tokens, defaultMode: 0440}}]
   - patch: |-
@@ -37,11 +29,12 @@ patches:
             containers:
               - name: router
                 env:
-                  - name: SKEIN_API_KEYS
-                    value: '[{"file":"/etc/skein/secrets/skein-backend/api-key","name":"app","scopes":["publish"]}]'
-                  - name: SKEIN_HANDLER_SECRET   # also signs events
-                    valueFrom: {secretKeyRef: {name: skein-backend, key: handler-secret}}
-                  - name: SKEIN_HISTORY_STORE
+                  - name: SKEIN_HISTORY_STORE   # needs a restart
                     valueFrom: {secretKeyRef: {name: skein-backend, key: redis}}
-                volumeMounts: [{name: secret-0, mountPath: /etc/skein/secrets/skein-backend, readOnly: true}]
-            volumes: [{name: secret-0, secret: {secretName: skein-backend, defaultMode: 0440}}]
+                volumeMounts:
+                  - {name: secret-0, mountPath: /etc/skein/secrets/skein-backend, readOnly: true}
+                  - {name: skein-values, mountPath: /etc/skein/values, readOnly: true}
+            volumes:
+              - {name: secret-0, secret: {secretName: skein-backend, defaultMode: 0440}}
+              - name: skein-values
+                projected: {sources: [{secret: {name: skein-backend, items: [{key: handler-secret, path: handler_secret}]}}]}

@@ -213,3 +213,25 @@ spec:
           annotations:
             summary: "rows of {{ $labels.job }} have waited for more than a minute, or their table cannot be read"
             runbook_url: docs/runbook.md#skeinoutboxstalls
+        # Presence instances compare the processes. Kubernetes needs up to two minutes to update all pods.
+        - alert: SkeinRulesDiffer
+          expr: max by (fleet, process, key) (max_over_time(skein_fleet_rule_differences[1m])) > 0
+          for: 5m
+          labels: {severity: ticket}
+          annotations:
+            summary: "{{ $labels.process }} differs from the other processes in {{ $labels.key }}"
+            runbook_url: docs/runbook.md#skeinrulesdiffer
+        - alert: SkeinConfigInvalid
+          expr: skein_config_valid == 0
+          for: 5m
+          labels: {severity: page}
+          annotations:
+            summary: "{{ $labels.instance }} has rejected its configuration, and may not start again"
+            runbook_url: docs/runbook.md#skeinconfiginvalid
+        - alert: SkeinRestartNeeded
+          expr: skein_config_restart_needed > 0
+          for: 1h
+          labels: {severity: ticket}
+          annotations:
+            summary: "{{ $labels.instance }} needs a restart for {{ $value }} of its changed options"
+            runbook_url: docs/runbook.md#skeinrestartneeded

@@ -81,13 +81,12 @@ topologySpreadConstraints:
   valueFrom: {secretKeyRef: {name: skein-gossip, key: keys}}
 {{- end }}
 
-{{/* Environment, probes, resources and rights of a container. */}}
+{{/* The fields of the container of a service, without image and ports. */}}
 {{- define "skein.container" -}}
-{{- $values := index (first .).Values (last .) -}}
-envFrom:
-  - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
-env:
-  {{- include "skein.env" . | nindent 2 }}
+{{- if and (include "skein.reloads" .) (not (include "skein.option" (append . "watch-config"))) -}}
+args: [--watch-config]   # a version that cannot reload rejects this flag, instead of ignoring changes
+{{ end -}}
+{{ include "skein.process" . }}
 # A busy process needs time to respond. A failed probe would move its load to other processes.
 startupProbe:
   httpGet: {path: /healthz, port: admin}
@@ -105,7 +104,16 @@ livenessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 resources:
-  {{- toYaml $values.resources | nindent 2 }}
+  {{- toYaml (index (first .).Values (last .)).resources | nindent 2 }}
+{{- end }}
+
+{{/* Environment, rights and files of a container. */}}
+{{- define "skein.process" -}}
+{{- $values := index (first .).Values (last .) -}}
+envFrom:
+  - configMapRef: {name: skein-cluster, optional: true}   # its key SKEIN_CLUSTER names the fleet for all services
+env:
+  {{- include "skein.env" . | nindent 2 }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
@@ -123,6 +131,7 @@ volumeMounts:
 {{- range $i, $secret := (index (first .).Values (last .)).secrets }}
 - {name: secret-{{ $i }}, mountPath: /etc/skein/secrets/{{ $secret }}, readOnly: true}
 {{- end }}
+{{- include "skein.settingsMounts" . }}
 {{- end }}
 
 {{- define "skein.volumes" -}}
@@ -138,6 +147,7 @@ volumeMounts:
 {{- range $i, $secret := (index (first .).Values (last .)).secrets }}
 - {name: secret-{{ $i }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
 {{- end }}
+{{- include "skein.settingsVolumes" . }}
 {{- end }}
 
 {{/* A budget and an account, which every service has. */}}

@@ -11,12 +11,12 @@
 {{- toJson $all }}
 {{- end }}
 
-{{/* The environment. Settings replace the variables of the chart, and env replaces both. */}}
-{{- define "skein.env" -}}
+{{/* All options as variables. Settings replace the variables of the chart, and env replaces both. */}}
+{{- define "skein.variables" -}}
 {{- $root := first . }}{{ $name := last . }}
 {{- $all := concat (include (printf "skein.%s.env" $name) $root | fromYamlArray) (include "skein.identity" $root | fromYamlArray) }}
 {{- if eq $name "edge" }}{{/* Edges belong to the cluster of the routers. They lack the variables in $(NAME). */}}
-  {{- range include "skein.env" (list $root "router") | fromYamlArray }}
+  {{- range include "skein.variables" (list $root "router") | fromYamlArray }}
     {{- if and (eq .name "SKEIN_CLUSTER") (not (contains "$(" (get . "value" | toString))) }}{{ $all = append $all . }}{{ end }}
   {{- end }}
 {{- end }}
@@ -40,10 +40,20 @@
 {{- concat $references $texts | toYaml }}
 {{- end }}
 
+{{/* The environment: the options that need a restart. Kubernetes replaces the pods when it changes. */}}
+{{- define "skein.env" -}}
+{{- $moved := (include "skein.placement" . | fromJson).moved }}{{ $env := list }}
+{{- range include "skein.variables" . | fromYamlArray }}
+  {{- if not (has .name $moved) }}{{ $env = append $env . }}{{ end }}
+{{- end }}
+{{- if include "skein.reloads" . }}{{ $env = append $env (dict "name" "SKEIN_CONFIG" "value" "/etc/skein/settings/skein.yaml") }}{{ end }}
+{{- toYaml $env }}
+{{- end }}
+
 {{/* The text of the option in the third argument, or nothing if the chart does not know it. */}}
 {{- define "skein.option" -}}
 {{- $variable := print "SKEIN_" (index . 2) | replace "-" "_" | upper }}
-{{- range include "skein.env" (slice . 0 2) | fromYamlArray }}
+{{- range include "skein.variables" (slice . 0 2) | fromYamlArray }}
   {{- if eq .name $variable }}{{ get . "value" }}{{ end }}
 {{- end }}
 {{- end }}

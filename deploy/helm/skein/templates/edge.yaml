@@ -65,6 +65,9 @@ spec:
   template:
     metadata:
       labels: {{ include "skein.labels" "edge" }}
+      {{- with include "skein.annotations" (list $ "edge") }}
+      {{ . }}
+      {{- end }}
     spec:
       {{- include "skein.pod" (list $ "edge") | nindent 6 }}
       containers:
@@ -108,3 +111,4 @@ spec:
     - {name: clients, port: 4000, targetPort: clients}
 ---
 {{ include "skein.common" "edge" }}
+{{- include "skein.configMap" (list $ "edge") }}

@@ -50,6 +50,7 @@ spec:
     - {name: http, port: 80, targetPort: dashboard}
 ---
 {{ include "skein.common" "presence" }}
+{{- include "skein.configMap" (list $ "presence") }}
 ---
 # To set the annotation controller.kubernetes.io/pod-deletion-cost of edges.
 apiVersion: rbac.authorization.k8s.io/v1

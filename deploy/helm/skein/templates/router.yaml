@@ -36,3 +36,4 @@ spec:
 {{ include "skein.services" (list $ "router") }}
 ---
 {{ include "skein.common" "router" }}
+{{- include "skein.configMap" (list $ "router") }}

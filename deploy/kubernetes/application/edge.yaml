@@ -1,0 +1,9 @@
+# The reloadable options of edges. Keep the namespaces equal to those in router.yaml.
+watch_config: true
+log_level: info
+events_handler: http://app.default:8000/skein
+namespaces:
+  - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
+connect: token
+token_keys: /etc/skein/secrets/skein-tokens/token.key
+...

@@ -1,0 +1,10 @@
+# The reloadable options of routers. Keep the namespaces equal to those in edge.yaml.
+watch_config: true
+log_level: info
+events_handler: http://app.default:8000/skein
+namespaces:
+  - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
+api_keys:
+  - {name: app, file: /etc/skein/secrets/skein-backend/api-key, scopes: [publish]}
+handler_secret_file: /etc/skein/values/handler_secret   # also signs events
+...
