@@ -11,8 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -26,6 +28,7 @@ type container struct {
 	entrypoint []string // with the arguments
 	env        []string
 	user       string
+	mounts     []*mount
 }
 
 // enter mounts the image, and runs a program as an unprivileged user. "ip netns exec"
@@ -73,17 +76,34 @@ func (p *pod) prepare() (*container, error) {
 	}
 	for _, m := range spec.VolumeMounts {
 		i := slices.IndexFunc(p.created.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name })
-		files, err := p.files(p.created.Spec.Volumes[i])
-		if err != nil {
+		mounted := &mount{volume: p.created.Spec.Volumes[i], folder: filepath.Join(c.root, m.MountPath)}
+		if err := mounted.update(p); err != nil {
 			return nil, fmt.Errorf("volume %s: %w", m.Name, err)
 		}
-		for _, f := range files {
-			if err := f.write(filepath.Join(c.root, m.MountPath), security.FSGroup); err != nil {
-				return nil, err
-			}
+		if !strings.HasPrefix(m.Name, "kube-api-access-") { // its token lasts longer than a test
+			c.mounts = append(c.mounts, mounted)
 		}
 	}
 	return c, nil
+}
+
+// updateMounts follows the ConfigMaps and Secrets until the pod is deleted. A kubelet needs about
+// a minute for that.
+func (c *container) updateMounts() {
+	ticker := time.NewTicker(3 * time.Second)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-c.pod.deleted.Done():
+			return
+		case <-ticker.C:
+		}
+		for _, m := range c.mounts {
+			if err := m.update(c.pod); err != nil && !apierrors.IsNotFound(err) && c.pod.deleted.Err() == nil {
+				c.pod.node.t.Errorf("%s: volume %s: %v", c.pod.created.Name, m.volume.Name, err)
+			}
+		}
+	}
 }
 
 // createRoot creates the root folder with the files that a container runtime adds.

@@ -4,8 +4,9 @@
 //
 // The package replaces the scheduler, the kubelet and the container runtime: [node] runs the
 // containers of each pod as processes with their own network address and root folder. It
-// follows the probes, the preStop hooks and the grace periods of the manifests. A small DNS
-// server replaces CoreDNS. There is no kube-proxy, so clients connect to the pods of HAProxy.
+// follows the probes, the preStop hooks and the grace periods of the manifests, and updates
+// mounted ConfigMaps and Secrets. A small DNS server replaces CoreDNS. There is no kube-proxy,
+// so clients connect to the pods of HAProxy.
 //
 // The tests take some minutes. Run them with make kube.
 package kube

@@ -118,7 +118,7 @@ func (f *fleet) follow(t *testing.T, begin string) {
 
 func (f *fleet) logPods(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{"skein-router", "skein-presence", "skein-edge", "skein-haproxy"} {
+	for _, name := range []string{"skein-router", "skein-presence", "skein-edge", "skein-haproxy", "skein-check"} {
 		for _, p := range f.all(name) {
 			t.Logf("%s at %s:\n%s", p.created.Name, p.address, p.output.Tail(15))
 		}

@@ -38,7 +38,7 @@ func TestHelm(t *testing.T) {
 
 	run := traffic.Start(t, "--resume", "--via", "socket", "--edge", f.addresses("skein-haproxy", "8080"), "--topic-prefix", "room:",
 		"--socket-params", "token="+app.token(t, "verify"), "--subscribers", "30", "--topics", "6", "--rate", "10")
-	for _, command := range [][]string{append(upgrade, "--set", "settings.log-level=warn"), {"rollback", "skein"}} {
+	for _, command := range [][]string{append(upgrade, "--set", "settings.discovery-interval=4s"), {"rollback", "skein"}} {
 		old := slices.Concat(f.of("skein-edge"), f.of("skein-router"), f.of("skein-presence"))
 		f.tool(t, "helm", "skein", command...)
 		f.awaitAvailable(t)
@@ -69,7 +69,7 @@ func TestHelmKeepsTheNumberOfEdges(t *testing.T) {
 		for n, step := range strings.Fields(history.steps) {
 			switch step {
 			case "auto", "fixed":
-				c.tool(t, "helm", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(),
+				c.tool(t, "helm", namespace, "upgrade", "--install", "--create-namespace", "skein", chart(), "--no-hooks", // no node runs them
 					fmt.Sprint("--server-side=", history.serverSide), "--set", fmt.Sprint("autoscaling.minReplicas=1,autoscaling.enabled=", step == "auto"))
 			case "rollback":
 				c.tool(t, "helm", namespace, "rollback", "skein")

@@ -69,6 +69,9 @@ func (p *pod) live() error {
 		return err
 	}
 	cmd := container.command(p.node.ctx, container.entrypoint)
+	if p.created.Spec.RestartPolicy == corev1.RestartPolicyNever {
+		return p.complete(cmd)
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -76,6 +79,7 @@ func (p *pod) live() error {
 	p.node.running.Go(func() { exited <- cmd.Wait() })
 	p.report(false)
 	p.node.running.Go(p.probe)
+	p.node.running.Go(container.updateMounts)
 	select {
 	case err := <-exited:
 		return fmt.Errorf("the container has exited: %w", err)
@@ -85,6 +89,21 @@ func (p *pod) live() error {
 		return <-exited
 	}
 	return p.stop(container, cmd, exited)
+}
+
+// complete runs the container of a Job to its end, and reports its exit code.
+func (p *pod) complete(cmd *exec.Cmd) error {
+	phase := corev1.PodSucceeded
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return err
+	} else if err != nil {
+		phase = corev1.PodFailed
+	}
+	ended := &corev1.ContainerStateTerminated{ExitCode: int32(cmd.ProcessState.ExitCode()), FinishedAt: metav1.Now()}
+	p.setStatus(corev1.PodStatus{Phase: phase, ContainerStatuses: []corev1.ContainerStatus{{
+		Name: p.created.Spec.Containers[0].Name, State: corev1.ContainerState{Terminated: ended},
+	}}})
+	return nil
 }
 
 // stop follows the order of a kubelet: the preStop hook, SIGTERM, and SIGKILL at the end of
@@ -236,6 +255,10 @@ func (p *pod) report(ready bool) {
 	for _, name := range []corev1.PodConditionType{corev1.PodInitialized, corev1.ContainersReady, corev1.PodReady} {
 		status.Conditions = append(status.Conditions, corev1.PodCondition{Type: name, Status: condition, LastTransitionTime: now})
 	}
+	p.setStatus(status)
+}
+
+func (p *pod) setStatus(status corev1.PodStatus) {
 	patch, err := json.Marshal(map[string]any{"status": status})
 	if err == nil {
 		_, err = p.api().Patch(p.deleted, p.created.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")

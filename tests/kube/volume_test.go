@@ -3,9 +3,13 @@
 package kube
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
+	"slices"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -35,6 +39,38 @@ func (f file) write(folder string, group *int64) error {
 	return os.Chown(path, 0, int(*group))
 }
 
+// mount is a volume in a container.
+type mount struct {
+	volume   corev1.Volume
+	folder   string
+	files    []file
+	versions int
+}
+
+// update replaces all files at once, as a kubelet does: each file is a link into ..data, which
+// is a link to the folder of the latest version.
+func (m *mount) update(p *pod) error {
+	files, err := p.files(m.volume)
+	if err != nil || reflect.DeepEqual(files, m.files) {
+		return err
+	}
+	m.files = files
+	m.versions++
+	version := fmt.Sprint("..", m.versions)
+	for _, f := range files {
+		if err := f.write(filepath.Join(m.folder, version), p.created.Spec.SecurityContext.FSGroup); err != nil {
+			return err
+		}
+		if err := os.Symlink("..data/"+f.path, filepath.Join(m.folder, f.path)); err != nil && !os.IsExist(err) {
+			return err
+		}
+	}
+	return errors.Join(
+		os.Symlink(version, m.folder+"/..data_tmp"), os.Rename(m.folder+"/..data_tmp", m.folder+"/..data"),
+		os.RemoveAll(fmt.Sprint(m.folder, "/..", m.versions-1)),
+	)
+}
+
 // read reads an object of the pod's namespace.
 func (p *pod) read(kind, name string, into any) error {
 	object, err := p.node.api.Resource(resource(kind)).Namespace(p.created.Namespace).Get(p.deleted, name, metav1.GetOptions{})
@@ -48,9 +84,7 @@ func (p *pod) read(kind, name string, into any) error {
 func (p *pod) files(v corev1.Volume) ([]file, error) {
 	switch {
 	case v.Secret != nil:
-		var secret corev1.Secret
-		err := p.read("secrets", v.Secret.SecretName, &secret)
-		return selected(secret.Data, v.Secret.Items, v.Secret.DefaultMode), err
+		return p.secret(v.Secret.SecretName, v.Secret.Items, v.Secret.DefaultMode)
 	case v.ConfigMap != nil:
 		return p.configMap(v.ConfigMap.Name, v.ConfigMap.Items, v.ConfigMap.DefaultMode)
 	case v.Projected == nil:
@@ -70,7 +104,7 @@ func (p *pod) files(v corev1.Volume) ([]file, error) {
 // selected returns the selected keys of a Secret or ConfigMap, or all of them.
 func selected(data map[string][]byte, items []corev1.KeyToPath, mode *int32) []file {
 	if len(items) == 0 {
-		for key := range data {
+		for _, key := range slices.Sorted(maps.Keys(data)) {
 			items = append(items, corev1.KeyToPath{Key: key, Path: key})
 		}
 	}
@@ -79,6 +113,12 @@ func selected(data map[string][]byte, items []corev1.KeyToPath, mode *int32) []f
 		files = append(files, file{item.Path, data[item.Key], os.FileMode(*mode)})
 	}
 	return files
+}
+
+func (p *pod) secret(name string, items []corev1.KeyToPath, mode *int32) ([]file, error) {
+	var object corev1.Secret
+	err := p.read("secrets", name, &object)
+	return selected(object.Data, items, mode), err
 }
 
 func (p *pod) configMap(name string, items []corev1.KeyToPath, mode *int32) ([]file, error) {
@@ -91,9 +131,11 @@ func (p *pod) configMap(name string, items []corev1.KeyToPath, mode *int32) ([]f
 	return selected(data, items, mode), err
 }
 
-// projected returns the files that Kubernetes adds for the service account.
+// projected returns the files of one source of a projected volume.
 func (p *pod) projected(source corev1.VolumeProjection, mode *int32) ([]file, error) {
 	switch {
+	case source.Secret != nil:
+		return p.secret(source.Secret.Name, source.Secret.Items, mode)
 	case source.ConfigMap != nil:
 		return p.configMap(source.ConfigMap.Name, source.ConfigMap.Items, mode)
 	case source.DownwardAPI != nil:
