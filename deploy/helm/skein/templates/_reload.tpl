@@ -52,7 +52,7 @@ and the old ones must not reload a file without this option, because they would 
 {{- $pinned := list }}
 {{- range $key, $reloadable := $own }}
   {{- $variable := print "SKEIN_" $key | upper }}
-  {{- if and $reloadable (or (has $variable $env) (hasKey $given (replace "_" "-" $key))) (not (has $variable $moved)) }}{{ $pinned = append $pinned $key }}{{ end }}
+  {{- if and $reloadable (or (has $variable $env) (hasKey $given (replace "_" "-" $key))) (not (has $variable (concat $moved $charts))) }}{{ $pinned = append $pinned $key }}{{ end }}
 {{- end }}
 {{- $configMap := printf "skein-%s-settings" $name }}
 {{- with $pinned }}{{ $configMap = print $configMap "-" (toJson . | sha256sum | trunc 8) }}{{ end }}
