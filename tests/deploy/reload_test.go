@@ -107,7 +107,7 @@ func TestHooksRejectInvalidSettings(t *testing.T) {
 		for name := range programs() {
 			job := of[*batchv1.Job](f.objects)[strings.Replace(name, "skein-", "skein-check-", 1)]
 			pod := job.Spec.Template.Spec
-			if job.Annotations["helm.sh/hook"] != "pre-upgrade" || pod.Containers[0].Image != name+":local" {
+			if job.Annotations["helm.sh/hook"] != "pre-upgrade" || pod.Containers[0].Image != f.deployments[name].Spec.Template.Spec.Containers[0].Image {
 				t.Fatalf("%+v", job)
 			}
 			settings := pod.Volumes[slices.IndexFunc(pod.Volumes, func(v corev1.Volume) bool { return v.ConfigMap != nil })].ConfigMap.Name
