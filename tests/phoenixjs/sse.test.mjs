@@ -290,10 +290,13 @@ test("Chromium: cookies reach the handler, and names and payloads stay data", as
   await page.close();
 });
 
-test("Chromium: the function of the manual renews its token and loses nothing", async () => {
+test("Chromium: the function of the manual renews its token, also after a failure, and loses nothing", async () => {
   const page = await browser.page(site);
   let tokens = 0;
-  await page.exposeFunction("getToken", () => sign(tokens++ ? { sub: "ada" } : { sub: "ada", exp: Math.ceil(Date.now() / 1000) + 2 }));
+  await page.exposeFunction("getToken", () => {
+    if (++tokens === 2) throw new Error("the backend restarts");
+    return sign(tokens > 1 ? { sub: "ada" } : { sub: "ada", exp: Math.ceil(Date.now() / 1000) + 2 });
+  });
   await page.evaluate(`globalThis.events = []
     ${documented("js", 1)}
     const note = (event) => events.push({ type: event.event, ...event })
