@@ -90,7 +90,7 @@ func TestSeveralReadersAndStopsRepeatNothing(t *testing.T) {
 	s := r.subscribe()
 	var readers []*program
 	for range 3 {
-		readers = append(readers, d.reader(r.grpc, "--poll", "50ms", "--timeout", "30s").ready())
+		readers = append(readers, d.reader(r.grpc, "--poll", "50ms").ready())
 	}
 	for i := range 30 {
 		d.insert("plain", 20*i+1, 20*i+20)
@@ -215,7 +215,7 @@ func TestRowsOfOneTopicShareACallAndKeepTheirOrder(t *testing.T) {
 			return resp, err
 		},
 	}
-	reader := d.reader(through.start(t), "--poll", "50ms", "--timeout", "30s")
+	reader := d.reader(through.start(t), "--poll", "50ms")
 	d.awaitNone("true")
 	s.expect("room:1", numbered(1, 900)...)
 	if calls.Load() != 6 {
@@ -229,7 +229,7 @@ func TestThroughAPooler(t *testing.T) {
 	d, r := newDatabase(t), newRouter(t)
 	s, pooler := r.subscribe(), readerURL(d.pooler())
 	for name, args := range map[string][]string{"polled": {"--poll", "20ms"}, "notified": {"--notify-database", readerURL(d.address)}} {
-		args = append(args, "--database", pooler, "--timeout", "30s")
+		args = append(args, "--database", pooler)
 		readers := []*program{d.reader(r.grpc, args...).ready(), d.reader(r.grpc, args...).ready()}
 		for i := range 10 {
 			d.insert(name, 10*i+1, 10*i+10)

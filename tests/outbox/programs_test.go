@@ -225,9 +225,10 @@ func (d *database) awaitNone(where string) {
 	eventually(d.tb, "no row has "+where, func() bool { return d.count(where) == 0 })
 }
 
-// reader starts skein outbox. It polls so rarely that only notifications wake it.
+// reader starts skein outbox. It polls so rarely that only notifications wake it, and waits so long
+// that a slow machine makes it repeat no call.
 func (d *database) reader(router string, args ...string) *program {
-	return serve(d.tb, "skein", append([]string{"outbox", "--database", readerURL(d.address), "--router", router, "--poll", "1h"}, args...)...)
+	return serve(d.tb, "skein", append([]string{"outbox", "--database", readerURL(d.address), "--router", router, "--poll", "1h", "--timeout", "30s"}, args...)...)
 }
 
 // pooler starts PgBouncer in transaction mode, and returns its address.

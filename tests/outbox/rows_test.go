@@ -98,7 +98,7 @@ func TestInvalidRowsAreSetAside(t *testing.T) {
 	}
 	// Together, these valid rows exceed the size of a call.
 	d.exec(`INSERT INTO skein_outbox (topic, event, binary_payload) SELECT 'large:' || n, 'e', repeat('x', 6000000)::bytea FROM generate_series(1, 3) n`)
-	reader := d.reader(r.grpc, "--poll", "50ms", "--timeout", "30s")
+	reader := d.reader(r.grpc, "--poll", "50ms")
 	d.awaitNone("failed_at IS NULL")
 	s.expect("room:1", numbered(1, n)...)
 	for _, reason := range cases {
@@ -106,9 +106,9 @@ func TestInvalidRowsAreSetAside(t *testing.T) {
 			t.Errorf("no row has the reason %q", reason)
 		}
 	}
-	if got := reader.metric(`rows\{[^}]*state="invalid"`); got != float64(n) || reader.metric("oldest_row_age_seconds") != 0 {
-		t.Errorf("%v rows are invalid, want %d and no age", got, n)
-	}
+	eventually(t, "the metrics show the invalid rows, and no age", func() bool {
+		return reader.metric(`rows\{[^}]*state="invalid"`) == float64(n) && reader.metric("oldest_row_age_seconds") == 0
+	})
 	eventually(t, "the log reports it", func() bool { return strings.Contains(reader.output.String(), "invalid row set aside") })
 
 	d.exec(`UPDATE skein_outbox SET payload = '{"n":1}', failed_at = NULL WHERE error LIKE '%JSON object%'`)
@@ -131,7 +131,7 @@ func TestManyTopicsTakeTurnsWithABacklog(t *testing.T) {
 			}
 		}
 		return r.PublishBatch(ctx, req)
-	}), "--timeout", "30s")
+	}))
 	d.awaitNone("topic <> 'room:busy'")
 	if n := busyBefore.Load(); n > 250 {
 		t.Errorf("the other topics waited for %d rows of the backlog", n)

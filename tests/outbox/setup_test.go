@@ -70,10 +70,12 @@ func TestWrongSetupEndsWithAdviceAndWithoutThePassword(t *testing.T) {
 
 	waiting := d.reader(r.grpc, "--database", readerURL(address()))
 	eventually(t, "the reader waits for the database", func() bool { return strings.Contains(waiting.get("/readyz"), "connection refused") })
-	check, err := exec.Command(built("skein"), "outbox", "healthcheck", "--admin", waiting.admin).CombinedOutput()
-	if err == nil || !strings.Contains(string(check), "connection refused") {
-		t.Errorf("healthcheck: %v: %s", err, check)
-	}
+	var check []byte
+	eventually(t, "the health check fails with the reason", func() bool {
+		var err error
+		check, err = exec.Command(built("skein"), "outbox", "healthcheck", "--admin", waiting.admin).CombinedOutput()
+		return err != nil && strings.Contains(string(check), "connection refused")
+	})
 	if shown := waiting.get("/debug/pprof/cmdline") + waiting.output.String() + string(check); strings.Contains(shown, password) {
 		t.Errorf("the password is in %q", shown)
 	}
@@ -101,7 +103,9 @@ func TestTLSAndAPIKey(t *testing.T) {
 	eventually(t, "the forbidden topic waits", func() bool {
 		return d.count("failed_at IS NULL") == 2 && d.count("error LIKE '%PermissionDenied%'") == 1
 	})
-	must(t, exec.Command(built("skein"), "outbox", "healthcheck", "--admin", reader.admin).Run())
+	eventually(t, "the health check passes", func() bool {
+		return exec.Command(built("skein"), "outbox", "healthcheck", "--admin", reader.admin).Run() == nil
+	})
 	if strings.Contains(reader.get("/debug/pprof/cmdline"), key) {
 		t.Error("the admin port shows the API key")
 	}
