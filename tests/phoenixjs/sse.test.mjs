@@ -39,6 +39,7 @@ const fleet = new Fleet({
   routers: 1, http: true, edge: ["--drain-delay", "0s"],
   config: `${documented("yaml")}
   - {topics: "short:*", history: {size: 2}}
+  - {topics: "long:*", history: {size: 10000, ttl: 1h}}
   - {topics: "room:*"}
   - {topics: "lobby:*", presence: {key: params.user_id}}
   - {topics: "private:*", join: token, history: {size: 10000}}
@@ -229,7 +230,7 @@ test("a closed channel stays closed, and status 204 follows the last one", async
     await call("channels/close", { topic: "room:x", all_users: true, reason: "archived" });
     await publish("room:y", 1);
     await first.sees("entry");
-    assert.deepEqual(first.named("skein:closed").map(({ topic, payload }) => [topic, payload.reason]), [["room:x", "archived"]]);
+    assert.deepEqual((await first.sees("skein:closed")).map(({ topic, payload }) => [topic, payload.reason]), [["room:x", "archived"]]);
     const second = await open(path, { headers: { "Last-Event-ID": first.id } });
     await call("channels/close", { topic: "room:y", all_users: true });
     await second.ends();
