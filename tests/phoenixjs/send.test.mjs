@@ -6,14 +6,10 @@
 // SKEIN_EARLIER_EDGES, the folder of a release, every second one of these processes runs that release.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +17,8 @@ import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
 import { resume, send } from "../../clients/js/index.js";
 import { Client, versions } from "./client.mjs";
-import { addresses, binaries, Fleet, host, run } from "./fleet.mjs";
+import { binaries, Fleet, host, run } from "./fleet.mjs";
+import { startRedis } from "./redis.mjs";
 import { eventually, within } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
@@ -155,15 +152,6 @@ class Sender {
   lacks(all) {
     return [this, all[this.id ^ 1] ?? this].reduce((sum, { id, sent }) => sum + sent - (this.received.get(id)?.numbers.size ?? 0), 0);
   }
-}
-
-async function startRedis() {
-  const [address] = await addresses(1);
-  const flags = ["--bind", host, "--port", address.split(":")[1], "--save", "", "--dir", mkdtempSync(path.join(tmpdir(), "skein-redis-"))];
-  const redis = spawn("redis-server", flags, { stdio: ["ignore", "pipe", "inherit"] });
-  for await (const line of createInterface(redis.stdout)) if (line.includes("Ready to accept")) break;
-  redis.stdout.resume();
-  return Object.assign(redis, { url: `redis://${address}` });
 }
 
 /** rebalance fills the edge that was drained. */

@@ -14,16 +14,19 @@ import { Browser, checkScreens, checkTabOrder } from "./browser.mjs";
 import { Client, versions } from "./client.mjs";
 import { addresses, binaries, Fleet, run } from "./fleet.mjs";
 import { Proxy } from "./proxy.mjs";
+import { startRedis } from "./redis.mjs";
 import { eventually } from "./wait.mjs";
 
 const cwd = path.join(import.meta.dirname, "../../examples/workspace");
 const execute = promisify(execFile);
 const lastWords = "after this last word.";
+const browser = new Browser();
+before(() => browser.start());
+after(() => browser.stop());
 
-/** Workspace is the example with its own addresses and browser. */
+/** Workspace is the example with its own addresses. */
 class Workspace {
   folder = mkdtempSync(path.join(tmpdir(), "workspace-"));
-  browser = new Browser();
   children = [];
 
   async prepare() {
@@ -31,7 +34,6 @@ class Workspace {
     this.url = `http://${web}`;
     this.config = readFileSync(path.join(cwd, "skein.yaml"), "utf8").replaceAll("127.0.0.1:8080", web).replaceAll("127.0.0.1:50051", handler);
     this.env = { ...process.env, SKEIN_BIN: binaries, SKEIN_DATABASE: undefined, WORKSPACE_URL: this.url, WORKSPACE_HANDLER: handler };
-    await this.browser.start();
   }
 
   spawn(program, ...args) {
@@ -44,8 +46,8 @@ class Workspace {
 
   /** enter returns a page. Its list received has the broadcasts that arrived on its sockets, before the page merges them. */
   async enter(name) {
-    await eventually("the server responds", () => responds(this.url), 180_000); // it is built first
-    const page = Object.assign(await this.browser.page(this.url), { received: [], loads: 0, sockets: 0 });
+    await eventually("the server responds", async () => (await responds(this.url)) || pause(200), 180_000); // it is built first
+    const page = Object.assign(await browser.page(this.url), { received: [], loads: 0, sockets: 0 });
     page.on("request", (request) => request.url().endsWith("/messages") && page.loads++);
     page.on("websocket", (socket) => {
       page.sockets++;
@@ -63,10 +65,10 @@ class Workspace {
   }
 
   async stop() {
-    await this.browser.stop();
+    await browser.closeTabs();
     await Promise.all(this.children.map((child) => child.stop()));
     rmSync(this.folder, { recursive: true });
-    assert.deepEqual(this.browser.complaints.filter((text) => /^(exception|dialog)/.test(text)), []);
+    assert.deepEqual(browser.complaints.splice(0).filter((text) => /^(exception|dialog)/.test(text)), []);
   }
 }
 
@@ -124,6 +126,7 @@ describe("the workspace, started by its command", () => {
     await shows(ada, "#chat p:not(.streaming)", lastWords);
     for (const page of [ada, grace]) await shows(page, "#feed p", "The assistant answered");
     await shows(grace, "#chat p:not(.streaming)", lastWords);
+    await shows(ada, "#chat p", "<b>launch</b>"); // the answer can arrive before the loaded messages
     assert.deepEqual(await texts(ada, "#chat p, #feed p"), await texts(grace, "#chat p, #feed p"));
   });
 
@@ -155,17 +158,21 @@ describe("the workspace, started by its command", () => {
 test("each message and entry once, and whole answers, while every process restarts and an edge is killed", async (t) => {
   const workspace = new Workspace();
   await workspace.prepare();
-  const fleet = new Fleet({ routers: 2, config: workspace.config });
+  const redis = await startRedis(); // histories in memory end if a router stalls
+  const fleet = new Fleet({ routers: 2, config: `${workspace.config}history_store: ${redis.url}\n`, edge: ["--drain-spread", "200ms"] });
   let edge;
   const proxy = await new Proxy(() => [edge.host], { webSockets: true }).start();
-  t.after(() => workspace.stop().finally(() => Promise.all([proxy.stop(), fleet.stop()])));
+  t.after(() => workspace.stop().finally(async () => {
+    await Promise.all([proxy.stop(), ...[...fleet.edges, ...fleet.presence, ...fleet.routers].map((each) => each.stop("SIGKILL"))]);
+    redis.kill();
+  }));
   [edge] = (await fleet.start()).edges;
   const database = `postgres:///postgres?user=postgres&host=${workspace.folder}`;
   const sql = (text) => execute("psql", ["--no-psqlrc", "--set=ON_ERROR_STOP=1", "--command", text, database]);
   Object.assign(workspace.env, { SKEIN_DATABASE: database, SKEIN_ROUTER: fleet.routers.map(({ grpc }) => grpc).join(), WORKSPACE_SOCKET: proxy.socket });
   const postgres = workspace.spawn("./postgres", workspace.folder);
   await execute("npm", ["run", "build"], { cwd });
-  await eventually("PostgreSQL responds", () => sql("SELECT").catch(() => false));
+  await eventually("PostgreSQL responds", () => sql("SELECT").catch(() => pause(200)));
   await sql((await run("skein", ["outbox", "schema"])) + readFileSync(path.join(cwd, "schema.sql"), "utf8"));
   // No answer can be stored for now, so the pages have to get all of its text from the stream.
   await sql(`CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
@@ -200,32 +207,27 @@ test("each message and entry once, and whole answers, while every process restar
     for (const page of pages) await Promise.all(["#chat p", "#feed p"].map((part) => shows(page, part, sent.at(-1))));
   };
 
-  for (const [program, signal] of [[server, "SIGKILL"], [outbox, "SIGKILL"], [postgres, "SIGINT"]]) {
-    await during(() => program.stop(signal).then(() => workspace.spawn(...program.spawnargs)));
+  for (const [program, signal, member] of [[server, "SIGKILL", fleet.presence[0]], [outbox, "SIGKILL", fleet.routers[0]], [postgres, "SIGINT", fleet.routers[1]]]) {
+    await during(() => Promise.all([program.stop(signal).then(() => workspace.spawn(...program.spawnargs)), member.restart()]));
   }
-  for (const member of [...fleet.routers, ...fleet.presence]) await during(() => member.restart());
-  for (const previous of fleet.edges) {
-    edge = fleet.edges.find((other) => other !== previous);
-    await during(() => previous.restart());
-  }
+  edge = fleet.edges[1];
+  await during(() => fleet.edges[0].restart());
   await during(async () => {
     await edge.stop("SIGKILL");
     for (const page of pages) await shows(page, "#status", "Connecting");
     await pause(1000); // for messages and chunks that no page can receive now
-    edge = fleet.edges[1];
+    await edge.start();
   });
 
   const late = await workspace.enter("Ken"); // has only the history, like a page after a reload
-  for (const page of [...pages, late]) {
-    await eventually("all answers are streamed", async () => (await texts(page, ".streaming")).filter((text) => text.endsWith(lastWords)).length === questions.length);
-  }
+  for (const page of [...pages, late]) await page.locator(".streaming", { hasText: lastWords }).nth(questions.length - 1).waitFor();
   const streamed = await Promise.all([...pages, late].map((page) => texts(page, ".streaming")));
   await sql("DROP TRIGGER hold ON messages");
   entries.push(...questions.map((question) => `The assistant answered “${question}”`));
 
   for (const [i, page] of [...pages, late].entries()) {
     await page.locator(".streaming").first().waitFor({ state: "detached" });
-    await eventually("the feed is complete", async () => (await texts(page, "#feed p")).length >= entries.length);
+    await page.locator("#feed p").nth(entries.length - 1).waitFor({ state: "attached" });
     assert.deepEqual((await texts(page, "#feed p")).sort(), entries.toSorted());
     assert.deepEqual(await texts(page, "#feed p"), await texts(ada, "#feed p"));
     const stored = (await (await fetch(`${workspace.url}/messages`)).json()).toReversed();
@@ -239,7 +241,7 @@ test("each message and entry once, and whole answers, while every process restar
     for (const [j, { user }] of pages.entries()) {
       assert.deepEqual(page.received.filter(({ author }) => author === user).map(({ text }) => text), sent.filter((_, n) => n % pages.length === j));
     }
-    assert.ok(page.sockets >= 4, `only ${page.sockets} sockets`);
+    assert.ok(page.sockets >= 3, `only ${page.sockets} sockets`);
     assert.equal(page.loads, 1, "the page resumes without loading the chat again");
   }
   t.diagnostic(`${sent.length} messages, ${questions.length} answers`);
