@@ -25,7 +25,9 @@ var (
 	protectsMount = regexp.MustCompile(`^mounts\[.*\]\.(connect|check_origin)$`)
 	// endMarker is the line with which YAML ends a document, at the end of a file.
 	endMarker = regexp.MustCompile(`(^|\n)\.\.\.\s*(#.*\s*)*$`)
-	claim     = regexp.MustCompile(`\{[^{}]*\}|\*`)
+	// braced matches a file that is one mapping in braces, as in JSON. No beginning of it is valid.
+	braced = regexp.MustCompile(`^(\s|#.*\n|---)*\{`)
+	claim  = regexp.MustCompile(`\{[^{}]*\}|\*`)
 )
 
 const ifComplete = `; if the file is complete, end it with a line "..."`
@@ -35,7 +37,7 @@ const ifComplete = `; if the file is complete, end it with a line "..."`
 func complete(running, next version) error {
 	before, now := running.Keys(), next.Keys()
 	switch {
-	case endMarker.MatchString(next.Text) && len(now) > 0:
+	case (endMarker.MatchString(next.Text) || braced.MatchString(next.Text)) && len(now) > 0:
 		return nil
 	case len(now) == 0 && len(before) > 0:
 		return errors.New("has no options")

@@ -208,6 +208,21 @@ func TestTheLastNamespaceCanBeRemovedIfThatOpensNothing(t *testing.T) {
 	}
 }
 
+func TestAFileInBracesIsComplete(t *testing.T) {
+	const text = `{"namespaces": [{"topics": "a", "join": "token"}], "connect": "token"}`
+	p := start(t, text)
+	for i := range len(text) {
+		write(t, p.path, text[:i])
+		if got := p.node.Reload(t.Context(), "test"); got.GetProblem() == "" {
+			t.Fatalf("%q is accepted", text[:i])
+		}
+	}
+	write(t, p.path, `{"namespaces": [{"topics": "a"}]}`)
+	if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), []string{"connect", `namespaces["a"].join`}) {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestAnEarlierFileCanBeRestored(t *testing.T) {
 	const open = "namespaces:\n  - topics: a\n"
 	p := start(t, open)
@@ -278,6 +293,24 @@ func TestWatchFollowsSymbolicLinks(t *testing.T) {
 			t.Errorf("without the file: findings %v after %d reloads", p.findings(), p.calls)
 		}
 	})
+}
+
+func TestWatchNoticesAnUndoRightAfterASignal(t *testing.T) {
+	for _, between := range []string{"handler\n", "["} {
+		synctest.Test(t, func(t *testing.T) {
+			const text = "watch_config: true\nconnect: "
+			p := start(t, text+"token\n")
+			signals := p.run(t)
+			settle()
+			write(t, p.path, text+between)
+			signals <- syscall.SIGHUP
+			synctest.Wait()
+			write(t, p.path, text+"token\n")
+			if settle(); p.options().Connect != "token" || len(p.findings()) > 0 {
+				t.Errorf("after %q: connect is %s, findings %v", between, p.options().Connect, p.findings())
+			}
+		})
+	}
 }
 
 func TestWithoutWatchOnlySecretsAreReloaded(t *testing.T) {

@@ -50,13 +50,19 @@ func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
 type reading struct {
 	file    string
 	secrets map[string]string
+
+	// The content at the latest reload. A signal can apply a version that no reading sees.
+	tried string
+	known map[string]string
 }
 
-func (a reading) equal(b reading) bool { return a.file == b.file && maps.Equal(a.secrets, b.secrets) }
+func (a reading) equal(b reading) bool {
+	return a.file == b.file && a.tried == b.tried && maps.Equal(a.secrets, b.secrets) && maps.Equal(a.known, b.known)
+}
 
 func (r *Reloader[C]) look() reading {
 	r.mu.Lock()
-	now := reading{r.file.Text, maps.Clone(r.secrets)}
+	now := reading{file: r.file.Text, secrets: maps.Clone(r.secrets), tried: r.tried, known: maps.Clone(r.secrets)}
 	path := r.file.Path
 	r.mu.Unlock()
 	if info, isFile := regular(path); path != "" && (info == nil || isFile) {
