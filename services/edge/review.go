@@ -58,7 +58,11 @@ func (r *review) all(ctx context.Context, change session.Change) {
 // one reviews a connection, and reports whether its client has to join or connect again.
 func (r *review) one(c transport.Conn, change session.Change) (outdated bool) {
 	s := conn{c}.session()
-	return s != nil && r.session(c, s, change)
+	if s == nil {
+		return false
+	}
+	s.CheckToken()
+	return r.session(c, s, change)
 }
 
 func (r *review) session(c transport.Conn, s *session.Session, change session.Change) (outdated bool) {

@@ -134,6 +134,7 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 	member, stranger := sign(t, oldSecret, "t:*"), sign(t, oldSecret, "other")
 	for name, c := range map[string]struct {
 		before, after      string
+		between            string // a reload before the last one; empty for none
 		socket, join       string // tokens
 		await, want, again string // in the frames before a push, up to its reply, and in the reply to another join
 	}{
@@ -144,6 +145,10 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 		"private, socket's token":   {before: ns(""), after: ns("join: token"), socket: member, want: relayed},
 		"private, join's token":     {before: ns(""), after: ns("join: token"), join: member, want: relayed},
 		"private, first keys":       {before: "check_origin: off", after: ns("join: token"), join: member, want: relayed},
+		"first keys, for a socket":  {before: "check_origin: off", after: ns("join: token") + "; connect: token", socket: member, want: relayed, again: `"ok"`},
+		"first keys, with a sender": {before: `{check_origin: off, namespaces: [{topics: "t:*", sender: from}]}`, after: ns("join: token, sender: from"), socket: member, want: `"ada"}`},
+		"first keys, forged token":  {before: "check_origin: off", after: ns("join: token"), socket: sign(t, strings.Repeat("x-", 20), "*"), await: "token required"},
+		"private again":             {before: ns("join: token"), between: ns(""), after: ns("join: token"), join: member, want: relayed},
 		"private, another's token":  {before: ns(""), after: ns("join: token"), socket: member, join: stranger, await: "not allowed by token"},
 		"private, forged token":     {before: ns(""), after: ns("join: token"), join: sign(t, strings.Repeat("x-", 20), "*"), await: "token invalid"},
 		"bound to its user":         {before: ns("join: token"), after: common + `namespaces: [{topics: "t:{sub}"}]`, join: member, want: relayed},
@@ -178,6 +183,9 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 			params := fmt.Sprintf(`{"token":%q}`, c.join)
 			if got := s.send("phx_join", params); !strings.Contains(got, `"ok"`) {
 				t.Fatal(got)
+			}
+			if c.between != "" {
+				f.reload(c.between)
 			}
 			f.reload(c.after)
 			if got := s.until(c.await); !strings.Contains(got, c.await) {

@@ -171,6 +171,9 @@ func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client
 	if g.config.Connect == ConnectHandler {
 		return g.connect(ctx, r, client)
 	}
+	if errors.Is(err, grant.ErrUnchecked) {
+		client.Unchecked = sent.token
+	}
 	return client, decision{outcome: admitted}
 }
 

@@ -76,9 +76,7 @@ func (s *Session) Reload(change Change) (outdated bool) {
 	if len(spare) > 0 && s.shared.Tokens != nil {
 		e.Tokens = map[string]protocol.Verified{}
 		for _, token := range spare {
-			result := make(chan protocol.Verified, 1)
-			s.shared.Tokens.Verify(token, func(g *grant.Grant, err error) { result <- protocol.Verified{Grant: g, Err: err} })
-			e.Tokens[token] = <-result
+			e.Tokens[token] = s.shared.awaitCheck(token)
 		}
 	}
 	s.run(func() {
@@ -89,6 +87,26 @@ func (s *Session) Reload(change Change) (outdated bool) {
 		}
 	})
 	return outdated
+}
+
+// CheckToken gives the socket the token of [Client.Unchecked] if the current keys verify it. It can
+// wait for the keys. It may be called by any goroutine.
+func (s *Session) CheckToken() {
+	s.mu.Lock()
+	token := s.client.Unchecked()
+	s.mu.Unlock()
+	if token == "" || s.shared.Tokens == nil {
+		return
+	}
+	if result := s.shared.awaitCheck(token); result.Err == nil {
+		s.post(protocol.Checked{Grant: result.Grant})
+	}
+}
+
+func (s *Shared) awaitCheck(token string) protocol.Verified {
+	result := make(chan protocol.Verified, 1)
+	s.Tokens.Verify(token, func(g *grant.Grant, err error) { result <- protocol.Verified{Grant: g, Err: err} })
+	return <-result
 }
 
 // verified passes the result of a check on. A reload may have passed the session since the check.

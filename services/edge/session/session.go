@@ -71,13 +71,15 @@ type Client struct {
 	Rejected string       // reason for rejecting the client, if [NewRejected] serves it
 	Trace    []byte       // context of the trace of its joins and pushes; nil for none
 
-	Admission any // what the edge needs to review the right to connect under other rules
+	Admission any    // what the edge needs to review the right to connect under other rules
+	Unchecked string // the token it connected with, if the edge has no keys for it yet
 }
 
 // New returns the session of a new connection.
 func New(conn Conn, shared *Shared, client Client) *Session {
 	s := &Session{conn: conn, shared: shared, admission: client.Admission, client: protocol.NewClient(protocol.Hello{
 		Version: client.Version, Deflate: client.Deflate, User: client.User, Grant: client.Grant, Assigns: client.Assigns, Trace: client.Trace,
+		Unchecked: client.Unchecked,
 	})}
 	s.user.Store(optional(s.client.User()))
 	if shared.Occupants != nil {

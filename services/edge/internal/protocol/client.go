@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -61,6 +62,8 @@ type identity struct {
 	assigns []byte
 	trace   []byte
 	token   *rights.Token // of the socket, not of a join
+
+	unchecked string // see [Hello]
 }
 
 // Hello is what the edge knows about a new connection.
@@ -71,13 +74,18 @@ type Hello struct {
 	Grant   *grant.Grant
 	Assigns []byte
 	Trace   []byte
+
+	Unchecked string // a token for which the edge has no keys; a reload can add them
 }
 
 // NewClient returns the state of a new connection.
 func NewClient(h Hello) Client {
 	c := Client{version: h.Version, deflate: h.Deflate}
-	if h.User != "" || h.Grant != nil || h.Assigns != nil || h.Trace != nil {
-		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, token: rights.NewToken(h.Grant)}
+	if !worthKeeping(h.Unchecked) {
+		h.Unchecked = ""
+	}
+	if h.User != "" || h.Grant != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" {
+		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, token: rights.NewToken(h.Grant), unchecked: strings.Clone(h.Unchecked)}
 	}
 	return c
 }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -28,9 +29,14 @@ type Outdated struct{}
 // maxSpare is the size of the largest token that a channel keeps for later rules.
 const maxSpare = 16 << 10
 
+// worthKeeping reports whether a text is small enough, and begins like a JSON Web Token.
+func worthKeeping(token string) bool {
+	return strings.HasPrefix(token, "eyJ") && len(token) <= maxSpare
+}
+
 // keepSpare stores a token that the rules of the channel do not use. A reload can make it necessary.
 func (c *Channel) keepSpare(token string) {
-	if !strings.HasPrefix(token, "eyJ") || len(token) > maxSpare { // the beginning of a JSON Web Token
+	if !worthKeeping(token) {
 		return
 	}
 	if c.extra == nil {
@@ -50,6 +56,23 @@ func (c *Client) SpareTokens(names *namespace.Set) (tokens []string) {
 		}
 	}
 	return tokens
+}
+
+// Unchecked returns the token of a socket that has connected while the edge had no keys; empty for none.
+func (c *Client) Unchecked() string { return c.who().unchecked }
+
+// Checked reports that new keys have verified the token of [Client.Unchecked].
+type Checked struct{ Grant *grant.Grant }
+
+func (e Checked) apply(s *step) {
+	if s.Unchecked() == "" {
+		return
+	}
+	before := s.User()
+	s.identity.unchecked, s.identity.token = "", cmp.Or(s.identity.token, rights.NewToken(e.Grant))
+	if s.User() != before && !s.closed {
+		s.do(Identify{nil, s.User()})
+	}
 }
 
 // HasToken reports whether the socket has a verified token, which may have expired.
@@ -100,7 +123,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 		return rights.ErrRulesChanged
 	}
 	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
-	gainsToken := rules.UsesClaims() && !c.rules(s).UsesClaims()
+	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && !sameAccess(ns, c.ns))
 	if gainsToken {
 		token, invalid = c.spareToken(s, e)
 	}
@@ -122,10 +145,11 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	return nil
 }
 
-// spareToken returns the token that a join would have now: that of its parameters, or of the socket.
+// spareToken returns the token that a join would have now: the latest one of the channel, which earlier
+// rules may have verified, or else that of the socket.
 func (c *Channel) spareToken(s *step, e Reload) (*rights.Token, error) {
 	if c.extra == nil || c.extra.spare == "" {
-		return s.who().token, nil
+		return cmp.Or(c.token(), s.who().token), nil
 	}
 	result, known := e.Tokens[c.extra.spare]
 	switch {
@@ -143,7 +167,7 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 		if c.extra == nil {
 			c.extra = new(extra)
 		}
-		if c.extra.token, c.extra.spare = token, ""; s.userOf(c) != before {
+		if c.extra.token, c.extra.spare, c.extra.warned = token, "", false; s.userOf(c) != before {
 			s.do(Identify{c, s.userOf(c)})
 		}
 	}
