@@ -77,7 +77,7 @@ func (r *review) session(c transport.Conn, s *session.Session, change session.Ch
 		s.Disconnect("", "", reason)
 		return false
 	case standing == admit.Undecided && change.Rejoin:
-		c.Close(wsframe.CodeRestart, reason)
+		s.Close(wsframe.CodeRestart, reason)
 		return false
 	}
 	return s.Reload(change) || standing == admit.Undecided
