@@ -86,7 +86,12 @@ func (c *client) live(ctx context.Context) {
 // unreachable or rejects the socket.
 func (c *client) connect(ctx context.Context) *websocket.Conn {
 	dialer := websocket.Dialer{HandshakeTimeout: 10 * time.Second, TLSClientConfig: c.tls, Proxy: http.ProxyFromEnvironment}
-	conn, response, err := dialer.DialContext(ctx, c.url, nil)
+	address, err := c.address()
+	if err != nil {
+		c.fail(err)
+		return nil
+	}
+	conn, response, err := dialer.DialContext(ctx, address, nil)
 	if err != nil {
 		if response != nil {
 			_ = response.Body.Close()
@@ -261,7 +266,14 @@ func (c *client) handle(data []byte) error {
 		if err := json.Unmarshal(payload, &r); err != nil {
 			return fmt.Errorf("invalid reply: %w", err)
 		}
+		if ok && ref == renewalRef && r.Status != "ok" {
+			c.renewLater(topic, join)
+		}
 		c.replied(ref, r)
+	case "skein:token_expired":
+		if ok {
+			c.renew(topic, join)
+		}
 	case "phx_error", "phx_close":
 		if ok {
 			c.channelEnded(topic, join, what+" "+string(payload))

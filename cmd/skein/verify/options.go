@@ -28,6 +28,7 @@ type Options struct {
 	Prefix      string        `conf:"topic-prefix"  usage:"start of the topic names; a random part follows, so that no other client uses them. Choose a namespace that relays pushes"`
 	Params      string        `conf:"socket-params" usage:"parameters of the sockets as in a URL, such as token=abc" secret:"true"`
 	Resume      bool          `conf:"resume"        usage:"clients resume after a reconnect, and must receive every message or learn that they have to reload; the topics need a history"`
+	TokenFile   string        `conf:"token-file"    usage:"file with a token for the sockets; clients read it again when they connect and when an edge requests a new token" secret:"file"`
 	JoinParams  string        `conf:"join-params"   usage:"parameters of each join as a JSON object, such as {\"token\":\"abc\"}" secret:"true"`
 }
 
