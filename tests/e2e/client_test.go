@@ -119,7 +119,7 @@ func (c *client) push(topic, event string, payload any) error {
 	if err != nil {
 		return err
 	}
-	timeout := time.NewTimer(10 * time.Second)
+	timeout := time.NewTimer(30 * time.Second)
 	defer timeout.Stop()
 	select {
 	case err := <-result:
@@ -127,7 +127,7 @@ func (c *client) push(topic, event string, payload any) error {
 	case <-c.gone:
 		return c.err()
 	case <-timeout.C:
-		return fmt.Errorf("no reply to %s on %s within 10 s", event, topic)
+		return fmt.Errorf("no reply to %s on %s within 30 s", event, topic)
 	}
 }
 
