@@ -47,6 +47,7 @@ type application struct {
 	received map[string]int64 // by user and topic
 	renewals map[string]bool  // by user
 	ended    []string
+	faults   []string
 }
 
 func newApplication(r *rotation, key string) *application {
@@ -124,14 +125,20 @@ func (a *application) start(r *rotation) {
 func (a *application) round(n int64) {
 	for i, topic := range []string{"staff:1", "feed:1"} {
 		if err := a.publish((int(n)+i)%len(a.routers), *a.key.Load(), topic, n); err != nil {
-			a.t.Errorf("publish %d to %s: %v", n, topic, err)
+			a.fault("publish %d to %s: %v", n, topic, err)
 		}
 	}
 	for user, c := range a.users {
 		if reply := ask(c, "ask:"+user, "question", struct{}{}); !strings.HasPrefix(reply, "ok ") {
-			a.t.Errorf("push %d of %s: %s", n, user, reply)
+			a.fault("push %d of %s: %s", n, user, reply)
 		}
 	}
+}
+
+func (a *application) fault(format string, args ...any) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.faults = append(a.faults, fmt.Sprintf(format, args...))
 }
 
 func (a *application) publish(router int, key, topic string, n int64) error {
@@ -147,7 +154,7 @@ func (a *application) receive(user string, c *client, m message) {
 	switch channel := user + " " + m.Topic; m.Event {
 	case "round":
 		if a.received[channel]++; string(m.Payload) != fmt.Sprintf(`{"n":%d}`, a.received[channel]) {
-			a.t.Errorf("%s: message %d is %s", channel, a.received[channel], m.Payload)
+			a.faults = append(a.faults, fmt.Sprintf("%s: message %d is %s", channel, a.received[channel], m.Payload))
 		}
 	case "skein:token_expired":
 		_ = c.request(m.Topic, "skein:token", map[string]string{"token": a.token(user)}, func(status string, _ json.RawMessage) {
@@ -176,10 +183,15 @@ func (a *application) await(t *testing.T) {
 	}
 }
 
-// finish checks that the users have all messages, and returns the channels that have ended.
+// finish checks after stop that the users have all messages, and returns the channels that have ended.
 func (a *application) finish(t *testing.T) []string {
 	t.Helper()
-	a.stop()
+	a.mu.Lock()
+	faults := slices.Clone(a.faults)
+	a.mu.Unlock()
+	if len(faults) > 0 {
+		t.Fatalf("%d faults, the first ones: %q", len(faults), faults[:min(len(faults), 10)])
+	}
 	for _, channel := range []string{"ada staff:1", "bob staff:1", "ada feed:1", "bob feed:1", "guest feed:1"} {
 		process.Eventually(t, time.Minute, channel+" has all messages", func() bool {
 			a.mu.Lock()

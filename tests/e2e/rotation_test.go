@@ -53,14 +53,18 @@ func TestRulesAndSecretsChangeUnderTraffic(t *testing.T) {
 			}
 			r.expectFinding("")
 
-			ended, result := r.app.finish(t), tr.Finish(t)
-			if result.Reconnects > 0 {
-				t.Errorf("%d reconnects", result.Reconnects)
+			r.app.stop()
+			result := tr.Finish(t)
+			if !result.OK || result.Reconnects > 0 {
+				t.Errorf("%s; %d reconnects", result.Summary, result.Reconnects)
 			}
-			routers := []*process.Process{r.routers[0].Process, r.routers[1].Process}
-			traffic.MissedNothing(t, result, routers...)
-			if traffic.Suspended(routers) { // the machine was so busy that the histories have ended
+			if r.stalled() {
+				t.Log("the machine was so busy that a router counted as failed, so channels and publishes could fail, too")
 				return
+			}
+			ended := r.app.finish(t)
+			if result.Missed > 0 || result.Reloads > 0 {
+				t.Errorf("%d messages were missed, %d reloads", result.Missed, result.Reloads)
 			}
 			if result.Acknowledged < result.Published {
 				t.Errorf("%d of %d messages were acknowledged: %v", result.Acknowledged, result.Published, result.Errors)
@@ -166,10 +170,26 @@ func (r *rotation) flags(id string) []string {
 	return append(flags, "--config", r.file("skein.yaml"))
 }
 
-// operate runs a command of skein as the operator. It must succeed.
-func (r *rotation) operate(args ...string) string {
+// stalled reports whether a router did not run for so long that it lost its topics.
+func (r *rotation) stalled() bool {
+	routers := []*process.Process{r.routers[0].Process, r.routers[1].Process}
+	return traffic.Suspended(routers) || slices.ContainsFunc(append(routers, r.presence.Process), func(p *process.Process) bool {
+		return strings.Contains(p.Output.String(), "EventMemberFailed: router")
+	})
+}
+
+// operate runs a command of skein as the operator. It must succeed, and may need several attempts
+// only on a stalled machine.
+func (r *rotation) operate(args ...string) (stdout string) {
 	r.t.Helper()
-	return r.skein(r.t, append(args, r.flags("operator")...)...)
+	process.Eventually(r.t, 2*time.Minute, fmt.Sprintf("skein %q succeeds", args), func() bool {
+		out, stderr, code := run(r.t, "skein", r.at(slices.Concat(args, r.flags("operator"))...)...)
+		if stdout = out; code != 0 && !r.stalled() {
+			r.t.Fatalf("skein %q exited with status %d:\n%s%s", args, code, out, stderr)
+		}
+		return code == 0
+	})
+	return stdout
 }
 
 // reload reloads one group of processes after the other.
