@@ -171,6 +171,12 @@ func (f *presenceFaults) converge() {
 			return
 		}
 	}
+	for _, r := range f.routers {
+		problems = append(problems, fmt.Sprintf("gossip at %s lists %v", r.id, r.member.Members()))
+	}
+	for _, p := range f.presence {
+		problems = append(problems, fmt.Sprintf("gossip at %s lists %v", p.id, p.member.Members()))
+	}
 	f.t.Errorf("want the presence list %v, but:\n%s", slices.Sorted(maps.Keys(want)), strings.Join(problems, "\n"))
 }
 
