@@ -104,6 +104,27 @@ func TestLateUpdateIsIgnored(t *testing.T) {
 	}
 }
 
+// Clients apply the joins of a diff first, so one that had the presence in both lists would remove it.
+func TestPresenceThatReturnsWithinOneDiffStays(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	c := newCore(Default("a", 1))
+	c.attach("p", &notes{})
+	c.adopt(ring.New(ring.Member{ID: "p", Incarnation: 1}))
+	c.enter("room", &nowhere{}, 10, nil, now)
+	both := []*presencev1.Presence{{Key: "bob", Ref: "b1", Meta: "{}"}, {Key: "cy", Ref: "c1", Meta: "{}"}}
+	c.take(&meshv1.TrackUpdate{Topic: "room", Watch: 1, Reset_: true, Complete: true, Put: both})
+	if s, _, _ := c.next(now); len(s.list) != 2 {
+		t.Fatalf("the state is %s", stateJSON(s.list))
+	}
+	c.take(&meshv1.TrackUpdate{Topic: "room", Watch: 1, Gone: []string{"b1", "c1"}})
+	c.take(&meshv1.TrackUpdate{Topic: "room", Watch: 1, Put: both[:1]})
+	s, _, _ := c.next(now.Add(time.Minute))
+	const want = `{"joins":{"bob":{"metas":[{"phx_ref":"b1"}]}},"leaves":{"cy":{"metas":[{"phx_ref":"c1"}]}}}`
+	if got := string(diffJSON(s.joins, s.leaves)); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestLargeTopicIsSentInParts(t *testing.T) {
 	c := newCore(Default("a", 1))
 	c.adopt(ring.New(ring.Member{ID: "p", Incarnation: 1}))

@@ -1,6 +1,7 @@
 package presence
 
 import (
+	"slices"
 	"time"
 
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
@@ -143,7 +144,8 @@ func (t *topic) list() []*listedPresence {
 	return all
 }
 
-// takeDiff returns the changes since the last diff.
+// takeDiff returns the changes since the last diff. A presence that has left and returned only joins,
+// because clients apply the leaves last. That happens if its edge was away from the owner for a moment.
 func (t *topic) takeDiff() (joins, leaves []*listedPresence) {
 	for _, r := range t.joins {
 		if !r.gone {
@@ -151,7 +153,7 @@ func (t *topic) takeDiff() (joins, leaves []*listedPresence) {
 			joins = append(joins, r)
 		}
 	}
-	leaves = t.leaves
+	leaves = slices.DeleteFunc(t.leaves, func(r *listedPresence) bool { return t.presences[r.GetRef()] != nil })
 	t.joins, t.leaves = nil, nil
 	return joins, leaves
 }
