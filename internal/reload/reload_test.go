@@ -334,3 +334,31 @@ func TestWithoutWatchOnlySecretsAreReloaded(t *testing.T) {
 		}
 	})
 }
+
+func TestWithoutWatchAnEmptiedFileIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := start(t, protected)
+		p.run(t)
+		write(t, p.path, "")
+		if settle(); !slices.Equal(p.findings(), []string{"reload-needed"}) {
+			t.Errorf("with the empty file: %v", p.findings())
+		}
+		write(t, p.path, protected)
+		if settle(); len(p.findings()) > 0 || p.calls > 0 {
+			t.Errorf("after restoring it: %v after %d reloads", p.findings(), p.calls)
+		}
+	})
+}
+
+func TestAFindingHasSeveralProblemsInOneLine(t *testing.T) {
+	p := start(t, protected)
+	write(t, p.path, "first: 1\nsecond: 2\n"+protected)
+	p.node.Reload(t.Context(), "test")
+	findings := p.node.Describe().GetFindings()
+	if len(findings) != 1 {
+		t.Fatalf("got %v", findings)
+	}
+	if text := findings[0].GetText(); strings.Contains(text, "\n") || !strings.Contains(text, "2 problems: ") || !strings.Contains(text, "second") {
+		t.Errorf("got %q", text)
+	}
+}

@@ -80,8 +80,9 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	}
 	var findings []*adminv1.Finding
 	if c.GetProblem() != "" {
+		line := OneLine(c.GetProblem())
 		findings = append(findings, &adminv1.Finding{
-			Check: "configuration-rejected", Subject: c.GetProblem(), Text: "The changed configuration is rejected: " + c.GetProblem(),
+			Check: "configuration-rejected", Subject: line, Text: "The changed configuration is rejected: " + line,
 			Meaning: "The process keeps its previous settings. After a restart, it would fail or use the faulty file.",
 			Advice:  "Repair the file. Without watch_config, then run skein config reload.",
 		})
@@ -99,4 +100,9 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 		})
 	}
 	return c, findings
+}
+
+// OneLine joins the lines of a problem that lists several errors.
+func OneLine(problem string) string {
+	return strings.NewReplacer(":\n  ", ": ", "\n  ", "; ", "\n", "; ").Replace(problem)
 }

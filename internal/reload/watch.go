@@ -49,6 +49,7 @@ func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
 // reading is the content of all files at one time.
 type reading struct {
 	file    string
+	empty   bool // the file exists and has no content
 	secrets map[string]string
 
 	// The content at the latest reload. A signal can apply a version that no reading sees.
@@ -57,7 +58,7 @@ type reading struct {
 }
 
 func (a reading) equal(b reading) bool {
-	return a.file == b.file && a.tried == b.tried && maps.Equal(a.secrets, b.secrets) && maps.Equal(a.known, b.known)
+	return a.file == b.file && a.empty == b.empty && a.tried == b.tried && maps.Equal(a.secrets, b.secrets) && maps.Equal(a.known, b.known)
 }
 
 func (r *Reloader[C]) look() reading {
@@ -66,7 +67,7 @@ func (r *Reloader[C]) look() reading {
 	path := r.file.Path
 	r.mu.Unlock()
 	if info, isFile := regular(path); path != "" && (info == nil || isFile) {
-		now.file = content(path)
+		now.file, now.empty = content(path), isFile && info.Size() == 0
 	}
 	for path := range now.secrets {
 		now.secrets[path] = content(path)
@@ -84,7 +85,7 @@ func (r *Reloader[C]) react(ctx context.Context, now reading) {
 		return used && known != now.secrets[path]
 	})
 	if !s.watched {
-		s.outdated = file && now.file != "" && r.differs(&s)
+		s.outdated = file && (now.file != "" || now.empty) && r.differs(&s)
 		r.state.Store(&s)
 	}
 	r.mu.Unlock()

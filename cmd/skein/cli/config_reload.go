@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -206,7 +207,7 @@ func (p *reloaded) details() string {
 	changed, waiting := strings.Join(p.Changed, ", "), "restart it for "+strings.Join(p.NeedsRestart, ", ")
 	switch {
 	case p.Problem != "":
-		return strings.ReplaceAll(strings.Replace(p.Problem, ":\n  ", ": ", 1), "\n  ", "; ")
+		return reload.OneLine(p.Problem)
 	case len(p.NeedsRestart) == 0:
 		return changed
 	case changed == "":
