@@ -114,13 +114,16 @@ func parseHash(text string) (hash, error) {
 }
 
 // Keys contains the keys of a service. Immutable.
-type Keys struct{ known map[hash]Key }
+type Keys struct {
+	known map[hash]Key
+	read  map[string][]string // the keys from files, by name; only for [Keys.CheckChange]
+}
 
 // Load reads the key files of l. The list must be valid.
 func Load(l List) (*Keys, error) {
-	keys := &Keys{known: map[hash]Key{}}
+	keys := &Keys{known: map[hash]Key{}, read: map[string][]string{}}
 	for _, k := range l.APIKeys {
-		hashes, err := load(k)
+		hashes, err := keys.load(k)
 		if err != nil {
 			return nil, fmt.Errorf("api-keys: key %q: %w", k.Name, err)
 		}
@@ -134,12 +137,21 @@ func Load(l List) (*Keys, error) {
 	return keys, nil
 }
 
-func load(k Key) ([]hash, error) {
-	if k.File != "" {
-		return readFile(k.File)
+func (k *Keys) load(key Key) ([]hash, error) {
+	if key.File == "" {
+		h, err := parseHash(key.SHA256)
+		return []hash{h}, err
 	}
-	h, err := parseHash(k.SHA256)
-	return []hash{h}, err
+	read, err := readFile(key.File)
+	if err != nil {
+		return nil, err
+	}
+	k.read[key.Name] = read
+	hashes := make([]hash, len(read))
+	for i, text := range read {
+		hashes[i] = hashOf(text)
+	}
+	return hashes, nil
 }
 
 // Len returns the number of keys.

@@ -33,6 +33,9 @@ func (s Security) PrepareKeys(ctx context.Context, list apikey.List) (replace fu
 	if err != nil {
 		return nil, err
 	}
+	if err := keys.CheckChange(s.Keys()); err != nil {
+		return nil, err
+	}
 	return func() { s.keys.Replace(keys) }, nil
 }
 

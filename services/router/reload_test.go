@@ -110,6 +110,7 @@ func TestKeysRotateInTheirFile(t *testing.T) {
 			{first + second + "\n", false, true, false},
 			{first + "\n" + second[:9], false, true, false},
 			{"", false, true, false},
+			{first[:40], false, true, false}, // long enough for a key
 			{"'" + first + "'\n# new\n'" + second + "'\n", true, true, true},
 			{second, true, false, true},
 		} {

@@ -160,11 +160,14 @@ func TestFileOfSecrets(t *testing.T) {
 		{a + "\n", true, 1},
 		{"# old\n" + a + "\r\n\nSKEIN_HANDLER_SECRET=\"" + b + "\"\n", true, 2},
 		{"", false, 2},
+		{a[:38], false, 2}, // long enough for a secret
+		{a + "\n" + b[:45], false, 2},
 		{a + "\nwhsec_YWJj", false, 2},
 		{"whsec_" + long[:64] + "\n" + long[64:] + "\n", true, 1},
 		{a + b, true, 2},
 		{secret("a", 32) + "\n" + secret("b", 32), true, 2},
-		{secret("a", 24) + "\n" + secret("b", 24), true, 3}, // also one wrapped secret
+		{secret("d", 24) + "\n" + secret("e", 24), true, 3}, // also one wrapped secret
+		{secret("d", 24), true, 1},
 	} {
 		if err := os.WriteFile(cfg.SecretFile, []byte(c.content), 0o600); err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/joincall"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
@@ -54,6 +55,9 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	}
 	if previous == nil {
 		return r, nil
+	}
+	if keyfile.Shortened(previous.requests.Secrets, secrets) {
+		return nil, fmt.Errorf("handler-secret or handler-secret-file: %w", keyfile.ErrShortened)
 	}
 	if !reflect.DeepEqual(previous.settings, r.settings) {
 		replaced := *previous
