@@ -20,13 +20,16 @@ type endpoint struct {
 	tls          *tls.Config // nil without TLS
 }
 
+// defaultPath is the WebSocket endpoint of the default mount.
+const defaultPath = "/socket/websocket"
+
 // errEndpoint does not repeat the value, because a URL can contain a token.
 var errEndpoint = errors.New("give HOST:PORT, or a URL such as wss://chat.example.com/socket")
 
 // endpoint reads one value of the option edge.
 func (c *Common) endpoint(edge string) (*endpoint, error) {
 	if !strings.Contains(edge, "://") {
-		return &endpoint{address: edge, host: edge, origin: "http://" + edge, path: c.Path}, nil
+		return &endpoint{address: edge, host: edge, origin: "http://" + edge, path: c.pathOf(&url.URL{})}, nil
 	}
 	u, err := url.Parse(edge)
 	if err != nil || u.Hostname() == "" {
@@ -48,6 +51,7 @@ func (c *Common) endpoint(edge string) (*endpoint, error) {
 // pathOf prefers the path of the URL to the option path, and has the parameters of both.
 func (c *Common) pathOf(u *url.URL) string {
 	path, query, _ := strings.Cut(c.Path, "?")
+	path = cmp.Or(path, defaultPath)
 	if own := strings.TrimSuffix(u.EscapedPath(), "/"); own != "" {
 		path = strings.TrimSuffix(own, "/websocket") + "/websocket" // like phoenix.js
 	}

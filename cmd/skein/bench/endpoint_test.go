@@ -39,3 +39,20 @@ func TestInvalidURLIsRejectedWithoutItsToken(t *testing.T) {
 		}
 	}
 }
+
+func TestPathCanHaveOnlyParameters(t *testing.T) {
+	for edge, want := range map[string]string{
+		"edge:4000":       "/socket/websocket?token=a",
+		"wss://edge":      "/socket/websocket?token=a",
+		"wss://edge/live": "/live/websocket?token=a",
+	} {
+		o := DefaultJoin()
+		o.Edge, o.Path = []string{edge}, "?token=a"
+		if err := o.Validate(); err != nil {
+			t.Fatalf("%s: %v", edge, err)
+		}
+		if e, err := o.endpoint(edge); err != nil || e.path != want {
+			t.Errorf("%s: got %+v, %v", edge, e, err)
+		}
+	}
+}

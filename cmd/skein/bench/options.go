@@ -36,7 +36,7 @@ type Common struct {
 func (c *Common) Trust(config *tls.Config) { c.tls = config }
 
 func defaultCommon() Common {
-	return Common{Edge: []string{"127.0.0.1:4000"}, Path: "/socket/websocket", Concurrency: 64, Cooldown: 2 * time.Second}
+	return Common{Edge: []string{"127.0.0.1:4000"}, Path: defaultPath, Concurrency: 64, Cooldown: 2 * time.Second}
 }
 
 func (c *Common) check(p *conf.Problems) {
@@ -45,7 +45,7 @@ func (c *Common) check(p *conf.Problems) {
 		_, err := c.endpoint(edge)
 		p.Check(err == nil, "edge: %v", err)
 	}
-	p.Check(len(c.Path) > 0 && c.Path[0] == '/', "path: does not begin with /") // it can contain a token
+	p.Check(c.Path != "" && (c.Path[0] == '/' || c.Path[0] == '?'), "path: does not begin with / or ?") // it can contain a token
 	p.Check(c.Concurrency > 0, "concurrency: must be positive, got %d", c.Concurrency)
 	p.Check(c.Cooldown >= 0, "cooldown: must not be negative, got %s", c.Cooldown)
 	if _, err := parsePids(c.Pids); err != nil {
