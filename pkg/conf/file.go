@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -43,9 +44,16 @@ func readText(text, path string, opts []*option) *fileReader {
 	if typos := findTypos(path+":", text); len(typos) > 0 {
 		r.problems = append(typos, r.problems...)
 	} else if err != nil {
-		r.problems = append(r.problems, fmt.Sprintf("%s: %s", path, strings.TrimPrefix(err.Error(), "yaml: ")))
+		r.problems = append(r.problems, fmt.Sprintf("%s: %s", path, syntaxError(err)))
 	}
 	return r
+}
+
+var unknownAnchor = regexp.MustCompile(`unknown anchor '.*' referenced`)
+
+// syntaxError returns the text of an error of package yaml. It omits the name of an anchor, which may be a secret.
+func syntaxError(err error) string {
+	return unknownAnchor.ReplaceAllString(strings.TrimPrefix(err.Error(), "yaml: "), "a value begins with *, but names no anchor; put it in quotes")
 }
 
 // documents reads all documents of a file as one.

@@ -126,7 +126,7 @@ func parseTable(o *option, text string) (reflect.Value, error) {
 		if typos := findTypos("line ", text); len(typos) > 0 {
 			err = errors.New(strings.Join(typos, "; "))
 		}
-		return reflect.Value{}, fmt.Errorf("not a list of mappings: %s", strings.TrimPrefix(err.Error(), "yaml: "))
+		return reflect.Value{}, fmt.Errorf("not a list of mappings: %s", syntaxError(err))
 	}
 	if doc.Kind == 0 {
 		return reflect.MakeSlice(o.field.Type(), 0, 0), nil
