@@ -151,6 +151,9 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 		"private again":             {before: ns("join: token"), between: ns(""), after: ns("join: token"), join: member, want: relayed},
 		"private, another's token":  {before: ns(""), after: ns("join: token"), socket: member, join: stranger, await: "not allowed by token"},
 		"private, forged token":     {before: ns(""), after: ns("join: token"), join: sign(t, strings.Repeat("x-", 20), "*"), await: "token invalid"},
+		"first keys for a sender": {
+			before: `check_origin: off; namespaces: [{topics: "t:*", sender: from}]`, after: ns("join: token, sender: from"), join: member, want: `{"from":"ada"}`,
+		},
 		"bound to its user":         {before: ns("join: token"), after: common + `namespaces: [{topics: "t:{sub}"}]`, join: member, want: relayed},
 		"bound to another claim":    {before: ns("join: token"), after: common + `namespaces: [{topics: "t:{org}"}]`, join: member, await: "not allowed for this user"},
 		"opened":                    {before: ns("join: token"), after: ns("join: open"), join: member, want: relayed},

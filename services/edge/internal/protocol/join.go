@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/hub"
@@ -342,6 +343,9 @@ func (e Subscribed) apply(s *step) {
 func (j *join) verified(s *step, e Verified) {
 	before := s.userOf(j.c)
 	j.c.extra.token, j.invalid = rights.NewToken(e.Grant), e.Err
+	if errors.Is(e.Err, grant.ErrUnchecked) && j.c.rules(s).Open() { // a reload can add the first keys
+		j.c.keepSpare(s.dialect(j.c.ns).JoinToken(j.params.json()))
+	}
 	j.identified(s, before)
 	j.next(s)
 }
