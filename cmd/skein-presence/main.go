@@ -70,7 +70,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 		return err
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
-	if cfg.Dashboard.Address == "" {
+	if options := cfg.Dashboard; options.Address == "" {
 		return d.Run(ctx, daemon.With(s, reloads))
 	}
 	page, err := newDashboard(ctx, cfg, d)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/reload"
+	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
@@ -264,12 +265,12 @@ func (p process) run(t *testing.T) chan<- os.Signal {
 }
 
 func settle() {
-	time.Sleep(5 * time.Second)
+	time.Sleep(5 * time.Second) // virtual time
 	synctest.Wait()
 }
 
 func TestWatchFollowsSymbolicLinks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const text = "watch_config: true\nconnect: "
 		p := start(t, text+"token\n")
 		p.run(t)
@@ -298,7 +299,7 @@ func TestWatchFollowsSymbolicLinks(t *testing.T) {
 
 func TestWatchNoticesAnUndoRightAfterASignal(t *testing.T) {
 	for _, between := range []string{"handler\n", "["} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			const text = "watch_config: true\nconnect: "
 			p := start(t, text+"token\n")
 			signals := p.run(t)
@@ -315,7 +316,7 @@ func TestWatchNoticesAnUndoRightAfterASignal(t *testing.T) {
 }
 
 func TestWithoutWatchOnlySecretsAreReloaded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		key := filepath.Join(t.TempDir(), "key")
 		write(t, key, "first")
 		text := "token_keys: " + key + "\nconnect: "
@@ -337,7 +338,7 @@ func TestWithoutWatchOnlySecretsAreReloaded(t *testing.T) {
 }
 
 func TestWithoutWatchAnEmptiedFileIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := start(t, protected)
 		p.run(t)
 		write(t, p.path, "")

@@ -21,9 +21,9 @@ func Pin(next, running Config) []string { return pin(options(next), options(runn
 
 func pin(next, running []*option, prefix string) (differed []string) {
 	for i, o := range next {
-		switch was := running[i]; {
-		case o.reload == reloadAll:
-		case o.reload == reloadRows:
+		switch was := running[i]; o.reload {
+		case reloadAll:
+		case reloadRows:
 			differed = append(differed, o.pinRows(was)...)
 		default:
 			if o.exact() != was.exact() {

@@ -96,11 +96,11 @@ func (r Responses) Fleet() Fleet {
 	slices.SortFunc(f.Edges, func(a, b Edge) int { return cmp.Compare(a.ID, b.ID) })
 	for _, m := range f.members() {
 		report(&f, m.ID, r.Processes[m.ID].Node)
-		f.addRules(m.ID, "", r.Processes[m.ID].Node)
+		addRules(&f, m.ID, "", r.Processes[m.ID].Node)
 	}
 	for _, e := range f.Edges {
 		report(&f, e.ID, r.Processes[e.ID].Node)
-		f.addRules(e.ID, e.Report.GetGroup(), r.Processes[e.ID].Node)
+		addRules(&f, e.ID, e.Report.GetGroup(), r.Processes[e.ID].Node)
 	}
 	slices.SortStableFunc(f.Refusals, func(a, b Refusals) int { return cmp.Compare(b.Count, a.Count) })
 	return f

@@ -21,7 +21,7 @@ type Rules struct {
 }
 
 // addRules adds the rules of a process. Versions that cannot reload report none.
-func (f *Fleet) addRules(id, group string, node *adminv1.NodeInfo) {
+func addRules(f *Fleet, id, group string, node *adminv1.NodeInfo) {
 	if c := node.GetConfiguration(); len(c.GetRules()) > 0 {
 		f.Rules = append(f.Rules, Rules{id, node.GetService(), group, c.GetLoaded().AsTime(), c.GetRules()})
 	}

@@ -31,14 +31,16 @@ func (f *Files) renew(old *material, now time.Time) *material {
 		a = old.authorities
 	}
 
+	var err error
 	if p != old.pair || a != old.authorities {
-		if err := f.checkChain(p, a, now); err != nil && f.checkChain(old.pair, old.authorities, now) == nil {
-			if p != old.pair && f.checkChain(p, old.authorities, now) != nil {
-				p, pairErr = old.pair, err
-			}
-			if err := f.checkChain(p, a, now); err != nil {
-				a, authoritiesErr = old.authorities, fmt.Errorf("%s lacks the authority of the certificate in use; keep it until %s is replaced", f.settings.CA, f.settings.Cert)
-			}
+		err = f.checkChain(p, a, now)
+	}
+	if err != nil && f.checkChain(old.pair, old.authorities, now) == nil {
+		if p != old.pair && f.checkChain(p, old.authorities, now) != nil {
+			p, pairErr = old.pair, err
+		}
+		if f.checkChain(p, a, now) != nil {
+			a, authoritiesErr = old.authorities, fmt.Errorf("%s lacks the authority of the certificate in use; keep it until %s is replaced", f.settings.CA, f.settings.Cert)
 		}
 	}
 	return &material{pair: p, authorities: a, pairProblem: textOf(pairErr), authoritiesProblem: textOf(authoritiesErr)}
@@ -61,8 +63,8 @@ func textOf(err error) string {
 
 // checkPair returns why next must not replace old.
 func (f *Files) checkPair(next, old *pair, now time.Time) error {
-	if next == nil || f.checkTime(old.chain[:1], now) != nil { // nothing works that could be kept
-		return nil
+	if next == nil || f.checkTime(old.chain[:1], now) != nil {
+		return nil //nolint:nilerr // nothing works that could be kept
 	}
 	for _, check := range []func(*pair) error{
 		func(p *pair) error { return checkComplete(f.settings.Cert, p.cutOff) },

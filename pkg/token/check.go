@@ -189,9 +189,7 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 			return decision{outcome: o, detail: err}, moreKeys
 		}
 		if o == expired || o == notYet || o == wrongParty { // package jwt checks the signature first
-			if g, invalid := grant.ParseWithUser(c.text, r.userClaim); invalid == nil {
-				err = grant.WithUser(err, g.User)
-			}
+			err = r.withUser(err, c)
 		}
 		return decision{outcome: o, detail: err}, nothing
 	}
@@ -204,6 +202,14 @@ func (r rules) check(token string, keys *keySet, within time.Duration) (decision
 	}
 	g.Proof = keys.proofs[lookup.key]
 	return decision{outcome: accepted, grant: g}, nothing
+}
+
+// withUser adds the user of signed claims to an error.
+func (r rules) withUser(err error, c *claims) error {
+	if g, invalid := grant.ParseWithUser(c.text, r.userClaim); invalid == nil {
+		return grant.WithUser(err, g.User)
+	}
+	return err
 }
 
 // lookup finds the keys of one token.

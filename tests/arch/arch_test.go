@@ -65,8 +65,6 @@ type source struct {
 	file *ast.File
 }
 
-func (s source) test() bool { return strings.HasSuffix(s.path, "_test.go") }
-
 // files returns the paths of all files with an extension, below the root and with
 // slashes.
 func files(t *testing.T, extension string) []string {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -40,9 +39,9 @@ func (p *publishes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method != http.MethodPost || r.URL.RawPath != "" || r.Header["Grpc-Timeout"] != nil || len(key) > 1 || len(key) == 1 && !printableASCII(key[0]):
 		p.others.ServeHTTP(w, r) // the gateway interprets these
 	case r.URL.Path == "/v1/publish":
-		call(p, w, r, routerv1.RouterService_Publish_FullMethodName, new(routerv1.PublishRequest), p.service.Publish)
+		call(p, w, r, routerv1.RouterService_Publish_FullMethodName, p.service.Publish)
 	case r.URL.Path == "/v1/publish/batch":
-		call(p, w, r, routerv1.RouterService_PublishBatch_FullMethodName, new(routerv1.PublishBatchRequest), p.service.PublishBatch)
+		call(p, w, r, routerv1.RouterService_PublishBatch_FullMethodName, p.service.PublishBatch)
 	default:
 		p.others.ServeHTTP(w, r)
 	}
@@ -52,7 +51,8 @@ func printableASCII(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' })
 }
 
-func call[Req, Resp proto.Message](p *publishes, w http.ResponseWriter, r *http.Request, name string, req Req, method func(context.Context, Req) (Resp, error)) {
+func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, name string, method func(context.Context, *Req) (*Resp, error)) {
+	req := new(Req)
 	text, err := readAll(r.Body)
 	if err == nil && len(bytes.TrimSpace(text)) > 0 {
 		err = p.codec.Unmarshal(text, req)
@@ -71,7 +71,7 @@ func call[Req, Resp proto.Message](p *publishes, w http.ResponseWriter, r *http.
 	}
 	w.Header().Set("Content-Type", jsonType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
-	_, _ = w.Write(text) // fails only if the client has disconnected
+	_, _ = w.Write(text) //nolint:gosec // JSON; fails only if the client has disconnected
 }
 
 // callerOf returns the context of a request as a gRPC server would have it.

@@ -44,7 +44,7 @@ func readings(text string) (keys Secrets) {
 		keys = Secrets{key}
 	}
 	var each Secrets
-	for _, line := range strings.Fields(text) {
+	for line := range strings.FieldsSeq(text) {
 		key := decodeSecret(line)
 		if key == nil || line == text {
 			return keys
