@@ -53,7 +53,7 @@ func (f *changing) request(ctx context.Context, method, path, body string) (*htt
 	}
 	r.Header.Set("Content-Type", "application/x-ndjson")
 	r.Close = true
-	return http.DefaultClient.Do(r)
+	return new(http.Client).Do(r)
 }
 
 func overLongPoll(ctx context.Context, f *changing) (func() error, error) {
@@ -86,7 +86,7 @@ func overLongPoll(ctx context.Context, f *changing) (func() error, error) {
 }
 
 func overStream(ctx context.Context, f *changing) (func() error, error) {
-	response, err := f.request(ctx, http.MethodGet, "/socket/sse?topic=t:1", "") //nolint:bodyclose // with ctx
+	response, err := f.request(ctx, http.MethodGet, "/socket/sse?topic=t:1", "") // ctx closes its body
 	return func() error {
 		_, err := io.Copy(io.Discard, response.Body) // a stream ends with its channel
 		return err
