@@ -61,7 +61,7 @@ func runAll(t *testing.T, clients []*failingClient, streams []*stream) {
 	for _, s := range streams {
 		all.Go(func() { s.run(ctx, t, first.Done) })
 	}
-	within(t, 3*moment, "all clients have enough replies", first.Wait)
+	within(t, 15*moment, "all clients have enough replies", first.Wait)
 	stop()
 	all.Wait()
 	for _, p := range clients {

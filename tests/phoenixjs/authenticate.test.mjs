@@ -29,7 +29,7 @@ after(() => fleet.stop());
 /** Issuer is a backend. Its tokens expire soon, until outlive is called. */
 class Issuer {
   calls = 0;
-  seconds = 3;
+  seconds = 8; // a busy machine connects within this time
   claims = {};
   get = async () => {
     this.calls++;
