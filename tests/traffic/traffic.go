@@ -4,6 +4,7 @@ package traffic
 import (
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -110,9 +111,18 @@ func MissedNothing(t *testing.T, r *verify.Result, routers ...*process.Process) 
 	}
 }
 
-// Suspended reports whether one of the routers was suspended so long that it deleted its histories.
+var failedRouter = regexp.MustCompile(`EventMemberFailed: (router\S+ )`)
+
+// Suspended reports whether a router got no CPU time for so long that it deleted its histories, or
+// that gossip took it for crashed before the same process returned.
 func Suspended(routers []*process.Process) bool {
 	return slices.ContainsFunc(routers, func(p *process.Process) bool {
-		return strings.Contains(p.Output.String(), "router was paused or replaced for a while")
+		log := p.Output.String()
+		for _, at := range failedRouter.FindAllStringSubmatchIndex(log, -1) {
+			if strings.Contains(log[at[1]:], "EventMemberJoin: "+log[at[2]:at[3]]) {
+				return true
+			}
+		}
+		return strings.Contains(log, "router was paused or replaced for a while")
 	})
 }
