@@ -24,6 +24,7 @@ export class Search {
   private readonly input = must<HTMLInputElement>("#search");
   private readonly list = must<HTMLElement>("#found");
   private options: Option[] = [];
+  private searched = ""; // the text of the options
   private selected = 0;
   private timer = 0;
 
@@ -54,12 +55,12 @@ export class Search {
 
   private async search(): Promise<void> {
     clearTimeout(this.timer);
-    this.timer = 0;
     const text = this.input.value.trim();
     if (!text) return this.close();
     const found = await this.link()?.push<Found>("search", { text }).catch(() => null);
     if (text !== this.input.value.trim() || document.activeElement !== this.input) return;
     this.options = this.optionsOf(text, found ?? {});
+    this.searched = text;
     this.selected = 0;
     this.draw();
   }
@@ -96,7 +97,7 @@ export class Search {
   }
 
   private async enter(): Promise<void> {
-    if (this.timer) await this.search(); // the results do not match the text yet
+    if (this.searched !== this.input.value.trim()) await this.search(); // the results are still on their way
     this.choose(this.selected);
   }
 
@@ -110,6 +111,7 @@ export class Search {
 
   private close(): void {
     this.options = [];
+    this.searched = "";
     this.draw();
   }
 }
