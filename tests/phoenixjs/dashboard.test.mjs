@@ -226,7 +226,7 @@ test("a new edge receives clients, and the page shows how many moved", async () 
     new MutationObserver(record).observe(document.body, { subtree: true, childList: true, characterData: true });
   });
   await fleet.addEdge();
-  await eventually("the page names the gate", async () => /new weights: edge-c has/.test(await page.evaluate(() => globalThis.phases)));
+  await eventually("the page names the gate", async () => /new weights: edge-c is \d+ below its target/.test(await page.evaluate(() => globalThis.phases)));
   await page.locator(".changes", { hasText: "Rebalancing ended" }).waitFor();
   await headline(page, "All is well");
   await eventually("the new edge has clients", async () => Number(await edge(page, "edge-c").locator("td").nth(1).textContent()) >= 8);

@@ -43,7 +43,6 @@ const fleet = new Fleet({
   - {topics: "room:*"}
   - {topics: "lobby:*", presence: {key: params.user_id}}
   - {topics: "private:*", join: token, history: {size: 10000}}
-  - {topics: "long:*", history: {size: 10000}}
   - {topics: "ticket:*", join: handler, handler: "${site}", timeout: 30s}
 token_keys: [${keyFile}]
 token_leeway: 0s
