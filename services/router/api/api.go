@@ -40,7 +40,7 @@ type Server struct {
 	tracer    telemetry.Tracer
 	edges     Edges
 	histories Histories
-	topics    func() *namespace.Set // its result may be nil
+	current   *func() *namespace.Set // nil for [Config.Namespaces]; a pointer keeps the type comparable
 
 	mu       sync.Mutex // guards the fields below
 	refusing bool
@@ -49,14 +49,22 @@ type Server struct {
 
 // New returns the API of an exchange.
 func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetry.Tracer, c Config) *Server {
-	return &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories, topics: func() *namespace.Set { return c.Namespaces }}
+	return &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories}
 }
 
 // WithNamespaces makes s use the current namespaces instead of [Config.Namespaces], and returns s.
 // Call it before s serves.
 func (s *Server) WithNamespaces(current func() *namespace.Set) *Server {
-	s.topics = current
+	s.current = &current
 	return s
+}
+
+// topics returns the namespaces, or nil if the router knows none.
+func (s *Server) topics() *namespace.Set {
+	if s.current == nil {
+		return s.config.Namespaces
+	}
+	return (*s.current)()
 }
 
 // Refuse rejects all further publishes, because this router will not receive their
