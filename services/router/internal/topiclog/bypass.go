@@ -29,13 +29,16 @@ func (b *bypass) differs(p peers.Peer) bool {
 	return rules != nil && (rules.GetTopics() != b.c.Rules.GetTopics() || rules.GetStore() != b.c.Rules.GetStore())
 }
 
+// active reports whether a peer with other rules was connected lately.
+func (b *bypass) active() bool { return !b.until.IsZero() }
+
 func (b *bypass) tick(now time.Time) {
 	for _, p := range b.c.Peers {
 		if b.differs(p) {
 			b.until = now.Add(bypassTime)
 		}
 	}
-	if !b.until.IsZero() && now.After(b.until) {
+	if b.active() && now.After(b.until) {
 		*b = bypass{c: b.c}
 	}
 }
@@ -53,7 +56,7 @@ func (b *bypass) connected(id string) {
 // ordered reports a topic once in each view.
 func (b *bypass) ordered(group int, m *meshv1.Broadcast) {
 	topics, topic := &b.topics[group], m.GetTopic()
-	if b.until.IsZero() || m.GetSkipHistory() || (*topics)[topic] == b.c.Owners.Views {
+	if !b.active() || m.GetSkipHistory() || (*topics)[topic] == b.c.Owners.Views {
 		return
 	}
 	if len(*topics) < maxBypassed || (*topics)[topic] != 0 {

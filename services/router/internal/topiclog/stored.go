@@ -48,6 +48,7 @@ type failover interface {
 type stored struct {
 	c      *Config
 	heads  *heads
+	bypass *bypass
 	groups [ring.Groups]map[string]*calls
 
 	checks     atomic.Int64 // in progress
@@ -90,8 +91,9 @@ func (s *stored) tidy(t *calls) {
 	}
 }
 
-// Ready implements [Log].
-func (*stored) Ready(string) bool { return true }
+// Ready implements [Log]. Both sides of a split append to the same logs, unless their rules differ. Then
+// the side that is cut off must not acknowledge messages that the logs of the other side will lack.
+func (s *stored) Ready(string) bool { return !s.bypass.active() || s.c.Members.Yielded(s.c.Now()) }
 
 // Append implements [Log].
 func (s *stored) Append(r publish.Request, limits namespace.History) {

@@ -132,7 +132,7 @@ func New(c Config) *Logs {
 	l.Transfer = newTransfer(&c, l.memory, l.heads, &l.bypass)
 	l.memory.mayBegin = l.Transfer.absent
 	if l.log = l.memory; c.Store != nil {
-		l.log = &stored{c: &c, heads: l.heads}
+		l.log = &stored{c: &c, heads: l.heads, bypass: &l.bypass}
 	}
 	return l
 }
