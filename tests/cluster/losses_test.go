@@ -122,6 +122,33 @@ var losses = []struct {
 		here.send(2)
 		here.roll()
 	}},
+	{"a router with another store stops while it is cut off", oneSite, func(w *world, here, _ *site) {
+		here.reconfigure(func(s *size) { s.redis = secondRedis })
+		r := here.routers[slices.IndexFunc(here.routers, func(r *routerNode) bool { return r.id == "r1" })]
+		b := here.openStream(rooms...)
+		w.verify()
+		b.disconnect()
+		here.isolate(r, true)
+		here.through(r, func() {
+			for range 30 {
+				for _, topic := range rooms {
+					w.running.Go(func() { here.publish(topic, "", false) })
+				}
+				time.Sleep(100 * time.Millisecond) // virtual time
+			}
+			time.Sleep(10 * time.Second) // virtual time: all publishes have their results
+		})
+		here.kill(r)
+	}},
+	{"a page joins while its router has no history", twoSites, func(w *world, here, there *site) {
+		here.reconfigure(func(s *size) { s.history = 0 })
+		here.openPage("websocket", rooms...)
+		here.roll()
+		here.cutRedis(firstRedis, true)
+		time.Sleep(12 * time.Second) // virtual time
+		there.send(2)
+		here.cutRedis(firstRedis, false)
+	}},
 	{"Redis pauses during the last publish", withRedis, func(w *world, here, _ *site) {
 		here.openStream(rooms...)
 		here.openPrefix()

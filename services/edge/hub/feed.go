@@ -36,6 +36,7 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 		if b.Event == "" {
 			t.beginAt(b.Position)
 		}
+		defer t.feed.end(func(s *Subscription) bool { return s.AwaitsHistory }) // after b
 	}
 	t.feed.delivered = 0
 	t.feed.Add(entryOf(b))
@@ -100,13 +101,18 @@ const failInterval = 300 * time.Microsecond
 // Lost implements [follow.Sink]. It ends the channels that resume, and all others too if
 // they missed a broadcast. Their clients join again.
 func (f *feed) Lost(missed bool) {
+	f.end(func(s *Subscription) bool { return missed || s.Resumes || s.AwaitsHistory })
+}
+
+// end ends the matching channels one after the other.
+func (f *feed) end(matches func(*Subscription) bool) {
 	t := f.topic
 	if !t.confirmed { // no join is complete, so no subscriber has missed anything
 		return
 	}
 	var after time.Duration
 	for _, s := range slices.Backward(t.members) { // remove changes the list after s only
-		if !missed && !s.subscription().Resumes {
+		if !matches(s.subscription()) {
 			continue
 		}
 		t.remove(s)
@@ -119,7 +125,7 @@ func (f *feed) Lost(missed bool) {
 		})
 		after += failInterval
 	}
-	if len(t.members) == 0 {
+	if after > 0 && len(t.members) == 0 {
 		f.hub.vacate(f.shard, t)
 	}
 }

@@ -76,6 +76,9 @@ type Subscription struct {
 	Connection uint64
 	// Resumes is set if the subscriber must not miss a broadcast without knowing it.
 	Resumes bool
+	// AwaitsHistory is set if the subscriber would resume, but the owner of the topic had no history.
+	// It fails when the history begins, so that its client joins again and gets a cursor.
+	AwaitsHistory bool
 
 	index int32 // index in the topic's members, starting at 1; 0 while it is not subscribed; guarded by the mutex of the shard
 }

@@ -42,7 +42,7 @@ func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //noli
 
 func (s *Session) subscribe(e *protocol.Subscribe) {
 	c := &Channel{
-		Subscription: hub.Subscription{Connection: s.conn.ID(), Resumes: e.Resumes},
+		Subscription: hub.Subscription{Connection: s.conn.ID(), Resumes: e.Resumes, AwaitsHistory: e.AwaitsHistory},
 		session:      s, core: e.Channel, format: e.Format, filter: new(filter),
 	}
 	if e.User != s.socketUser() {

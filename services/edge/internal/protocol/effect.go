@@ -52,6 +52,7 @@ type (
 		Channel, Replaces *Channel
 		Format            hub.Format
 		Resumes           bool
+		AwaitsHistory     bool
 		Latest            bool // the namespace has latest events
 		User              string
 	}

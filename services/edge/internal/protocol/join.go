@@ -56,14 +56,15 @@ type join struct {
 	live         GoLive
 
 	// Results of the stages.
-	subscribed  bool
-	invalid     error // why the token in the parameters was not verified
-	head        channel.Position
-	response    JoinResponse
-	page        *hub.Page
-	readsLatest bool // the history does not reach back to the cursor
-	entry       *Presence
-	rejection   rejection
+	subscribed    bool
+	invalid       error // why the token in the parameters was not verified
+	head          channel.Position
+	response      JoinResponse
+	page          *hub.Page
+	readsLatest   bool // the history does not reach back to the cursor
+	awaitsHistory bool // the client would resume, but the owner of the topic has no history
+	entry         *Presence
+	rejection     rejection
 
 	// What has happened in the meantime.
 	kicked  *Kick
@@ -172,7 +173,7 @@ func (j *join) replace(s *step, old *Channel) {
 func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.stage, j.subscribed = at, true
 	j.subscription = Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)}
-	j.subscription.Latest = len(j.c.ns.LatestEvents) > 0
+	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.c.ns.LatestEvents) > 0, j.awaitsHistory
 	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
 		j.deadline = s.after(j.OwnerWait)
@@ -374,6 +375,7 @@ func (e JoinReplied) apply(s *step) {
 func (j *join) paged(s *step, e Page) {
 	switch {
 	case errors.Is(e.Err, channel.ErrNoHistory) && j.page == nil: // the router reloads earlier or later, so the join has no cursor
+		j.awaitsHistory = j.Resume.resumes()
 		j.Resume, j.Format.Cursor = Resume{}, false
 		s.do(Unsubscribe{j.c})
 		j.subscribe(s, subscribing, nil)
