@@ -122,28 +122,17 @@ var losses = []struct {
 		here.send(2)
 		here.roll()
 	}},
+	{"a router takes over while it is cut off, and stops", oneSite, takeOverCutOff},
 	{"a router with another store stops while it is cut off", oneSite, func(w *world, here, _ *site) {
 		here.reconfigure(func(s *size) { s.redis = secondRedis })
-		r := here.routers[slices.IndexFunc(here.routers, func(r *routerNode) bool { return r.id == "r1" })]
-		b := here.openStream(rooms...)
-		w.verify()
-		b.disconnect()
-		here.isolate(r, true)
-		here.through(r, func() {
-			for range 30 {
-				for _, topic := range rooms {
-					w.running.Go(func() { here.publish(topic, "", false) })
-				}
-				time.Sleep(100 * time.Millisecond) // virtual time
-			}
-			time.Sleep(10 * time.Second) // virtual time: all publishes have their results
-		})
-		here.kill(r)
+		takeOverCutOff(w, here, nil)
 	}},
 	{"a page joins while its router has no history", twoSites, func(w *world, here, there *site) {
 		here.reconfigure(func(s *size) { s.history = 0 })
 		here.openPage("websocket", rooms...)
-		here.roll()
+		w.verify()
+		here.restart(here.routers[slices.IndexFunc(here.routers, func(r *routerNode) bool { return r.id == "r1" })])
+		here.converged(2)
 		here.cutRedis(firstRedis, true)
 		time.Sleep(12 * time.Second) // virtual time
 		there.send(2)
@@ -241,6 +230,26 @@ func stopCutOff(w *world, here, _ *site) {
 		for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // virtual time
 			here.publish(rooms[0], "", false)
 		}
+	})
+	here.kill(r)
+}
+
+// takeOverCutOff publishes through r1 while it is cut off from a router that it believes to have crashed.
+func takeOverCutOff(w *world, here, _ *site) {
+	r := here.routers[slices.IndexFunc(here.routers, func(r *routerNode) bool { return r.id == "r1" })]
+	b := here.openStream(rooms...)
+	w.verify()
+	b.disconnect()
+	here.isolate(r, true)
+	w.network.reset(r.host, here.routers[1-slices.Index(here.routers, r)].host) // it takes over before it misses its edge
+	here.through(r, func() {
+		for range 30 {
+			for _, topic := range rooms {
+				w.running.Go(func() { here.publish(topic, "", false) })
+			}
+			time.Sleep(100 * time.Millisecond) // virtual time
+		}
+		time.Sleep(10 * time.Second) // virtual time: all publishes have their results
 	})
 	here.kill(r)
 }

@@ -39,10 +39,11 @@ type Members struct {
 	self     meshv1.State
 	replaced bool // gossip listed another process with the id of this router last
 
-	lost    map[string]uint64 // incarnations of the ready routers that gossip has dropped and no other has replaced
-	lostAt  time.Time         // when it last dropped one
-	yielded time.Time         // from when no such router orders messages
-	unknown bool              // see FoundUnknown
+	lost      map[string]uint64 // incarnations of the ready routers that gossip has dropped and no other has replaced
+	lostAt    time.Time         // when it last dropped one
+	yielded   time.Time         // from when no such router orders messages
+	suspected time.Time         // when the latest router became unreachable
+	unknown   bool              // see FoundUnknown
 
 	suspects map[string]bool // may include this router
 	rejoins  time.Time       // when this router became one
@@ -133,6 +134,8 @@ func (m *Members) noteLosses(before map[string]*meshv1.Member, now time.Time) {
 		m.lost[id] = r.GetIncarnation()
 		if m.peers[id].Link != nil { // a crash would have broken it, and a timeout takes longer than YieldTime
 			m.yielded = now.Add(YieldTime)
+		} else if until := m.suspected.Add(YieldTime); until.After(m.yielded) { // the network can also break a link that it cuts
+			m.yielded = until
 		}
 	}
 }
@@ -167,6 +170,9 @@ func (m *Members) Others() iter.Seq2[string, meshv1.State] {
 // Suspect excludes an unreachable router from the view.
 func (m *Members) Suspect(id string) {
 	if id != m.id && m.routers[id] != nil {
+		if !m.suspects[id] {
+			m.suspected = m.Now()
+		}
 		m.setSuspect(id, true)
 	}
 }

@@ -93,7 +93,14 @@ func (s *stored) tidy(t *calls) {
 
 // Ready implements [Log]. Both sides of a split append to the same logs, unless their rules differ. Then
 // the side that is cut off must not acknowledge messages that the logs of the other side will lack.
-func (s *stored) Ready(string) bool { return !s.bypass.active() || s.c.Members.Yielded(s.c.Now()) }
+// So the logs wait until a lost router has noticed that it is cut off.
+func (s *stored) Ready(string) bool {
+	if !s.bypass.active() {
+		return true
+	}
+	now := s.c.Now()
+	return s.c.Members.Yielded(now) && (now.Sub(s.c.Owners.Adopted) >= WaitTime || len(s.c.Members.Suspects()) == 0)
+}
 
 // Append implements [Log].
 func (s *stored) Append(r publish.Request, limits namespace.History) {
