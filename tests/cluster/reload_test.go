@@ -302,10 +302,14 @@ func TestJoinsSucceedBeforeRoutersHaveTheHistory(t *testing.T) {
 		p := cl.publisher(topic, "e")
 		p.begin(50 * time.Millisecond)
 		time.Sleep(time.Second) // virtual time
-		c.reloadRouters(c.size, time.Second)
 		p.end()
 		p.all(c.t, cl)
 		c.noErrors(topic)
+		c.reloadRouters(c.size, time.Second)
+		time.Sleep(time.Second) // virtual time
+		if n := len(cl.payloads(topic, "phx_error")); n != 1 {
+			c.t.Errorf("got %d phx_error, want one that makes the client fetch a cursor", n)
+		}
 	})
 }
 
