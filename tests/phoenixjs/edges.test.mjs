@@ -74,6 +74,13 @@ for (const [version, phoenix] of Object.entries(versions)) {
     });
 
     test("a killed router closes no socket, and delivery resumes within 3 s", async () => {
+      // If a router dies while its view lacks a router, edges assume that it was cut off, and end its channels.
+      for (const { id, admin } of [...fleet.routers, ...fleet.edges]) {
+        await eventually(`${id} has all routers in its view`, async () => {
+          const metrics = await (await fetch(`http://${admin}/metrics`)).text();
+          return Number(/^skein_\w+_view_routers(?:\{.*\})? (\d+)$/m.exec(metrics)?.[1]) === fleet.routers.length;
+        });
+      }
       const topics = Array.from({ length: 6 }, (_, n) => `room:${version}:kill:${n}`);
       const [here, there] = [connect(0), connect(1)];
       const alices = await Promise.all(topics.map((topic) => here.join(topic)));
