@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 )
@@ -243,13 +244,14 @@ func takeOverCutOff(w *world, here, _ *site) {
 	here.isolate(r, true)
 	w.network.reset(r.host, here.routers[1-slices.Index(here.routers, r)].host) // it takes over before it misses its edge
 	here.through(r, func() {
+		var calls sync.WaitGroup
+		defer calls.Wait()
 		for range 30 {
 			for _, topic := range rooms {
-				w.running.Go(func() { here.publish(topic, "", false) })
+				calls.Go(func() { here.publish(topic, "", false) })
 			}
 			time.Sleep(100 * time.Millisecond) // virtual time
 		}
-		time.Sleep(10 * time.Second) // virtual time: all publishes have their results
 	})
 	here.kill(r)
 }
