@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"runtime"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/stack"
 )
 
 // listen returns the listener for [Server.accept].
@@ -92,7 +93,7 @@ func (s *Server) receive(conn net.Conn) {
 // serve handles the requests of a connection until it is closed or an engine takes it over.
 func (s *Server) serve(g *acceptedConn) {
 	defer s.serving.Done()
-	growStack()
+	stack.Grow()
 	if s.checkProxyHeader(g) && s.checkTLS(g) {
 		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}
@@ -108,13 +109,4 @@ func (s *Server) serve(g *acceptedConn) {
 	if !g.adopted {
 		s.load.connections.Add(-1)
 	}
-}
-
-// growStack gives a new goroutine the stack that a handshake needs, while the stack is
-// almost empty. Otherwise the runtime copies it several times, with all its frames.
-//
-//go:noinline
-func growStack() {
-	var frame [6 << 10]byte
-	runtime.KeepAlive(&frame)
 }
