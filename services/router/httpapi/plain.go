@@ -1,8 +1,9 @@
 package httpapi
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -39,24 +40,60 @@ func plainBatch(text []byte, r *routerv1.PublishBatchRequest) bool {
 }
 
 func plainMessage(text []byte, r *routerv1.PublishRequest) bool {
-	m, seen := r.ProtoReflect(), uint64(0)
+	var room [8]any
+	seen := room[:0]
 	for name, value := range phx.Each(text) {
-		field := fieldOf(m.Descriptor(), name)
-		if field == nil || seen&(1<<field.Index()) != 0 {
+		field := plainField(r, name)
+		if slices.Contains(seen, field) || !setPlain(field, value) {
 			return false
 		}
-		seen |= 1 << field.Index()
-		switch kind := field.Kind(); {
-		case field.Name() == payloadField && value[0] == '{':
-			r.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(value)}}
-		case kind == protoreflect.BoolKind && (string(value) == "true" || string(value) == "false"):
-			m.Set(field, protoreflect.ValueOfBool(value[0] == 't'))
-		case kind == protoreflect.StringKind && value[0] == '"' && len(value) <= limits.Text:
-			content, _ := phx.Term(value).Text() // the caller validates the text
-			m.Set(field, protoreflect.ValueOfString(content))
-		default:
-			return false
-		}
+		seen = append(seen, field)
 	}
-	return seen != 0
+	return len(seen) > 0
+}
+
+// plainField returns a pointer to the field of r with a name, or nil. Reflection would cost more
+// than the rest of the decoding.
+func plainField(r *routerv1.PublishRequest, name []byte) any {
+	switch string(name) {
+	case "topic":
+		return &r.Topic
+	case "event":
+		return &r.Event
+	case payloadField:
+		return &r.Payload
+	case "idempotency_key", "idempotencyKey":
+		return &r.IdempotencyKey
+	case "exclude_connection_id", "excludeConnectionId":
+		return &r.ExcludeConnectionId
+	case "exclude_user", "excludeUser":
+		return &r.ExcludeUser
+	case "skip_history", "skipHistory":
+		return &r.SkipHistory
+	case "latest_key", "latestKey":
+		return &r.LatestKey
+	}
+	return nil
+}
+
+// setPlain sets a result of [plainField], and reports whether value has its usual type.
+func setPlain(field any, value []byte) bool {
+	switch field := field.(type) {
+	case **payloadv1.Payload:
+		if value[0] != '{' {
+			return false
+		}
+		*field = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(value)}}
+		return true
+	case *bool:
+		*field = string(value) == "true"
+		return *field || string(value) == "false"
+	case *string:
+		if value[0] != '"' || len(value) > limits.Text {
+			return false
+		}
+		*field, _ = phx.Term(value).Text() // the caller validates the text
+		return true
+	}
+	return false
 }

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"fmt"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -13,6 +15,20 @@ const usualPublish = `{"topic":"room:\u00e9", "event":"e", "idempotencyKey":"k",
 func TestUsualPublishesArePlain(t *testing.T) {
 	if !decodePlain([]byte(usualPublish), new(routerv1.PublishRequest)) || !decodePlain([]byte(`{"messages":[`+usualPublish+`]}`), new(routerv1.PublishBatchRequest)) {
 		t.Error("a usual request needs the translation")
+	}
+}
+
+func TestEveryFieldOfAPublishIsPlain(t *testing.T) {
+	values := map[protoreflect.Kind]string{protoreflect.StringKind: `"a"`, protoreflect.BoolKind: "true", protoreflect.MessageKind: "{}"}
+	fields := new(routerv1.PublishRequest).ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		field := fields.Get(i)
+		for _, name := range []string{field.TextName(), field.JSONName()} {
+			r := new(routerv1.PublishRequest)
+			if !decodePlain(fmt.Appendf(nil, "{%q:%s}", name, values[field.Kind()]), r) || !r.ProtoReflect().Has(field) {
+				t.Errorf("%s: got %v", name, r)
+			}
+		}
 	}
 }
 
