@@ -2,9 +2,11 @@ package rpc
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
@@ -17,10 +19,20 @@ import (
 // of the key. The context needs the incoming metadata and the peer. The caller records the span.
 func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
 	measure := otelgrpc.NewServerHandler(append(instrumentation(tel.WithoutCallSpans()), otelgrpc.WithFilter(func(*stats.RPCTagInfo) bool { return true }))...)
+	var tags sync.Map // by method: the context in which measure finds the attributes of a call
+	tagged := func(ctx context.Context, method string) context.Context {
+		if trace.SpanContextFromContext(ctx).IsSampled() { // the measurement can become an exemplar
+			return measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})
+		}
+		known, ok := tags.Load(method)
+		if !ok {
+			known, _ = tags.LoadOrStore(method, measure.TagRPC(context.Background(), &stats.RPCTagInfo{FullMethodName: method}))
+		}
+		return known.(context.Context) //nolint:forcetypeassert,errcheck // stored above
+	}
 	logged := logUnary(tel.Log)
 	gate := s.keys.Gate(rules, s.tls != nil, s.refusals)
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		ctx = measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: info.FullMethod})
 		began := time.Now()
 		resp, err := logged(ctx, req, info, func(ctx context.Context, req any) (any, error) {
 			if s.refusals == nil {
@@ -28,7 +40,7 @@ func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.Unar
 			}
 			return gate.Unary(ctx, req, info, handler)
 		})
-		measure.HandleRPC(ctx, &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
+		measure.HandleRPC(tagged(ctx, info.FullMethod), &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
 		return resp, err
 	}
 }
