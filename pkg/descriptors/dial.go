@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -31,5 +32,5 @@ func (l *Limiter) Dial(ctx context.Context, network, address string) (net.Conn, 
 		release()
 		return nil, err //nolint:wrapcheck // it names the address
 	}
-	return &limitedConn{Conn: conn, release: release}, nil
+	return &limitedConn{Conn: rawio.Wrap(conn), release: release}, nil
 }
