@@ -117,7 +117,7 @@ func (s *Server) recordEnding(c *Conn) {
 			cause += ", or keeps its compression context although it must not; turn compress off for such clients"
 		}
 	case phx.EndedTooBig:
-		cause = "the client sent more than max-frame-size or max-message-size"
+		cause = "the client sent more than max-frame-size or max-fragmented-message-size"
 	case phx.EndedInternal:
 		cause = "the client sent an invalid Phoenix message, or the log has an internal error; check that vsn in its URL matches its serializer"
 	default:

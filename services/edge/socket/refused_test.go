@@ -154,7 +154,7 @@ func TestSocketThatIsClosedForItsFramesLeavesATrace(t *testing.T) {
 	for reason, c := range map[string]struct{ request, frame, cause string }{
 		"closed_protocol": {frame: "\x83\x80\x00\x00\x00\x00", cause: "invalid WebSocket frame"},
 		"closed_payload":  {deflating, "\xc1\x83\x00\x00\x00\x00\xff\xff\xff", "compression context"},
-		"closed_too_big":  {frame: "\x81\xff\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00", cause: "max-frame-size"},
+		"closed_too_big":  {frame: "\x81\xff\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00", cause: "max-frame-size or max-fragmented-message-size"},
 	} {
 		onEngines(t, func(t *testing.T, e mode) {
 			rejected := refusal.NewRecent(slog.New(slog.DiscardHandler))
