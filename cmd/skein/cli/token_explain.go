@@ -177,7 +177,11 @@ func patterns(list []string) string {
 	case len(list) == 0:
 		return "no topic"
 	}
-	return strings.Join(list, ", ")
+	text := strings.Join(list, ", ")
+	if slices.ContainsFunc(list, func(p string) bool { return strings.Contains(strings.TrimSuffix(p, "*"), "*") }) {
+		text += " (a * is a wildcard only at the end)"
+	}
+	return text
 }
 
 // members returns the claims of a JSON object, the registered ones first, with readable
