@@ -8,8 +8,8 @@ import (
 
 // Settings control when connections move, and how fast.
 type Settings struct {
-	MinMoves       int           `conf:"min-moves" usage:"minimum number of connections that a rebalance must move; raise it to ignore small differences between edges"`
-	MinMoveShare   float64       `conf:"min-move-share" usage:"minimum share of all connections that a rebalance must move, such as 0.05 for 5 %; min-moves applies as well"`
+	MinMoves       int           `conf:"min-moves" usage:"a rebalance starts only if it moves more connections than this; raise it to ignore small differences between edges"`
+	MinMoveShare   float64       `conf:"min-move-share" usage:"a rebalance starts only if it moves more than this share of all connections, such as 0.05 for 5 %; min-moves applies as well"`
 	MovesPerSecond float64       `conf:"max-moves-per-second" usage:"maximum number of connections that the whole fleet moves per second; lower it if reconnects overload your backend"`
 	Arrivals       float64       `conf:"max-arrivals-per-second" usage:"maximum number of moved connections per second for each receiving edge; raise it to fill a new edge faster"`
 	MoveSpread     time.Duration `conf:"move-spread" usage:"time over which a rebalance spreads its moves; it takes longer if the two rates require it"`
