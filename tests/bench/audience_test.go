@@ -117,12 +117,19 @@ func (a *audience) awaitAll(t *testing.T) {
 // publish sends one message to each topic in each round.
 func (a *audience) publish(t *testing.T, rounds int, call backend) {
 	t.Helper()
+	a.publishTo(t, 0, a.topics(), rounds, call)
+	a.round += rounds
+}
+
+// publishTo publishes the next rounds to a range of topics, without completing these rounds.
+func (a *audience) publishTo(t *testing.T, from, to, rounds int, call backend) {
+	t.Helper()
 	var callers errgroup.Group
 	calls := concurrentCalls * len(a.Edges)
 	for first := range calls {
 		callers.Go(func() error {
 			for round := range rounds {
-				for topic := first; topic < a.topics(); topic += calls {
+				for topic := from + first; topic < to; topic += calls {
 					if err := call(t.Context(), topicName(topic), payloadOf(a.round+round+1)); err != nil {
 						return err
 					}
@@ -132,7 +139,6 @@ func (a *audience) publish(t *testing.T, rounds int, call backend) {
 		})
 	}
 	check(t, callers.Wait())
-	a.round += rounds
 }
 
 // backend publishes one message with one call.

@@ -22,6 +22,9 @@ var (
 const (
 	smallFleet     = 24_000
 	socketsPerEdge = 8000
+	// sampleTopics shows when the topics of a killed router work again. A broadcast to all topics
+	// mostly shows how fast the machine writes to sockets.
+	sampleTopics = 30
 )
 
 // TestFleet compares a large fleet with a small one. On one machine, the large one also has ten times
@@ -67,16 +70,23 @@ func fleet(t *testing.T, sockets, span int) []figure {
 			return n.Interrupted >= before.Interrupted+a.socketsOf(0) && a.complete(n)
 		})
 	})
-	usual := seconds(func() { a.broadcast(t, 1, call) }) // the next figure includes this time
+	usual := seconds(func() { a.broadcast(t, 1, call) }) // the time after a killed router includes this one
 
 	before = a.counts(t)
-	routerLost := seconds(func() {
-		s.routers[2].Kill(t)
-		a.publish(t, 1, retrying(call))
+	reach := func(from, to int) {
+		a.publishTo(t, from, to, 1, retrying(call))
+		want := before.Delivered + before.Interrupted + min(sockets, to**subscribers)
 		a.await(t, "each client has the broadcast or has joined again", func(n counts) bool {
-			return n.Delivered+n.Interrupted >= before.Delivered+before.Interrupted+sockets && a.complete(n)
+			return n.Delivered+n.Interrupted >= want && a.complete(n)
 		})
+	}
+	sample := min(sampleTopics, a.topics())
+	recovered := seconds(func() {
+		s.routers[2].Kill(t)
+		reach(0, sample)
 	})
+	routerLost := recovered + seconds(func() { reach(sample, a.topics()) })
+	a.round++
 	a.broadcast(t, 1, call)
 	return []figure{
 		{"edges", float64(edges), target{}},
@@ -85,6 +95,7 @@ func fleet(t *testing.T, sockets, span int) []figure {
 		{"CPU per delivery, us", delivery.micros, atMost(1.3)},
 		{"killed edge: all joined again, s", edgeLost, target{}},
 		{"no failure: all topics deliver, s", usual, target{}},
+		{"killed router: 30 topics deliver, s", recovered, upTo(1)},
 		{"killed router: all topics deliver, s", routerLost, upTo(1)},
 		{"killed router: interrupted channels", float64(a.counts(t).Interrupted - before.Interrupted), target{}},
 	}
