@@ -64,20 +64,24 @@ func broadcastSize(b *meshv1.Broadcast) int {
 // deliveries of a message before its interest acknowledgement. Deliveries that follow an
 // acknowledgement therefore need a new message: before it, the edge has no subscriber for
 // them. A position applies to the deliveries that follow it, so it starts a new message.
+//
+// A second view starts a new message too. If the first view of a stream were skipped, the edge
+// would conclude that this router was ready without it, and end the channels of its topics.
 func cut(items []item) int {
-	acked := false
+	acked, viewed := false, false
 	for i := range items {
-		if acked && items[i].delivery != nil || i > 0 && items[i].next != nil {
+		it := &items[i]
+		if acked && it.delivery != nil || viewed && it.view != nil || i > 0 && it.next != nil {
 			return i
 		}
-		acked = acked || items[i].interestAck != nil
+		acked, viewed = acked || it.interestAck != nil, viewed || it.view != nil
 	}
 	return len(items)
 }
 
 // pack puts items into one message. The edge processes the fields in a fixed order. This
 // only moves deliveries before items that follow them or do not affect them. Of several
-// views, fences or interest acknowledgements, only the last one is sent.
+// fences or interest acknowledgements, only the last one is sent.
 func pack(items []item) *meshv1.AttachResponse {
 	m := &meshv1.AttachResponse{}
 	deliveries, acks := 0, 0

@@ -111,6 +111,7 @@ func TestCut(t *testing.T) {
 	}{
 		{[]item{delivery, delivery, ack, {seq: 1}}, []int{4}},
 		{[]item{ack, delivery}, []int{1, 1}},
+		{[]item{{next: &meshv1.Position{}}, {view: &meshv1.View{}}, {view: &meshv1.View{Hash: 1}}, delivery}, []int{2, 2}},
 		{[]item{{next: &meshv1.Position{}}, delivery, {next: &meshv1.Position{}}, delivery}, []int{2, 2}},
 		{[]item{delivery, ack, {fence: 1}, ack, delivery, delivery, ack}, []int{4, 3}},
 	} {
