@@ -40,10 +40,6 @@ func (t *topics) bucket(topic string) *[]string {
 	return &t.buckets[maphash.String(t.seed, topic)%buckets]
 }
 
-func (t *topics) empty() bool {
-	return !slices.ContainsFunc(t.buckets[:], func(b []string) bool { return len(b) > 0 })
-}
-
 func (t *topics) add(topic string) {
 	b := t.bucket(topic)
 	if i, found := slices.BinarySearch(*b, topic); !found {

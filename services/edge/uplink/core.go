@@ -62,6 +62,7 @@ type effects struct {
 	flushed   []func()
 	confirmed []confirmed
 	lost      func(topic string) bool // matches the topics that fail; nil for none
+	whyLost   []string                // for the log
 }
 
 type answered struct {
@@ -80,7 +81,8 @@ func (fx *effects) complete(p *publish, err error) {
 }
 
 // fail adds topics to the failed ones.
-func (fx *effects) fail(match func(topic string) bool) {
+func (fx *effects) fail(why string, match func(topic string) bool) {
+	fx.whyLost = append(fx.whyLost, why)
 	if earlier := fx.lost; earlier != nil {
 		fx.lost = func(topic string) bool { return earlier(topic) || match(topic) }
 		return

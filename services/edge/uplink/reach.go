@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -63,7 +64,7 @@ func (c *core) watchOwners(fx *effects) {
 	}
 	if len(lost) > 0 {
 		owner := c.adopted.ring.Owner
-		fx.fail(func(topic string) bool { return lost[owner(topic)] })
+		fx.fail(fmt.Sprint("no stream to it for ", OwnerTimeout), func(topic string) bool { return lost[owner(topic)] })
 	}
 }
 

@@ -108,3 +108,18 @@ func TestTimeoutsExcludeStoppedTime(t *testing.T) {
 		t.Errorf("the join returned %v (%t), the publish %v", err, ok, *published)
 	}
 }
+
+func TestOnlyConfirmedTopicsFailForARouterThatWasReady(t *testing.T) {
+	b, both := newBench(t), viewOf("a", "b")
+	b.core.want(owned("a", "a", "b"))
+	a := b.attach("a", both)
+	if b.failed != nil {
+		t.Fatal("the first router of an edge failed topics whose joins wait")
+	}
+	a.carryAll()
+	a.ackInterest(both.GetHash())
+	b.attach("b", both)
+	if b.failed == nil || !b.failed(owned("b", "a", "b")) || b.failed(owned("a", "a", "b")) {
+		t.Error("the topics of the later router did not fail alone")
+	}
+}

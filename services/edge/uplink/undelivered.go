@@ -23,10 +23,10 @@ type tenure struct {
 	outlived bool      // it may have ordered messages after that stream
 }
 
-// failOwned fails the topics that a router owns in a view.
-func (c *core) failOwned(id string, view ring.Ring, fx *effects) {
-	if view.Has(id) && !c.topics.empty() {
-		fx.fail(func(topic string) bool { return view.Owner(topic) == id })
+// failOwned fails the topics that a router owns in a view. why follows its id in the log.
+func (c *core) failOwned(id string, view ring.Ring, why string, fx *effects) {
+	if view.Has(id) && c.topics.count > len(c.pending) { // joins that still wait have missed nothing
+		fx.fail(id+why, func(topic string) bool { return view.Owner(topic) == id })
 	}
 }
 
@@ -36,7 +36,7 @@ func (c *core) beginTenure(p *routerStream, fx *effects) {
 		c.endTenure(p.id, earlier, fx)
 	}
 	if !p.inbox.seen {
-		c.failOwned(p.id, p.view.ring, fx)
+		c.failOwned(p.id, p.view.ring, " was ready before this edge connected", fx)
 	}
 	p.inbox.seen, p.inbox.outlived = true, false
 }
@@ -74,6 +74,6 @@ func (c *core) watchTenures(fx *effects) {
 func (c *core) endTenure(id string, b *inbox, fx *effects) {
 	if b.outlived {
 		b.outlived = false
-		c.failOwned(id, b.ring, fx)
+		c.failOwned(id, b.ring, " kept running after its stream ended", fx)
 	}
 }

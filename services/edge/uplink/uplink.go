@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -206,13 +208,14 @@ func (u *Uplink) apply(fx *effects, local Local) {
 		local.Confirm(c.topic, c.err)
 	}
 	if fx.lost != nil {
-		u.deps.Log.Warn("topic owner was unreachable, closing channels")
+		u.deps.Log.Warn("topic owner was unreachable, closing channels", "cause", strings.Join(slices.Compact(fx.whyLost), "; "))
 		local.Fail(fx.lost)
 	}
 	clear(fx.answered)
 	clear(fx.flushed)
 	clear(fx.confirmed)
-	fx.answered, fx.flushed, fx.confirmed, fx.lost = fx.answered[:0], fx.flushed[:0], fx.confirmed[:0], nil
+	fx.answered, fx.flushed, fx.confirmed = fx.answered[:0], fx.flushed[:0], fx.confirmed[:0]
+	fx.lost, fx.whyLost = nil, nil
 }
 
 // hello returns the first message to a router. router is "" for a bootstrap stream.

@@ -182,8 +182,9 @@ func (c *core) missed(p *routerStream, fx *effects) {
 	id := p.id
 	others := slices.DeleteFunc(slices.Clone(c.adopted.ring.Members()), func(m ring.Member) bool { return m.ID == id })
 	owner := ring.New(append(others, ring.Member{ID: id, Incarnation: p.incarnation})...).Owner
-	fx.fail(func(topic string) bool { return owner(topic) == id })
-	c.failOwned(id, p.inbox.ring, fx)
+	const why = " no longer has the deliveries that this edge missed"
+	fx.fail(id+why, func(topic string) bool { return owner(topic) == id })
+	c.failOwned(id, p.inbox.ring, why, fx)
 }
 
 // members returns the known members of a role. The slice belongs to the caller.
