@@ -152,7 +152,16 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 
 // Leave implements skein.handler.v1.
 func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	return forward(ctx, call{p, p.routes().topic("leave", req.GetCaller().GetTopic())}, req, client.Leave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+	return forward(ctx, call{p, p.routes().topic("leave", req.GetCaller().GetTopic())}, req, optionalLeave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+}
+
+// optionalLeave accepts a backend that has no use for the call.
+func optionalLeave(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) { //nolint:revive // the order of a method expression
+	resp, err := c.Leave(ctx, req, opts...)
+	if status.Code(err) == codes.Unimplemented {
+		return &handlerv1.LeaveResponse{}, nil
+	}
+	return resp, err
 }
 
 // CheckOrigin implements skein.handler.v1.

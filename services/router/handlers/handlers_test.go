@@ -65,6 +65,17 @@ func TestNamespaceSelectsBackend(t *testing.T) {
 	})
 }
 
+func TestOnlyLeaveIsOptionalOverGRPC(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("chat:1", &fake{before: func(context.Context, string) error { return status.Error(codes.Unimplemented, "unknown method") }})
+		w.expect(w.call(t.Context(), "leave", "room:1"), codes.OK)
+		w.expect(w.call(t.Context(), "join", "room:1"), codes.Internal)
+		if calls, _ := w.outcomes(); !maps.Equal(calls, map[string]int64{"leave answered": 1, "join crashed": 1}) {
+			t.Errorf("counted %v", calls)
+		}
+	})
+}
+
 func TestTimeouts(t *testing.T) {
 	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
 		w.serve("chat:1", &fake{before: stuck})
