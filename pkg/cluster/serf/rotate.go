@@ -176,10 +176,13 @@ func query(ctx context.Context, agent *gossip.Serf, payload []byte, names []stri
 }
 
 // summary returns the result of each member. This includes failed members, because they
-// may return.
+// may return, unless they have already returned as another process.
 func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
-	byID := map[string]MemberKeys{}
-	for _, node := range agent.Members() {
+	byID, nodes := map[string]MemberKeys{}, agent.Members()
+	runs := func(id string) bool {
+		return slices.ContainsFunc(nodes, func(n gossip.Member) bool { return n.Status == gossip.StatusAlive && strings.HasPrefix(n.Name, id+"@") })
+	}
+	for _, node := range nodes {
 		id, _, _ := strings.Cut(node.Name, "@")
 		reply, replied := replies[node.Name]
 		switch {
@@ -187,7 +190,7 @@ func summary(agent *gossip.Serf, replies map[string]keyReply) []MemberKeys {
 			byID[node.Name] = MemberKeys{id, reply.Keys, reply.Problem}
 		case node.Status == gossip.StatusAlive:
 			byID[node.Name] = MemberKeys{Member: id, Problem: "the member does not respond"}
-		case node.Status == gossip.StatusFailed:
+		case node.Status == gossip.StatusFailed && !runs(id):
 			byID[node.Name] = MemberKeys{Member: id, Problem: "the member is down, and would restart with the old key; " +
 				"if it does not restart, the fleet forgets it after " + forgetAfter.String()}
 		}

@@ -180,6 +180,22 @@ func TestRestartAfterARotation(t *testing.T) {
 	})
 }
 
+func TestMemberThatRestartedAfterACrashDoesNotStopARotation(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		r := newRing(newFleet(t, clustertest.Options{}), "a", "b", "c")
+		r.network.Isolate(r.nodes[2].host)
+		r.sees(r.nodes[0], 10*time.Second, "a", "b")
+		restarted := clustertest.Router("c")
+		restarted.Incarnation++
+		r.nodes = append(r.nodes, r.start(restarted, r.keyed("c")))
+		r.sees(r.nodes[0], 10*time.Second, "a", "b", "c")
+		if rotation := r.rotate(r.nodes[0]); rotation.Stopped != "" || len(rotation.Members) != 3 {
+			t.Errorf("stopped at %q: %v", rotation.Stopped, rotation.Members)
+		}
+		stopAll(r.nodes)
+	})
+}
+
 func TestRotationStopsIfAMemberFails(t *testing.T) {
 	for name, test := range map[string]struct {
 		harm    func(t *testing.T, r *ring)
