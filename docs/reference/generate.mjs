@@ -161,7 +161,7 @@ write("handler-fields.md", "../handlers.openapi.json", "Fields of handlers",
   `Routers send these requests to a backend whose handler is a URL. They append each path to that URL. [Handlers](../handlers.md) has examples, and explains the other statuses.
 To generate a server, use the [OpenAPI description](../handlers.openapi.json).
 
-A request has all its fields, even empty ones, except that \`binary\` replaces the field that it names. A response can omit every field that is not required.`);
+A request has all its fields, even empty ones, except that \`binary\` replaces the field that it names, and that an event has either \`user\` or \`topic\`. A response can omit every field that is not required.`);
 write("api-fields.md", "../../services/router/httpapi/openapi.json", "Fields of the HTTP API",
   `Backends send these requests to the \`http\` address of any router. [Backends](../backends.md) has examples.
 To generate a client, use the [OpenAPI description](../../services/router/httpapi/openapi.json).

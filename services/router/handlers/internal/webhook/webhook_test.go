@@ -21,7 +21,10 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 	var document struct {
 		Paths      map[string]struct{ Post struct{ OperationID string } }
 		Components struct {
-			Schemas map[string]struct{ Properties map[string]any }
+			Schemas map[string]struct {
+				Properties map[string]any
+				Required   []string
+			}
 		}
 	}
 	text, _ := os.ReadFile("../../../../../docs/handlers.openapi.json")
@@ -38,6 +41,9 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 			m := file.Messages().Get(i)
 			var want []string
 			for i := range m.Fields().Len() {
+				if f := m.Fields().Get(i); f.ContainingOneof() != nil && slices.Contains(document.Components.Schemas[string(m.Name())].Required, string(f.Name())) {
+					t.Errorf("%s is required, but it can be absent", f.FullName())
+				}
 				if want = append(want, string(m.Fields().Get(i).Name())); isPayload(m.Fields().Get(i)) {
 					want = append(want, binaryMember)
 				}
