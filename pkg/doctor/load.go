@@ -21,7 +21,7 @@ func planners(f Fleet) []Finding {
 	if len(f.Presence) == 0 {
 		return []Finding{{
 			NoPlanner, "fleet", "the fleet has no presence instance",
-			"Presence lists contain only users of the same edge, and connections are not rebalanced.",
+			"Presence lists miss the joins and leaves at other edges, and connections are not rebalanced.",
 			"Start two skein-presence with --join.",
 		}}
 	}

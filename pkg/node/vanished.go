@@ -32,7 +32,7 @@ func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 	case "router":
 		f.Meaning = "The remaining routers took over its topics."
 	case "presence":
-		f.Meaning = "The remaining presence instances took over its topics; without any, clients do not see the users of other edges."
+		f.Meaning = "The remaining presence instances took over its topics; without any, presence lists miss the joins and leaves at other edges."
 	}
 	return f
 }
