@@ -3,7 +3,6 @@ package cluster
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -93,9 +92,17 @@ func TestCursorsDoNotDelayTheChatOfASlowReader(t *testing.T) {
 			eventually(w.t, 3*time.Second, tt.name+": the chat arrives", func() bool { return len(slow.payloads("chat", "m")) > 0 })
 			time.Sleep(3 * time.Second) // virtual time
 			few, all := slow.payloads(tt.topic, "cursor"), fast.payloads(tt.topic, "cursor")
+			last := map[int]int{}
+			for _, payload := range few {
+				var value struct{ Of, At int }
+				if err := json.Unmarshal([]byte(payload), &value); err != nil {
+					w.t.Fatal(err)
+				}
+				last[value.Of] = value.At
+			}
 			for i := range cursors {
-				if last := strings.Join(few[len(few)-cursors:], ""); !strings.Contains(last, fmt.Sprintf(`"of":%d,"at":%d,`, i, moves)) {
-					w.t.Errorf("%s: the last value of cursor %d is missing", tt.name, i)
+				if last[i] != moves {
+					w.t.Errorf("%s: cursor %d ends at %d, want %d", tt.name, i, last[i], moves)
 				}
 			}
 			if len(all) != cursors*moves || len(few) > len(all)/2 || !slow.alive() {
