@@ -60,46 +60,44 @@ func TestReplacedPresenceInstanceReturnsErrors(t *testing.T) {
 // The earlier process of two with the same id acknowledged messages that reached no
 // client, until it detected the later process.
 func TestTwoRoutersWithOneIDLoseNoAcknowledgedMessage(t *testing.T) {
-	for seed := range uint64(3) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			run(t, size{edges: 3, routers: 3, seed: seed}, func(c *fleet) {
-				topics := []string{"room:1", "room:2", "room:3"}
-				clients := map[string][]*client{}
-				for _, topic := range topics {
-					clients[topic] = c.joined(topic)
-				}
-				var ends []func() map[string][]int
-				for _, r := range c.routers {
-					ends = append(ends, c.publishAt(r, r.id, topics))
-				}
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		run(t, size{edges: 3, routers: 3, seed: seed}, func(c *fleet) {
+			topics := []string{"room:1", "room:2", "room:3"}
+			clients := map[string][]*client{}
+			for _, topic := range topics {
+				clients[topic] = c.joined(topic)
+			}
+			var ends []func() map[string][]int
+			for _, r := range c.routers {
+				ends = append(ends, c.publishAt(r, r.id, topics))
+			}
+			time.Sleep(time.Second) // virtual time
+			earlier := c.routers[0]
+			later := c.addRouter(earlier.id)
+			time.Sleep(6 * time.Second) // virtual time
+			if seed == 0 {
+				earlier.end(t)
+				c.forget(earlier)
+			} else {
+				later.end(t)
+				c.forget(later)
+			}
+			time.Sleep(8 * time.Second) // virtual time
+			for i, end := range ends {
+				acked := end()
 				time.Sleep(time.Second) // virtual time
-				earlier := c.routers[0]
-				later := c.addRouter(earlier.id)
-				time.Sleep(6 * time.Second) // virtual time
-				if seed == 0 {
-					earlier.end(t)
-					c.forget(earlier)
-				} else {
-					later.end(t)
-					c.forget(later)
-				}
-				time.Sleep(8 * time.Second) // virtual time
-				for i, end := range ends {
-					acked := end()
-					time.Sleep(time.Second) // virtual time
-					for topic, all := range clients {
-						for _, cl := range all {
-							got := cl.numbers(topic, fmt.Sprint("r", i+1))
-							lost := slices.DeleteFunc(slices.Clone(acked[topic]), func(n int) bool { return slices.Contains(got, n) })
-							if len(lost) > 0 || len(acked[topic]) == 0 {
-								t.Errorf("%s through r%d: %d of %d acknowledged messages were lost, from %d", topic, i+1, len(lost), len(acked[topic]), lost[:min(len(lost), 1)])
-							}
+				for topic, all := range clients {
+					for _, cl := range all {
+						got := cl.numbers(topic, fmt.Sprint("r", i+1))
+						lost := slices.DeleteFunc(slices.Clone(acked[topic]), func(n int) bool { return slices.Contains(got, n) })
+						if len(lost) > 0 || len(acked[topic]) == 0 {
+							t.Errorf("%s through r%d: %d of %d acknowledged messages were lost, from %d", topic, i+1, len(lost), len(acked[topic]), lost[:min(len(lost), 1)])
 						}
 					}
 				}
-			})
+			}
 		})
-	}
+	})
 }
 
 // publishAt publishes to topics through one router, like a backend. The returned function

@@ -21,22 +21,20 @@ type walk struct {
 // and removed, and that every client receives each message once while the set of routers
 // is stable.
 func TestRandomWalk(t *testing.T) {
-	for seed := range uint64(4) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			run(t, size{edges: 2, routers: 3, seed: seed}, func(c *fleet) {
-				w := &walk{fleet: c, random: rand.New(rand.NewPCG(seed, 0)), names: 3}
-				w.begin()
-				for range 4 {
-					for range 1 + w.random.IntN(3) {
-						w.step()
-						w.pass(0, 3*time.Second)
-					}
-					w.stable()
+	eachSeed(t, func(t *testing.T, seed uint64) {
+		run(t, size{edges: 2, routers: 3, seed: seed}, func(c *fleet) {
+			w := &walk{fleet: c, random: rand.New(rand.NewPCG(seed, 0)), names: 3}
+			w.begin()
+			for range 4 {
+				for range 1 + w.random.IntN(3) {
+					w.step()
+					w.pass(0, 3*time.Second)
 				}
-				w.finish()
-			})
+				w.stable()
+			}
+			w.finish()
 		})
-	}
+	})
 }
 
 func (w *walk) begin() {

@@ -1,0 +1,6 @@
+//go:build race
+
+package cluster
+
+// The race detector makes a seed eight times slower, so make test runs the others without it.
+const usualSeeds = 1
