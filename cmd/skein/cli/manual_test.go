@@ -111,18 +111,20 @@ func TestDocumentedOptionsExist(t *testing.T) {
 // Guides state a default as in "100 s (`idle_timeout`)".
 func TestDocumentedDefaults(t *testing.T) {
 	stated := regexp.MustCompile("([0-9][0-9,]*) ?(ms|s|KiB|MiB|)(?: users| per second| for each socket)? \\(`([a-z_-]+)`[,)]")
-	checked := 0
+	checked, reference, usual := 0, map[string]string{}, map[string]string{}
+	for _, c := range configurations() {
+		reference[c.name], usual[c.name] = conf.Markdown(c.config), skein(t, nil, "", "config", "show", c.name).stdout
+	}
 	for page, text := range guides(t) {
 		for _, match := range stated.FindAllStringSubmatch(text, -1) {
 			value, flag := strings.ReplaceAll(match[1], ",", "")+match[2], "--"+strings.ReplaceAll(match[3], "_", "-")
 			for _, c := range configurations() {
-				if !strings.Contains(conf.Markdown(c.config), "| `"+flag+"`") {
+				if !strings.Contains(reference[c.name], "| `"+flag+"`") {
 					continue
 				}
 				checked++
 				env := map[string]string{"SKEIN_" + strings.ToUpper(strings.ReplaceAll(match[3], "-", "_")): value}
-				want, got := skein(t, nil, "", "config", "show", c.name), skein(t, env, "", "config", "show", c.name)
-				if want.stdout == "" || got.stdout != want.stdout {
+				if got := skein(t, env, "", "config", "show", c.name); got.stdout == "" || got.stdout != usual[c.name] {
 					t.Errorf("%s: %s is not the default of %s %s %s", page, value, c.command, flag, got.stderr)
 				}
 			}
