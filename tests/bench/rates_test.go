@@ -19,7 +19,7 @@ func TestRates(t *testing.T) {
 	type object = map[string]any
 	servers := columnsOf(contenders(t))
 	printHead(servers)
-	rates := []float64{500, 2000, 4000, 6000, 8000}
+	rates := []float64{250, 500, 1000, 2000, 3000}
 	var results [][]column
 	for i, rate := range rates {
 		results = append(results, compare(t, rooms(rate)))
