@@ -199,8 +199,11 @@ func TestFramesAndSeriesStay(t *testing.T) {
 		if got, want := chat(t, now), chat(t, old); !slices.Equal(got, want) {
 			t.Errorf("frames\n%q, want\n%q", got, want)
 		}
+		for _, f := range []*fleet{old, now} {
+			call(t, http.MethodPost, f.http[0]+"/v1/publish", `{"topic":"room:1","event":"e"}`)
+		}
 		want := series(t, old)
-		if len(want) < 50 {
+		if len(want) < 50 || !slices.Contains(want, "rpc_server_call_duration_seconds_count rpc_method") {
 			t.Fatalf("too few series: %q", want)
 		}
 		var gone []string
@@ -215,17 +218,20 @@ func TestFramesAndSeriesStay(t *testing.T) {
 // series returns the type of each metric, and the names of its labels.
 func series(t *testing.T, f *fleet) []string {
 	t.Helper()
-	label := regexp.MustCompile(`(\w+)="`)
+	label, public := regexp.MustCompile(`(\w+)="`), regexp.MustCompile(`^(# TYPE )?(skein|rpc_server)_`)
 	var names []string
 	for _, p := range f.processes {
 		_, text := call(t, http.MethodGet, p.Admin+"/metrics", "")
 		for line := range strings.Lines(text) {
-			if strings.HasPrefix(line, "# TYPE skein_") {
+			if !public.MatchString(line) {
+				continue
+			}
+			if strings.HasPrefix(line, "#") {
 				names = append(names, line)
-			} else if name, labels, _ := strings.Cut(line, "{"); strings.HasPrefix(name, "skein_") {
-				for _, m := range label.FindAllStringSubmatch(labels, -1) {
-					names = append(names, name+" "+m[1])
-				}
+			}
+			name, labels, _ := strings.Cut(line, "{")
+			for _, m := range label.FindAllStringSubmatch(labels, -1) {
+				names = append(names, name+" "+m[1])
 			}
 		}
 	}
