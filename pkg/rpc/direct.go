@@ -26,7 +26,7 @@ func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.Unar
 		}
 		known, ok := tags.Load(method)
 		if !ok {
-			known, _ = tags.LoadOrStore(method, measure.TagRPC(context.Background(), &stats.RPCTagInfo{FullMethodName: method}))
+			known, _ = tags.LoadOrStore(method, measure.TagRPC(context.Background(), &stats.RPCTagInfo{FullMethodName: method})) //nolint:forbidigo // it outlives the call
 		}
 		return known.(context.Context) //nolint:forcetypeassert,errcheck // stored above
 	}
