@@ -37,20 +37,10 @@ var losses = []struct {
 		there.send(2)
 		here.cutRedis(firstRedis, false)
 	}},
-	{"a previous owner receives from the bridge sooner than the owner", twoSites, func(w *world, here, there *site) {
-		here.openPage("websocket", rooms...)
-		w.verify()
-		time.Sleep(10 * time.Second) // virtual time: the other router is no recent owner any more
-		owner := here.owner(rooms[0])
-		other := here.routers[1-slices.Index(here.routers, owner)]
-		w.network.cut(owner.host, firstRedis, true)
-		there.publish(rooms[0], "", false)
-		time.Sleep(100 * time.Millisecond) // virtual time
-		w.network.reset(owner.host, other.host)
-		time.Sleep(time.Second) // virtual time: the other router has owned the topic for a moment
-		there.publish(rooms[0], "", false)
-		time.Sleep(100 * time.Millisecond) // virtual time
-		w.network.cut(owner.host, firstRedis, false)
+	{"a previous owner receives from the bridge sooner than the owner", twoSites, overtakeOwner},
+	{"a previous owner without Redis receives from the bridge sooner than the owner", []string{secondRedis, inMemory}, func(w *world, here, there *site) {
+		here.reconfigure(func(s *size) { s.redis = inMemory })
+		overtakeOwner(w, here, there)
 	}},
 	{"one key in several topics", twoSites, func(w *world, here, there *site) {
 		here.openPage("websocket", rooms...)
@@ -219,6 +209,23 @@ func (s *site) through(r *routerNode, f func()) {
 	defer func() { s.backend = usual }()
 	s.backend = s.dialRouters("10.8.0.2", r.grpc)
 	f()
+}
+
+// overtakeOwner lets a recent owner pass on a publish of another site, while the owner waits for an earlier one.
+func overtakeOwner(w *world, here, there *site) {
+	here.openPage("websocket", rooms...)
+	w.verify()
+	time.Sleep(10 * time.Second) // virtual time: the other router is no recent owner any more
+	owner, other := here.routers[0], here.routers[1]
+	topic := rooms[slices.IndexFunc(rooms, func(topic string) bool { return here.owner(topic) == owner })]
+	w.network.cut(owner.host, firstRedis, true)
+	there.publish(topic, "", false)
+	time.Sleep(100 * time.Millisecond) // virtual time
+	w.network.reset(owner.host, other.host)
+	time.Sleep(time.Second) // virtual time: the other router has owned the topic for a moment
+	there.publish(topic, "", false)
+	time.Sleep(100 * time.Millisecond) // virtual time
+	w.network.cut(owner.host, firstRedis, false)
 }
 
 // stopCutOff publishes through a router from the moment at which it is cut off.

@@ -33,6 +33,9 @@ type Appended struct {
 	// Repeated is true if the history has a publish with the same key. Position is that of
 	// the first publish.
 	Repeated bool
+	// Overtaken is true if the publish was not added, because it comes from another site and
+	// the history has a later one of that site. Position has no meaning then.
+	Overtaken bool
 }
 
 // Identified is a [Store] that routers of several sites can share.

@@ -1,16 +1,34 @@
 -- Appends publishes. It responds with the offset of each one, which is negative for a known
--- idempotency key, and with the idempotency keys of the messages that it removed.
+-- idempotency key and 0 for an overtaken publish, and with the idempotency keys of the messages
+-- that it removed.
 -- KEYS: 4 and following: one for each publish with an idempotency key
 -- ARGV: 9 size; 10 bytes; 11 time in ms for which keys outlive their messages; then for each
---       publish: its key, its body, and "<epoch> <offset>" if another site has ordered it
+--       publish: its key, its body, and "<epoch> <offset> <time> <site>" if another site has ordered it
 local size, max_bytes, key_ttl = tonumber(ARGV[9]), tonumber(ARGV[10]), tonumber(ARGV[11])
 local offsets, removed, before, next_key = {}, {}, last, 4
 local time = ('%.0f'):format(math.max(now, at + 1)) -- the clocks of routers differ
 
 -- offset_of returns the offset of a position that this history has issued.
 local function offset_of(position)
-  local e, offset = (position or ''):match('^(%d+) (%d+)$')
+  local e, offset = (position or ''):match('^(%d+) (%d+)')
   return e == epoch and tonumber(offset) <= last and tonumber(offset)
+end
+
+-- overtaken returns whether the history has a later publish of the same site. Otherwise it records
+-- this one. Different histories of a site have no common order, so its clocks decide. A record
+-- expires, so that a wrong clock cannot stop a topic for long.
+local latest = {}
+local function overtaken(origin)
+  local e, offset, published, site = origin:match('^([1-9]%d*) (%d+) (%d+) (.+)$')
+  if not site then return false end
+  local field = 'site:' .. cluster .. ':' .. site
+  latest[field] = latest[field] or redis.call('HMGET', KEYS[1], field)[1] or ''
+  local other_e, other_offset, other_published, recorded = latest[field]:match('^(%d+) (%d+) (%d+) (%d+)$')
+  if recorded and now - recorded < key_ttl * 1000 then
+    if e == other_e and offset - other_offset < 0 or e ~= other_e and published - other_published < 0 then return true end
+  end
+  latest[field] = table.concat({e, offset, published, ARGV[3]}, ' ')
+  return false
 end
 
 local function add(key, name, body)
@@ -57,8 +75,9 @@ for i = 12, #ARGV, 3 do
   if key ~= '' then name, next_key = KEYS[next_key], next_key + 1 end
   local shared = offset_of(ARGV[i + 2])
   local first = not shared and name and offset_of(redis.call('GET', name))
-  offsets[#offsets + 1] = shared or (first and -first) or add(key, name, ARGV[i + 1])
+  offsets[#offsets + 1] = shared or (first and -first) or (overtaken(ARGV[i + 2]) and 0) or add(key, name, ARGV[i + 1])
 end
+for field, record in pairs(latest) do redis.call('HSET', KEYS[1], field, record) end
 if last > before then
   local trimmed, problem = pcall(trim)
   save()

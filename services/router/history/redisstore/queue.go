@@ -62,7 +62,7 @@ func (s *Store) Append(topic string, limits namespace.History, publishes []*mesh
 		appended := make([]history.Appended, len(c.offsets))
 		for i, offset := range c.offsets {
 			at := channel.Position{Epoch: c.at.Epoch, Offset: uint64(max(offset, -offset))} //nolint:gosec // never negative
-			appended[i] = history.Appended{Position: at, Repeated: offset < 0}
+			appended[i] = history.Appended{Position: at, Repeated: offset < 0, Overtaken: offset == 0}
 		}
 		done(appended, nil)
 	}})
@@ -173,12 +173,12 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 	c := &scriptCall{script: appendScript, root: root, known: k, ttl: limits.TTL}
 	c.args = append(make([]string, 0, 3+3*len(publishes)), strconv.Itoa(limits.Size), strconv.Itoa(int(limits.Bytes)), milliseconds(history.KeyTime))
 	for _, p := range publishes {
-		b, key, position := p.GetBroadcast(), string(p.GetKey()), ""
+		b, key, origin := p.GetBroadcast(), string(p.GetKey()), ""
 		if key != "" {
 			c.keys = append(c.keys, key)
 		}
 		if p.GetSite() != "" {
-			position = fmt.Sprint(b.GetEpoch(), b.GetOffset())
+			origin = fmt.Sprintf("%d %d %d %s", b.GetEpoch(), b.GetOffset(), b.GetPublishedUs(), p.GetSite())
 		}
 		stored := history.Stamp(b, channel.Position{})
 		stored.Topic = "" // Read adds the topic and the position
@@ -186,7 +186,7 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 		if err != nil {
 			c.err = refusedError{fmt.Errorf("encode a message: %w", err)}
 		}
-		c.args = append(c.args, key, rueidis.BinaryString(body), position)
+		c.args = append(c.args, key, rueidis.BinaryString(body), origin)
 	}
 	return c
 }

@@ -138,8 +138,8 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		return
 	}
 	k := m.open(r.Topic(), limits)
-	if r.GetSite() != "" && !k.Has(string(r.GetKey())) && !k.sites.advance(r.Publish) { // the refusal is a gap
-		m.c.Done(r, publish.Outcome{Error: publish.Unavailable, Reason: "the history has a later publish of the same site"})
+	if r.GetSite() != "" && !k.Has(string(r.GetKey())) && !k.sites.advance(r.Publish) {
+		m.c.Done(r, overtaken())
 		return
 	}
 	m.groups[r.Group].touch(k, m.c.Now())

@@ -4,9 +4,16 @@ import (
 	"slices"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
-// siteOrder has the latest publish of each other site in one log.
+// overtaken is the outcome of a publish that would follow a later one of its site. This refusal is a gap.
+func overtaken() publish.Outcome {
+	return publish.Outcome{Error: publish.Unavailable, Reason: "the history has a later publish of the same site"}
+}
+
+// siteOrder has the latest publish of each other site in one log in memory. A store checks this order
+// itself, because several routers can append to its logs.
 //
 // Such a publish reaches the owner over the bridge, and through each recent owner. These ways differ
 // in speed, and a recent owner passes on only what it has received since it became one. So a publish

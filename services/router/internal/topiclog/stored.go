@@ -174,6 +174,8 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 		case err != nil:
 			reason := "the history store failed: " + strings.ToValidUTF8(err.Error(), "?") // a peer cannot decode other text
 			s.c.Done(r, publish.Outcome{Error: publish.Unavailable, Uncertain: uncertain, Reason: reason})
+		case results[i].Overtaken:
+			s.c.Done(r, overtaken())
 		case results[i].Repeated: // the router that added it may have failed before it delivered it
 			s.c.Subscribers.Announce(t.topic, results[i].Position)
 			s.c.Done(r, publish.Outcome{Owner: s.c.Owners.Self, Position: results[i].Position})
