@@ -62,6 +62,16 @@ func (all senders) status(of name) *meshv1.SiteStatus {
 	return nil
 }
 
+// stores returns the different stores of the routers of a site, with "" for an unknown one.
+func (all senders) stores(site string) (list []string) {
+	for n, s := range all {
+		if store := s.status.GetStore(); n.site == site && !slices.Contains(list, store) {
+			list = append(list, store)
+		}
+	}
+	return list
+}
+
 // expire returns the sites of the routers that have just become unresponsive.
 func (all senders) expire(now time.Time) (gaps []string) {
 	for n, s := range all {

@@ -139,6 +139,7 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 // Refused records a gap. It does not call the router, which may hold its locks.
 func (s *Sites) Refused(group int) {
 	s.groups[group].interrupt(time.Now())
+	s.stored.doubtful[group].Store(true)
 	s.groups[group].refused.Store(true)
 }
 
@@ -160,10 +161,7 @@ func (s *Sites) Run(ctx context.Context) error {
 		case <-ticker.C:
 		}
 		now := time.Now()
-		s.mu.Lock()
-		unresponsive := s.senders.expire(now)
-		s.mu.Unlock()
-		s.lostSenders(unresponsive...)
+		s.expireSenders(now)
 		for i := range s.groups {
 			g := &s.groups[i]
 			if g.refused.Swap(false) {

@@ -217,6 +217,39 @@ func TestOnlySeparateStoresAreInvalidated(t *testing.T) {
 	})
 }
 
+func TestStoreIsSeparateWhileOneRouterOfASiteHasAnother(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := start(t, true)
+		shared := func(others ...string) { r.hear("us", "b", &meshv1.SiteStatus{Store: "ours", Routers: others}) }
+		r.hear("us", "a", &meshv1.SiteStatus{Store: "memory"})
+		shared("a/0")
+		r.Interrupted(ring.Group("t"))
+		r.expect(t, 3, "gap invalidated gap")
+
+		shared("a/0")
+		r.expect(t, 3, "gap invalidated gap") // a is unresponsive
+		shared()
+		shared()
+		r.expect(t, 1, "gap invalidated gap") // it has ended
+
+		shared()
+		r.Interrupted(ring.Group("t"))
+		r.expect(t, 1, "gap")
+	})
+}
+
+func TestRouterDoesNotEndBeforeTheStoreHasARefusal(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := start(t, true)
+		r.hear("us", "a", &meshv1.SiteStatus{Store: "theirs"})
+		r.Refused(ring.Group("t"))
+		before := r.Status(true).GetEnded()
+		if r.expect(t, 1, "gap invalidated gap"); before || !r.Status(true).GetEnded() {
+			t.Errorf("ended before: %v, afterwards: %v", before, r.Status(true).GetEnded())
+		}
+	})
+}
+
 func TestSiteSharesTheStoreIfAllItsRoutersDo(t *testing.T) {
 	for stores, want := range map[string]bool{"ours": true, "ours,ours": true, "ours,memory": false, "ours,": false, "theirs": false} {
 		bubble.Test(t, func(t *testing.T) {

@@ -39,11 +39,14 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	s.mu.Lock()
 	before := s.senders.status(from)
 	gap := s.senders.receive(from, status, now)
+	if gap {
+		s.stored.doubtAll() // before compare can forget the store of the sender
+	}
 	known := now.Sub(s.senders[from].first)
 	if from == s.self {
 		s.reached = time.UnixMicro(int64(m.GetSentUs())) //nolint:gosec // a time
 	} else if from.site != s.self.site {
-		s.stored.compare(from.site, status.GetStore(), s.storeIdentity())
+		s.stored.compare(from.site, s.senders.stores(from.site), s.storeIdentity())
 	}
 	s.mu.Unlock()
 	if gap {
@@ -65,12 +68,20 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	return before == nil && from != s.self
 }
 
-// lostSenders handles the gap that routers of these sites may have caused. One of this site
-// loses nothing that it sent to this router, but it may have failed to store what it received.
-func (s *Sites) lostSenders(sites ...string) {
-	if slices.Contains(sites, s.self.site) {
-		s.stored.doubtAll()
+// expireSenders handles the routers that have just become unresponsive.
+func (s *Sites) expireSenders(now time.Time) {
+	s.mu.Lock()
+	sites := s.senders.expire(now)
+	if len(sites) > 0 {
+		s.stored.doubtAll() // before compare can forget their stores
 	}
+	s.mu.Unlock()
+	s.lostSenders(sites...)
+}
+
+// lostSenders handles the gap that routers of these sites may have caused. One of this site loses
+// nothing that it sent to this router. It may only have failed to store what it received.
+func (s *Sites) lostSenders(sites ...string) {
 	if i := slices.IndexFunc(sites, func(site string) bool { return site != s.self.site }); i >= 0 {
 		s.c.Log.Warn("router of another site was unresponsive, its messages may be lost", "site", sites[i])
 		for group := range ring.Groups {

@@ -2,6 +2,7 @@ package sites
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,7 @@ type Store interface {
 // because each site appends its own publishes. Any other store outlives the router that
 // notices a gap, so the router must write the gap into it.
 type stored struct {
-	others        map[string]struct{} // sites with another store, or with none
+	others        map[string]struct{} // sites in which a router has another store, or none
 	separate      atomic.Bool         // others is not empty
 	doubtful      [ring.Groups]atomic.Bool
 	writing       atomic.Bool // invalidate runs
@@ -44,19 +45,12 @@ func (s *Sites) storeIdentity() string {
 }
 
 // Shares reports whether all known routers of a site have the store of this router.
-func (s *Sites) Shares(site string) (shares bool) {
+func (s *Sites) Shares(site string) bool {
 	own := s.storeIdentity()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for n, sender := range s.senders {
-		if n.site != site {
-			continue
-		}
-		if shares = own != "" && sender.status.GetStore() == own; !shares {
-			break
-		}
-	}
-	return shares
+	stores := s.senders.stores(site)
+	return own != "" && len(stores) == 1 && stores[0] == own
 }
 
 // AwaitStore waits briefly for the identity of the store, so that the first status has it.
@@ -79,13 +73,15 @@ func (s *stored) pending() (found bool) {
 	return found && s.separate.Load() || s.writing.Load()
 }
 
-// compare records the store of another site. The caller holds the mutex of [Sites].
-func (s *stored) compare(site, other, own string) {
-	if own == memory || own == "" || other == "" {
-		return
-	}
-	if delete(s.others, site); other != own {
+// compare records the stores of the routers of another site. The site stays separate until all gaps
+// are written. The caller holds the mutex of [Sites].
+func (s *stored) compare(site string, stores []string, own string) {
+	switch {
+	case own == memory || own == "":
+	case slices.ContainsFunc(stores, func(other string) bool { return other != own && other != "" }):
 		s.others[site] = struct{}{}
+	case slices.Contains(stores, own) && !s.pending():
+		delete(s.others, site)
 	}
 	s.separate.Store(len(s.others) > 0)
 }
