@@ -42,6 +42,11 @@ var losses = []struct {
 		here.reconfigure(func(s *size) { s.redis = inMemory })
 		overtakeOwner(w, here, there)
 	}},
+	{"a previous owner passes on a publish that has no position in its site", twoSites, func(w *world, here, there *site) {
+		there.size.history = 0
+		there.roll()
+		overtakeOwner(w, here, there)
+	}},
 	{"one key in several topics", twoSites, func(w *world, here, there *site) {
 		here.openPage("websocket", rooms...)
 		w.verify()

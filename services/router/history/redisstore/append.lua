@@ -3,7 +3,7 @@
 -- that it removed.
 -- KEYS: 4 and following: one for each publish with an idempotency key
 -- ARGV: 9 size; 10 bytes; 11 time in ms for which keys outlive their messages; then for each
---       publish: its key, its body, and "<epoch> <offset> <time> <site>" if another site has ordered it
+--       publish: its key, its body, and "<epoch> <offset> <order> <site>" if another site has ordered it
 local size, max_bytes, key_ttl = tonumber(ARGV[9]), tonumber(ARGV[10]), tonumber(ARGV[11])
 local offsets, removed, before, next_key = {}, {}, last, 4
 local time = ('%.0f'):format(math.max(now, at + 1)) -- the clocks of routers differ
@@ -15,19 +15,20 @@ local function offset_of(position)
 end
 
 -- overtaken returns whether the history has a later publish of the same site. Otherwise it records
--- this one. Different histories of a site have no common order, so its clocks decide. A record
--- expires, so that a wrong clock cannot stop a topic for long.
+-- this one. Without a common history in that site, their order on the bridge decides, if it is
+-- known. A record expires, so that a wrong clock cannot stop a topic for long.
 local latest = {}
 local function overtaken(origin)
-  local e, offset, published, site = origin:match('^([1-9]%d*) (%d+) (%d+) (.+)$')
+  local e, offset, order, site = origin:match('^(%d+) (%d+) (%d+) (.+)$')
   if not site then return false end
   local field = 'site:' .. cluster .. ':' .. site
   latest[field] = latest[field] or redis.call('HMGET', KEYS[1], field)[1] or ''
-  local other_e, other_offset, other_published, recorded = latest[field]:match('^(%d+) (%d+) (%d+) (%d+)$')
+  local other_e, other_offset, other_order, recorded = latest[field]:match('^(%d+) (%d+) (%d+) (%d+)$')
   if recorded and now - recorded < key_ttl * 1000 then
-    if e == other_e and offset - other_offset < 0 or e ~= other_e and published - other_published < 0 then return true end
+    local lead = (e == other_e and e ~= '0') and offset - other_offset or (order ~= '0' and order - other_order or 0)
+    if lead < 0 then return true end
   end
-  latest[field] = table.concat({e, offset, published, ARGV[3]}, ' ')
+  latest[field] = table.concat({e, offset, order, ARGV[3]}, ' ')
   return false
 end
 

@@ -30,13 +30,13 @@ func TestLatePublishOfAnotherSiteIsRefused(t *testing.T) {
 
 // origin is the place of a publish in the order of its site.
 type origin struct {
-	site                     string
-	epoch, offset, published uint64
+	site                 string
+	epoch, offset, order uint64
 }
 
 func (o origin) publish(event string) *meshv1.Publish {
 	p := publish(event, event)
-	p.Site, p.Broadcast.Epoch, p.Broadcast.Offset, p.Broadcast.PublishedUs = o.site, o.epoch, o.offset, o.published
+	p.Site, p.Broadcast.Epoch, p.Broadcast.Offset, p.SiteOrder = o.site, o.epoch, o.offset, o.order
 	return p
 }
 
@@ -45,19 +45,23 @@ func TestPublishOfAnotherSiteIsRefusedAfterALaterOne(t *testing.T) {
 	const epoch, now = 1<<63 + 1, 1_800_000_000_000_000 // as floating-point numbers, epoch and epoch+2 are equal
 	s := redistest.Start(t)
 	for name, c := range map[string]struct {
+		first     uint64 // its epoch
 		second    origin
 		overtaken bool
 	}{
-		"the next position":              {origin{"west", epoch, 10, now}, false},
-		"an earlier position":            {origin{"west", epoch, 8, now + 1}, true},
-		"a later position, stamped soon": {origin{"west", epoch, 10, now - 1}, false},
-		"the next history":               {origin{"west", epoch + 2, 1, now + 1}, false},
-		"the previous history":           {origin{"west", epoch + 2, 20, now - 1}, true},
-		"another site":                   {origin{"west 2", epoch, 8, now - 1}, false},
-		"this site":                      {origin{"", 0, 0, now - 1}, false},
-		"no position":                    {origin{"west", 0, 0, now - 1}, false},
+		"the next position":              {epoch, origin{"west", epoch, 10, now}, false},
+		"an earlier position":            {epoch, origin{"west", epoch, 8, now + 1}, true},
+		"a later position, stamped soon": {epoch, origin{"west", epoch, 10, now - 1}, false},
+		"the next history":               {epoch, origin{"west", epoch + 2, 1, now + 1}, false},
+		"the previous history":           {epoch, origin{"west", epoch + 2, 20, now - 1}, true},
+		"another site":                   {epoch, origin{"west 2", epoch, 8, now - 1}, false},
+		"this site":                      {epoch, origin{"", 0, 0, now - 1}, false},
+		"later without a position":       {0, origin{"west", 0, 0, now + 1}, false},
+		"earlier without a position":     {0, origin{"west", 0, 0, now - 1}, true},
+		"earlier, before the history":    {epoch, origin{"west", 0, 0, now - 1}, true},
+		"an unknown order":               {epoch, origin{"west", epoch + 2, 1, 0}, false},
 	} {
-		first, second, local := origin{"west", epoch, 9, now}.publish("a"), c.second.publish("b"), publish("c", "")
+		first, second, local := origin{"west", c.first, 9, now}.publish("a"), c.second.publish("b"), publish("c", "")
 		for way, calls := range map[string][][]*meshv1.Publish{"one call": {{first, second, local}}, "two routers": {{first}, {second, local}}} {
 			t.Run(name+", "+way, func(t *testing.T) {
 				s.Do(t, "FLUSHALL")

@@ -178,7 +178,7 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 			c.keys = append(c.keys, key)
 		}
 		if p.GetSite() != "" {
-			origin = fmt.Sprintf("%d %d %d %s", b.GetEpoch(), b.GetOffset(), b.GetPublishedUs(), p.GetSite())
+			origin = fmt.Sprintf("%d %d %d %s", b.GetEpoch(), b.GetOffset(), p.GetSiteOrder(), p.GetSite())
 		}
 		stored := history.Stamp(b, channel.Position{})
 		stored.Topic = "" // Read adds the topic and the position

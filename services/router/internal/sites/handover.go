@@ -64,13 +64,13 @@ func (s *Sites) Adopt(topic string) (recent []*meshv1.Publish, ok bool) {
 }
 
 // receive keeps a publish for a hand-over, and passes it to the router if that is responsible.
-func (s *Sites) receive(p *meshv1.Publish, sender string) {
+func (s *Sites) receive(p *meshv1.Publish, in *meshv1.SiteMessage) {
 	topic := p.GetBroadcast().GetTopic()
 	g := &s.groups[ring.Group(topic)]
 	g.ordering.Lock()
 	defer g.ordering.Unlock()
 	needed := s.c.HasHistory(topic) && !p.GetBroadcast().GetSkipHistory()
-	if needed && g.positions.overtaken(p, sender, time.Now()) {
+	if needed && !g.positions.admit(p, in, time.Now()) {
 		s.Refused(ring.Group(topic))
 		return
 	}

@@ -23,6 +23,7 @@ type arrival struct {
 	channel.Position
 	sender    string
 	published uint64 // the latest time of all publishes so far
+	order     uint64 // see [meshv1.Publish]
 }
 
 // follows reports whether a was ordered after b. Different histories have no common order, so the
@@ -34,8 +35,9 @@ func (a arrival) follows(b arrival) bool {
 	return a.sender != b.sender && a.published > b.published
 }
 
-// overtaken reports whether a later publish of the same site has arrived before p.
-func (o *positions) overtaken(p *meshv1.Publish, sender string, now time.Time) bool {
+// admit returns false if a later publish of the same site has arrived before p. Otherwise it marks the
+// place of p in this order, which its history checks again. All routers receive the same order.
+func (o *positions) admit(p *meshv1.Publish, in *meshv1.SiteMessage, now time.Time) bool {
 	b := p.GetBroadcast()
 	if now.Sub(o.since) > orderTime {
 		*o = positions{map[source]arrival{}, o.recent, now}
@@ -45,11 +47,11 @@ func (o *positions) overtaken(p *meshv1.Publish, sender string, now time.Time) b
 	if !ok {
 		latest = o.earlier[from]
 	}
-	next := arrival{channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}, sender, b.GetPublishedUs()}
+	next := arrival{channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}, in.GetSender(), b.GetPublishedUs(), max(in.GetSentUs(), latest.order+1)}
 	if latest.follows(next) {
-		return true
+		return false
 	}
 	next.published = max(next.published, latest.published)
-	o.recent[from] = next
-	return false
+	o.recent[from], p.SiteOrder = next, next.order
+	return true
 }

@@ -131,7 +131,7 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 	for _, item := range m.GetItems() {
 		if p := item.GetPublish(); p != nil {
 			p.Site = m.GetSite()
-			s.receive(p, m.GetSender())
+			s.receive(p, m)
 		}
 	}
 }
@@ -162,13 +162,18 @@ func (s *Sites) Run(ctx context.Context) error {
 		}
 		now := time.Now()
 		s.expireSenders(now)
+		refused := 0
 		for i := range s.groups {
 			g := &s.groups[i]
 			if g.refused.Swap(false) {
+				refused++
 				s.Interrupted(i)
 			}
 			s.orderSkipped(g)
 			g.expire(now)
+		}
+		if refused > 0 {
+			s.c.Log.WarnContext(ctx, "messages of another site came out of order or could not be stored, clients may have to reload", "topic_groups", refused)
 		}
 		s.invalidate(ctx)
 	}

@@ -295,6 +295,19 @@ func TestOvertakenPublishIsAGap(t *testing.T) {
 	})
 }
 
+func TestOrderOfASiteRisesAlthoughItsTimesDoNot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		r := start(t, false)
+		for i, c := range []struct{ sent, order uint64 }{{20, 20}, {10, 21}, {21, 22}, {30, 30}} {
+			p := &meshv1.Publish{Broadcast: &meshv1.Broadcast{Topic: "t", Epoch: uint64(i), PublishedUs: uint64(99 - i)}}
+			r.Receive(&meshv1.SiteMessage{Site: "us", Sender: "r1", SentUs: c.sent, Items: []*meshv1.SiteItem{{Item: &meshv1.SiteItem_Publish{Publish: p}}}})
+			if p.GetSiteOrder() != c.order {
+				t.Errorf("publish %d has the order %d, want %d", i, p.GetSiteOrder(), c.order)
+			}
+		}
+	})
+}
+
 func TestEachPublishGetsAKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, false)

@@ -21,18 +21,19 @@ func overtaken() publish.Outcome {
 type siteOrder []sitePublish
 
 type sitePublish struct {
-	site                     string
-	epoch, offset, published uint64 // in the other site
+	site          string
+	epoch, offset uint64 // in the other site; 0 if it has no history
+	order         uint64 // see [meshv1.Publish]
 }
 
 // advance records a publish that the log has or is going to have. It returns false, and records
 // nothing, if the log has a later one of the same site.
 func (o *siteOrder) advance(p *meshv1.Publish) bool {
 	b := p.GetBroadcast()
-	if p.GetSite() == "" || b.GetEpoch() == 0 {
+	if p.GetSite() == "" {
 		return true
 	}
-	next := sitePublish{p.GetSite(), b.GetEpoch(), b.GetOffset(), b.GetPublishedUs()}
+	next := sitePublish{p.GetSite(), b.GetEpoch(), b.GetOffset(), p.GetSiteOrder()}
 	switch i := slices.IndexFunc(*o, func(latest sitePublish) bool { return latest.site == next.site }); {
 	case i < 0:
 		*o = append(*o, next)
@@ -44,11 +45,11 @@ func (o *siteOrder) advance(p *meshv1.Publish) bool {
 	return true
 }
 
-// precedes compares two publishes of one site. Different histories have no common order, so the clocks
-// of the site decide.
+// precedes compares two publishes of one site. Without a common history, their order on the bridge
+// decides. A router of 0.2.0 does not pass that on.
 func (p sitePublish) precedes(other sitePublish) bool {
-	if p.epoch == other.epoch {
+	if p.epoch == other.epoch && p.epoch != 0 {
 		return p.offset < other.offset
 	}
-	return p.published < other.published
+	return p.order != 0 && p.order < other.order
 }

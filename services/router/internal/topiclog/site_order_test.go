@@ -12,7 +12,7 @@ import (
 // of returns the publish of another site to the topic "t".
 func (p sitePublish) of(event string) *meshv1.Publish {
 	m := message("t", event, 1)
-	m.Site, m.Broadcast.Epoch, m.Broadcast.Offset, m.Broadcast.PublishedUs = p.site, p.epoch, p.offset, p.published
+	m.Site, m.Broadcast.Epoch, m.Broadcast.Offset, m.SiteOrder = p.site, p.epoch, p.offset, p.order
 	return m
 }
 
@@ -23,19 +23,23 @@ func (r *router) fromSite(p *meshv1.Publish) (refused bool) {
 
 func TestPublishOfAnotherSiteIsRefusedAfterALaterOne(t *testing.T) {
 	for name, c := range map[string]struct {
+		first   uint64 // its epoch
 		second  sitePublish
 		refused bool
 	}{
-		"the next position":              {sitePublish{"west", 1, 6, 100}, false},
-		"an earlier position":            {sitePublish{"west", 1, 4, 100}, true},
-		"a later position, stamped soon": {sitePublish{"west", 1, 6, 99}, false},
-		"the next history":               {sitePublish{"west", 2, 1, 101}, false},
-		"the previous history":           {sitePublish{"west", 2, 9, 99}, true},
-		"another site":                   {sitePublish{"north", 1, 4, 99}, false},
-		"no position":                    {sitePublish{"west", 0, 0, 99}, false},
+		"the next position":              {1, sitePublish{"west", 1, 6, 100}, false},
+		"an earlier position":            {1, sitePublish{"west", 1, 4, 100}, true},
+		"a later position, stamped soon": {1, sitePublish{"west", 1, 6, 99}, false},
+		"the next history":               {1, sitePublish{"west", 2, 1, 101}, false},
+		"the previous history":           {1, sitePublish{"west", 2, 9, 99}, true},
+		"another site":                   {1, sitePublish{"north", 1, 4, 99}, false},
+		"later without a position":       {0, sitePublish{"west", 0, 0, 101}, false},
+		"earlier without a position":     {0, sitePublish{"west", 0, 5, 99}, true},
+		"earlier, before the history":    {1, sitePublish{"west", 0, 0, 99}, true},
+		"an unknown order":               {1, sitePublish{"west", 2, 1, 0}, false},
 	} {
 		r := newFleet(Config{Limits: all}).routers[0]
-		r.fromSite(sitePublish{"west", 1, 5, 100}.of("first"))
+		r.fromSite(sitePublish{"west", c.first, 5, 100}.of("first"))
 		equal(t, name+": refused", r.fromSite(c.second.of("second")), c.refused)
 		equal(t, name+": delivered", strings.Join(r.events, " ") == "first second", !c.refused)
 	}

@@ -529,7 +529,10 @@ type Publish struct {
 	Site string `protobuf:"bytes,4,opt,name=site,proto3" json:"site,omitempty"`
 	// Chain is a random number that some publishes of one topic share, or 0. After a router has
 	// failed one of them, it refuses the others, so that none overtakes a repetition.
-	Chain         uint64 `protobuf:"fixed64,5,opt,name=chain,proto3" json:"chain,omitempty"`
+	Chain uint64 `protobuf:"fixed64,5,opt,name=chain,proto3" json:"chain,omitempty"`
+	// SiteOrder is set with site, by the router that receives the publish from the bridge. It is
+	// a time in microseconds, which rises with each publish of that site to the topic.
+	SiteOrder     uint64 `protobuf:"varint,6,opt,name=site_order,json=siteOrder,proto3" json:"site_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +598,13 @@ func (x *Publish) GetSite() string {
 func (x *Publish) GetChain() uint64 {
 	if x != nil {
 		return x.Chain
+	}
+	return 0
+}
+
+func (x *Publish) GetSiteOrder() uint64 {
+	if x != nil {
+		return x.SiteOrder
 	}
 	return 0
 }
@@ -2700,13 +2710,15 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12\x10\n" +
 	"\x03add\x18\x05 \x03(\tR\x03add\x12\x16\n" +
 	"\x06remove\x18\x06 \x03(\tR\x06remove\x12\x18\n" +
-	"\arouters\x18\a \x03(\tR\arouters\"\x8f\x01\n" +
+	"\arouters\x18\a \x03(\tR\arouters\"\xae\x01\n" +
 	"\aPublish\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x12\n" +
 	"\x04site\x18\x04 \x01(\tR\x04site\x12\x14\n" +
-	"\x05chain\x18\x05 \x01(\x06R\x05chain\"\xb5\x01\n" +
+	"\x05chain\x18\x05 \x01(\x06R\x05chain\x12\x1d\n" +
+	"\n" +
+	"site_order\x18\x06 \x01(\x04R\tsiteOrder\"\xb5\x01\n" +
 	"\n" +
 	"PublishAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x121\n" +
