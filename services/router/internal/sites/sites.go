@@ -139,14 +139,14 @@ func (s *Sites) Receive(m *meshv1.SiteMessage) {
 // Refused records a gap. It does not call the router, which may hold its locks.
 func (s *Sites) Refused(group int) {
 	s.groups[group].interrupt(time.Now())
-	s.stored.doubtful[group].Store(true)
+	s.stored.doubt(group)
 	s.groups[group].refused.Store(true)
 }
 
 // Interrupted handles a gap, after the publishes were lost.
 func (s *Sites) Interrupted(group int) {
 	s.groups[group].interrupt(time.Now())
-	s.stored.doubtful[group].Store(true)
+	s.stored.doubt(group)
 	s.c.Router.SiteInterrupted(group)
 }
 

@@ -200,11 +200,13 @@ func TestOnlySeparateStoresAreInvalidated(t *testing.T) {
 
 		r.storeFails.Store(true)
 		r.hear("asia", "a", &meshv1.SiteStatus{Store: "memory", Ended: true})
-		if r.expect(t, 10, ""); r.Status(true).GetEnded() {
-			t.Error("the router ends although the store does not have the gap")
+		if r.expect(t, 10, ""); r.Status(true).GetEnded() || !r.Lacks("t") || r.Lacks("other") {
+			t.Error("the router does not know that the store lacks this gap")
 		}
 		r.storeFails.Store(false)
-		r.expect(t, 3, "invalidated gap")
+		if r.expect(t, 3, "invalidated gap"); r.Lacks("t") {
+			t.Error("the store still lacks the gap")
+		}
 
 		r.receive("early", nil)
 		r.owns.Store(true)

@@ -25,10 +25,9 @@ type Store interface {
 // because each site appends its own publishes. Any other store outlives the router that
 // notices a gap, so the router must write the gap into it.
 type stored struct {
-	others        map[string]struct{} // sites in which a router has another store, or none
-	separate      atomic.Bool         // others is not empty
-	doubtful      [ring.Groups]atomic.Bool
-	writing       atomic.Bool // invalidate runs
+	others        map[string]struct{}        // sites in which a router has another store, or none
+	separate      atomic.Bool                // others is not empty
+	gaps, written [ring.Groups]atomic.Uint64 // how many were noticed, and how many of these the store has
 	first         sync.Once
 	invalidations atomic.Uint64
 	failed        time.Time // only Run uses it
@@ -60,17 +59,28 @@ func (s *Sites) AwaitStore() {
 	}
 }
 
+// Lacks reports whether the history of a topic may lack a message, without a gap in its place.
+func (s *Sites) Lacks(topic string) bool { return s.stored.lacks(ring.Group(topic)) }
+
+func (s *stored) lacks(group int) bool {
+	return s.separate.Load() && s.written[group].Load() != s.gaps[group].Load()
+}
+
+func (s *stored) doubt(group int) { s.gaps[group].Add(1) }
+
 func (s *stored) doubtAll() {
-	for i := range s.doubtful {
-		s.doubtful[i].Store(true)
+	for group := range ring.Groups {
+		s.doubt(group)
 	}
 }
 
-func (s *stored) pending() (found bool) {
-	for i := range s.doubtful {
-		found = found || s.doubtful[i].Load()
+func (s *stored) pending() bool {
+	for group := range ring.Groups {
+		if s.lacks(group) {
+			return true
+		}
 	}
-	return found && s.separate.Load() || s.writing.Load()
+	return false
 }
 
 // compare records the stores of the routers of another site. The site stays separate until all gaps
@@ -92,24 +102,21 @@ func (s *Sites) invalidate(ctx context.Context) {
 	if !s.stored.pending() || time.Since(s.stored.failed) < retryTime {
 		return
 	}
-	s.stored.writing.Store(true)
-	defer s.stored.writing.Store(false)
-	var groups [ring.Groups]bool
-	for i := range groups {
-		groups[i] = s.stored.doubtful[i].Swap(false)
+	var gaps [ring.Groups]uint64
+	for group := range gaps {
+		gaps[group] = s.stored.gaps[group].Load()
 	}
-	err := s.c.Store.Invalidate(ctx, func(topic string) bool { return groups[ring.Group(topic)] })
-	for i, doubtful := range groups {
-		if doubtful && err != nil {
-			s.stored.doubtful[i].Store(true)
-		} else if doubtful {
-			s.c.Router.SiteInterrupted(i)
-		}
-	}
-	if err != nil {
+	due := func(group int) bool { return gaps[group] != s.stored.written[group].Load() }
+	if err := s.c.Store.Invalidate(ctx, func(topic string) bool { return due(ring.Group(topic)) }); err != nil {
 		s.stored.failed = time.Now()
 		s.c.Log.WarnContext(ctx, "cannot invalidate histories that may lack messages of other sites, retrying", "err", err)
 		return
 	}
 	s.stored.invalidations.Add(1)
+	for group := range gaps {
+		if due(group) {
+			s.stored.written[group].Store(gaps[group])
+			s.c.Router.SiteInterrupted(group)
+		}
+	}
 }

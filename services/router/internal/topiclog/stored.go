@@ -255,8 +255,14 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 	if t := s.groups[ring.Group(req.GetTopic())][req.GetTopic()]; t != nil && t.gaps > 0 {
 		return nil
 	}
+	lacks := func() bool { return s.c.Sites != nil && s.c.Sites.Lacks(req.GetTopic()) }
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
-		return s.c.Store.Read(ctx, req.GetTopic(), limits, req)
+		before := lacks()
+		page, err := s.c.Store.Read(ctx, req.GetTopic(), limits, req) // even so, because its error explains the wait
+		if before || lacks() {
+			page = nil
+		}
+		return page, err
 	}
 }
 

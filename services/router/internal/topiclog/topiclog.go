@@ -48,7 +48,7 @@ type Log interface {
 	AppendsForOthers() bool
 }
 
-// Reader completes a read. The caller holds no lock.
+// Reader completes a read. The caller holds no lock. Without a page and an error, it must try again.
 type Reader func(context.Context) (*meshv1.ReadHistoryResponse, error)
 
 // Subscribers are the edges and backends that follow logs.
@@ -68,6 +68,8 @@ type Sites interface {
 	Adopt(topic string) (recent []*meshv1.Publish, ok bool)
 	// Missed reports that the store may have a message that other sites did not receive.
 	Missed(topic string)
+	// Lacks reports whether a log in the store may lack a message, without a gap in its place.
+	Lacks(topic string) bool
 	// Shares reports whether a site is known to append its publishes to the store of this router.
 	Shares(site string) bool
 }
