@@ -36,7 +36,7 @@ type PublishRequest struct {
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// Payload of the event: a JSON object, or bytes.
 	Payload *v1.Payload `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
-	// IdempotencyKey is 1 to 255 bytes. If the history of the topic has a message with this
+	// IdempotencyKey is up to 255 bytes, or empty for none. If the history of the topic has a message with this
 	// key, the message is not published again, and the response is that of the first one.
 	// Topics without a history reject it with FAILED_PRECONDITION.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
