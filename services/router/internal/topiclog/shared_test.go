@@ -3,6 +3,7 @@ package topiclog
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -23,13 +24,26 @@ type unwritten struct {
 
 func (u *unwritten) Lacks(string) bool { return u.set }
 
-func TestReadWaitsUntilTheStoreHasAGap(t *testing.T) {
-	gap := &unwritten{set: true}
-	r := newFleet(Config{Limits: all, Store: &store{}, Sites: gap}).routers[0]
-	for _, gap.set = range []bool{true, false} {
-		page, err := r.Read(&meshv1.ReadHistoryRequest{Topic: "t"})(t.Context())
-		equal(t, "the read waits", page == nil, gap.set)
-		equal(t, "its error", err, nil)
+func TestReadDoesNotRecoverAcrossAGapThatTheStoreLacks(t *testing.T) {
+	s, gap := &store{}, &unwritten{}
+	r := newFleet(Config{Limits: all, Store: s, Sites: gap}).routers[0]
+	_, at := s.log("t").Append(message("t", "a", 1).GetBroadcast(), "", time.Time{})
+	for name, c := range map[string]struct {
+		req           *meshv1.ReadHistoryRequest
+		gap, complete bool
+		messages      int
+	}{
+		"without a gap":       {&meshv1.ReadHistoryRequest{Epoch: at.Epoch}, false, true, 1},
+		"before a message":    {&meshv1.ReadHistoryRequest{Epoch: at.Epoch}, true, false, 0},
+		"at the head":         {&meshv1.ReadHistoryRequest{Epoch: at.Epoch, Offset: 1}, true, true, 0},
+		"the latest messages": {&meshv1.ReadHistoryRequest{Latest: 5}, true, true, 1},
+	} {
+		c.req.Topic, gap.set = "t", c.gap
+		page, err := r.Read(c.req)(t.Context())
+		equal(t, name+": error", err, nil)
+		equal(t, name+": complete", page.GetComplete(), c.complete)
+		equal(t, name+": messages", len(page.GetMessages()), c.messages)
+		equal(t, name+": head", page.GetOffset(), 1)
 	}
 }
 

@@ -258,9 +258,10 @@ func (s *stored) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) 
 	lacks := func() bool { return s.c.Sites != nil && s.c.Sites.Lacks(req.GetTopic()) }
 	return func(ctx context.Context) (*meshv1.ReadHistoryResponse, error) {
 		before := lacks()
-		page, err := s.c.Store.Read(ctx, req.GetTopic(), limits, req) // even so, because its error explains the wait
-		if before || lacks() {
-			page = nil
+		page, err := s.c.Store.Read(ctx, req.GetTopic(), limits, req)
+		// The page could skip a message, so its messages count as expired. The gap will follow the head.
+		if req.GetLatest() == 0 && len(page.GetMessages()) > 0 && (before || lacks()) {
+			page.Messages, page.Complete = nil, false
 		}
 		return page, err
 	}

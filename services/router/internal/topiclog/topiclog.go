@@ -48,7 +48,7 @@ type Log interface {
 	AppendsForOthers() bool
 }
 
-// Reader completes a read. The caller holds no lock. Without a page and an error, it must try again.
+// Reader completes a read. The caller holds no lock.
 type Reader func(context.Context) (*meshv1.ReadHistoryResponse, error)
 
 // Subscribers are the edges and backends that follow logs.
