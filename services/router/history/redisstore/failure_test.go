@@ -1,11 +1,11 @@
 package redisstore_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -97,19 +97,26 @@ func TestFrozenServer(t *testing.T) {
 	store := open(t, redisstore.Options{Address: s.Address()})
 	at := add(t, store, publish("before", ""))
 	s.Signal(t, syscall.SIGSTOP)
-	begin := time.Now()
 	failures := make(chan error)
 	const calls = 5000
 	for i := range calls {
 		store.Append(fmt.Sprint("topic", i), limits, []*meshv1.Publish{publish("e", "")}, func(_ []history.Appended, err error) { failures <- err })
 	}
+	// The calls behind a batch fail with its timeout. They do not wait for their own turn or limit.
+	unsent := 0
 	for range calls {
-		if err := <-failures; err == nil {
+		var refusal interface{ NotAppended() bool }
+		switch err := <-failures; {
+		case err == nil:
 			t.Error("a frozen server appended a message")
+		case errors.As(err, &refusal) && strings.Contains(err.Error(), "no response in time"):
+			unsent++
+		case strings.Contains(err.Error(), "too many publishes wait"):
+			t.Error(err)
 		}
 	}
-	if d := time.Since(begin); d > 3*time.Second {
-		t.Errorf("publishes failed after %v", d)
+	if unsent == 0 {
+		t.Error("each call waited for its own timeout")
 	}
 	if _, err := store.Read(t.Context(), "t", limits, &meshv1.ReadHistoryRequest{}); err == nil {
 		t.Error("a read from a frozen server succeeded")
