@@ -9,7 +9,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/cputime"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -202,17 +201,20 @@ func TestListOfAClaimIsReadOnce(t *testing.T) {
 		tickets[i] = fmt.Sprintf(`"%08d"`, i)
 	}
 	claims := `{"tickets":[` + strings.Join(tickets, ",") + `]}`
-	joinAndRenew := func(channels int) func() {
-		return func() {
+	allocations := func(channels int) float64 {
+		return testing.AllocsPerRun(3, func() {
 			a := r.connect(claims)
 			for i := range channels {
 				r.expect(a, fmt.Sprintf("ticket:%08d", 1299-i), "phx_join", `{}`, "")
 			}
 			r.expect(a, "ticket:00001299", "skein:token", fmt.Sprintf(`{"token":%q}`, claims), "")
 			a.hangUp()
-		}
+		})
 	}
-	cputime.AtMost(t, 10, joinAndRenew(100), joinAndRenew(1))
+	// Reading the list allocates each of its items.
+	if one, hundred := allocations(1), allocations(100); hundred > 10*one {
+		t.Errorf("100 channels need %.0f allocations, and one channel needs %.0f", hundred, one)
+	}
 }
 
 func TestReplaysOfAnEdgeShareOneBudget(t *testing.T) {
