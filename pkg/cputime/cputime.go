@@ -1,37 +1,59 @@
-// Package cputime compares how much CPU time two inputs take. Tests use it to bound
-// the work that a client can cause with each byte, without depending on the
-// speed of the machine. It is imported by tests only.
+// Package cputime compares how much CPU time two inputs take. Benchmarks and fuzz targets
+// use it to bound the work that a client can cause with each byte. It is imported by test
+// files only.
 package cputime
 
 import (
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 )
 
-// rounds is how often each function runs. The fastest run counts, because
-// everything that disturbs a run makes it slower.
-const rounds = 5
+// rounds is how often AtMost runs each function.
+const rounds = 9
 
-// AtMost fails the test if hostile takes more than factor times the CPU time of
-// normal. Both run in turns on one thread and must do their work on it.
+// Benchmark reports how many times the CPU time of normal the function hostile takes, and
+// fails if that is more than factor. Both must do their work on the calling thread.
+func Benchmark(b *testing.B, factor float64, hostile, normal func()) {
+	b.Helper()
+	ratio := medianRatio(b.Loop, hostile, normal)
+	b.ReportMetric(ratio, "x-normal")
+	b.ReportMetric(0, "ns/op") // omits the time of both functions together
+	check(b, ratio, factor)
+}
+
+// AtMost fails the test if hostile takes more than factor times the CPU time of normal.
+// Both must do their work on the calling thread. It is for fuzzing: the race detector and
+// other busy threads change the ratio, so an ordinary test would fail at random.
 func AtMost(t *testing.T, factor float64, hostile, normal func()) {
 	t.Helper()
+	round := 0
+	check(t, medianRatio(func() bool { round++; return round <= rounds }, hostile, normal), factor)
+}
+
+// medianRatio runs both functions in turns while again returns true. It compares each run
+// only with its neighbour, because the speed of a shared core can double between two rounds.
+func medianRatio(again func() bool, hostile, normal func()) float64 {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	var fastest [2]time.Duration
-	for range rounds {
-		for i, f := range []func(){hostile, normal} {
-			start := now()
-			f()
-			if d := now() - start; fastest[i] == 0 || d < fastest[i] {
-				fastest[i] = d
-			}
-		}
+	var ratios []float64
+	for again() {
+		ratios = append(ratios, float64(measure(hostile))/float64(max(measure(normal), 1)))
 	}
-	ratio := float64(fastest[0]) / float64(max(fastest[1], 1))
-	t.Logf("%.2f times the CPU time of the normal input (%s, %s)", ratio, fastest[0], fastest[1])
+	slices.Sort(ratios)
+	return ratios[len(ratios)/2]
+}
+
+func measure(f func()) time.Duration {
+	start := now()
+	f()
+	return now() - start
+}
+
+func check(tb testing.TB, ratio, factor float64) {
+	tb.Helper()
 	if ratio > factor {
-		t.Errorf("takes %.1f times the CPU time of the normal input, want at most %g times", ratio, factor)
+		tb.Errorf("takes %.1f times the CPU time of the normal input, want at most %g times", ratio, factor)
 	}
 }

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/cputime"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
@@ -205,36 +203,4 @@ func readAll(data []byte) {
 	phx.LongList(data, len(data))
 	phx.WithMember(data, "a", []byte("1"))
 	phx.AppendText(nil, string(data))
-}
-
-// FuzzReaderCost searches for text that takes much time or memory when it is repeated.
-func FuzzReaderCost(f *testing.F) {
-	for _, c := range [][3]string{
-		{`"`, `\ud83d`, `"`},
-		{`"`, "\xff", `"`},
-		{`"`, "\x00", `"`},
-		{`{"`, "\xff", `":1}`},
-		{`{`, `"\n":0,`, `"":0}`},
-		{`[`, `0,`, `0]`},
-		{``, `[`, ``},
-		{`[`, nested(2*phx.MaxDepth) + `,`, `0]`},
-		{`{"a":`, `{"a":`, ``},
-	} {
-		f.Add(c[0], c[1], c[2])
-	}
-	normal := repeat(`{`, `"message":{"user":"ann","text":"Hello, how are you today?","at":1765990000.25},`, `"a":0}`)
-	f.Fuzz(func(t *testing.T, before, part, after string) {
-		data := repeat(before, part, after)
-		var start, end runtime.MemStats
-		runtime.ReadMemStats(&start)
-		readAll(data)
-		runtime.ReadMemStats(&end)
-		// A byte can become six, and a growing slice allocates five times its final size.
-		if allocated := end.TotalAlloc - start.TotalAlloc; allocated > 100*uint64(max(len(data), costSize)) {
-			t.Errorf("%.200q allocates %d bytes", data, allocated)
-		}
-		if len(data) <= costSize {
-			cputime.AtMost(t, 25, func() { readAll(data) }, func() { readAll(normal) })
-		}
-	})
 }

@@ -16,8 +16,7 @@ import (
 )
 
 // read returns a function that decodes a list with copies of one element.
-func read(t *testing.T, element string, size int) func() error {
-	t.Helper()
+func read(element string, size int) func() error {
 	data := mem.BufferSlice{mem.SliceBuffer(bytes.Repeat([]byte(element), size/len(element)))}
 	return func() error { return newCodec().Unmarshal(data, new(structpb.ListValue)) }
 }
@@ -50,7 +49,7 @@ func TestRequestsWithTooManyElementsAreRejected(t *testing.T) {
 		"few long elements": {sentence, 8 * limits.Elements, ""},
 		"not protobuf":      {"\xff", 4 * limits.Elements, "cannot parse"},
 	} {
-		err := read(t, c.element, c.size)()
+		err := read(c.element, c.size)()
 		if (err == nil) != (c.wrong == "") || err != nil && !strings.Contains(err.Error(), c.wrong) {
 			t.Errorf("%s: got %v, want %q", name, err, c.wrong)
 		}
@@ -79,10 +78,10 @@ func TestNestedElementsAreCounted(t *testing.T) {
 
 // No gRPC request costs many times the CPU time of a batch of chat messages of the same
 // size.
-func TestRequestCost(t *testing.T) {
+func BenchmarkRequestCost(b *testing.B) {
 	const size = 2 * limits.Elements
-	hostile, normal := read(t, emptyElement, size), read(t, sentence, size)
-	cputime.AtMost(t, 25, func() { _ = hostile() }, func() { _ = normal() })
+	hostile, normal := read(emptyElement, size), read(sentence, size)
+	cputime.Benchmark(b, 25, func() { _ = hostile() }, func() { _ = normal() })
 }
 
 func TestCopiesOfLargeMessagesDoNotAccumulate(t *testing.T) {

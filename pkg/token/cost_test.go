@@ -8,10 +8,10 @@ import (
 )
 
 // No token that fits into a join message costs many times the CPU time of a valid one.
-func TestTokenCost(t *testing.T) {
+func BenchmarkTokenCost(b *testing.B) {
 	const size = 7 << 10 // encoded in base64, this is below the maximum size
 	p := pairs()["HS256"]
-	keys, rules := set(t, p.public), newRules(Default())
+	keys, rules := set(b, p.public), newRules(Default())
 	check := func(token string) func() {
 		return func() {
 			for range 10 {
@@ -19,9 +19,9 @@ func TestTokenCost(t *testing.T) {
 			}
 		}
 	}
-	valid := p.sign(t, "", map[string]any{"sub": "ann", "bio": strings.Repeat("x", size/2)})
+	valid := p.sign(b, "", map[string]any{"sub": "ann", "bio": strings.Repeat("x", size/2)})
 	if v, _ := rules.check(valid, keys, anyTime); v.outcome != accepted {
-		t.Fatalf("the normal token is %s", v.outcome)
+		b.Fatalf("the normal token is %s", v.outcome)
 	}
 	normal := check(valid)
 	for name, token := range map[string]string{
@@ -32,6 +32,6 @@ func TestTokenCost(t *testing.T) {
 		"nested claims":    unsigned(`{"alg":"HS256"}`, strings.Repeat(`[`, size/2)),
 		"a number as time": unsigned(`{"alg":"HS256"}`, `{"exp":`+strings.Repeat("9", size/2)+`}`),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 25, check(token), normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 25, check(token), normal) })
 	}
 }

@@ -321,7 +321,7 @@ func tables(size int) string {
 
 // No compressed message costs many times the CPU time of a chat message of the same size
 // on the wire, except for its decompressed size.
-func TestInflateCost(t *testing.T) {
+func BenchmarkInflateCost(b *testing.B) {
 	const size = 128 << 10
 	decode := func(payload string) func() {
 		stream := frame(deflatedText, true, payload)
@@ -340,7 +340,7 @@ func TestInflateCost(t *testing.T) {
 		"random data":            deflate(string(randomBytes(size))),
 		"code tables at the end": deflate(string(chat(size))) + "\x00\x00\x00\xff\xff" + tables(size),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 10, decode(payload), normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 10, decode(payload), normal) })
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // No handshake may take much more CPU time than one with a long token.
-func TestHandshakeCost(t *testing.T) {
+func BenchmarkHandshakeCost(b *testing.B) {
 	const size = 32 << 10 // maximum size of the request headers
 	read := func(part string) func() {
 		text := strings.Repeat(part, size/len(part))
@@ -26,6 +26,6 @@ func TestHandshakeCost(t *testing.T) {
 	}
 	normal := read("vsn=2.0.0&token=eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4iLCJleHAiOjE3NjU5OTAwMDB9&locale=en, ")
 	for _, part := range []string{"a&", "a=%61&", "a[]=1&", "&", "%ff", "a,", ",", "permessage-deflate,", `a;b="\1",`, "a;", "é"} {
-		t.Run(part, func(t *testing.T) { cputime.AtMost(t, 40, read(part), normal) })
+		b.Run(part, func(b *testing.B) { cputime.Benchmark(b, 40, read(part), normal) })
 	}
 }

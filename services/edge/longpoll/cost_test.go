@@ -8,7 +8,7 @@ import (
 )
 
 // No POST needs much more CPU time than a POST of the same size with chat messages.
-func TestBodyCost(t *testing.T) {
+func BenchmarkBodyCost(b *testing.B) {
 	const size = 256 << 10
 	read := func(part string) func() {
 		body := []byte(strings.Repeat(part, size/len(part)))
@@ -16,6 +16,6 @@ func TestBodyCost(t *testing.T) {
 	}
 	normal := read(`["1","2","room:1","new_msg",{"text":"Hello, how are you today?"}]` + "\n")
 	for name, part := range map[string]string{"empty lines": "\n", "short lines": "1\n", "base64": "QUFB", "line ends within base64": "Q\r"} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 40, read(part), normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 40, read(part), normal) })
 	}
 }

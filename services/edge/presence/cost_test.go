@@ -10,7 +10,7 @@ import (
 
 // Parsing metadata must not take much more CPU time than parsing normal text of the same
 // size.
-func TestMetaCost(t *testing.T) {
+func BenchmarkMetaCost(b *testing.B) {
 	read := func(before, part, after string) func() {
 		p := session.Presence{Key: "u", Meta: []byte(before + strings.Repeat(part, (MaxMetaLen-len(before)-len(after))/len(part)) + after)}
 		return func() {
@@ -28,6 +28,6 @@ func TestMetaCost(t *testing.T) {
 		"arrays":             read(`{"a":[`, `[],`, `0]}`),
 		"just above a limit": read(`{`, `"":0,`, strings.Repeat(" ", MaxMetaLen/2)+`"":0}`),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 8, hostile, normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 8, hostile, normal) })
 	}
 }

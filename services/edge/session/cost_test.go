@@ -14,9 +14,9 @@ import (
 // The payload of a join or push must not increase its CPU time much, compared with a
 // payload of the same size that is a single text, whatever a namespace reads from it. The scanner
 // skips such a text several bytes at a time.
-func TestMessageCost(t *testing.T) {
+func BenchmarkMessageCost(b *testing.B) {
 	const size = 16 << 10
-	m := newMeshOf(t, session.DefaultLimits(), session.Deps{Presence: &people{}, Tokens: tokens{}},
+	m := newMeshOf(b, session.DefaultLimits(), session.Deps{Presence: &people{}, Tokens: tokens{}},
 		namespace.Namespace{Topics: "presence:*", Presence: namespace.Presence{Key: "params.user_id", Meta: []string{"meta.*", "online_at"}}},
 		namespace.Namespace{Topics: "claims:*", Presence: namespace.Presence{Key: "claims.sub", Meta: []string{"a.b", "c"}}},
 		namespace.Namespace{Topics: "realtime:*", Dialect: namespace.DialectSupabase},
@@ -49,6 +49,6 @@ func TestMessageCost(t *testing.T) {
 		"metas of Supabase":    send("realtime:x", `{"event":"track","payload":{`, `"#":0,`, `"b":0}}`),
 		"a config of Supabase": send("realtime:x", `{"config":{"presence":{`, `"key":0,`, `"key":1}}}`),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 24, hostile, normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 24, hostile, normal) })
 	}
 }

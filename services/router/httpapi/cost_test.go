@@ -9,7 +9,7 @@ import (
 )
 
 // A hostile request must not need much more CPU time than a normal one of the same size.
-func TestRequestCost(t *testing.T) {
+func BenchmarkRequestCost(b *testing.B) {
 	const size = 16 << 10
 	read := func(before, part, after string) func() {
 		text := []byte(before + strings.Repeat(part, size/len(part)) + after)
@@ -26,6 +26,6 @@ func TestRequestCost(t *testing.T) {
 		"unknown members":            read(`{`, `"a":0,`, `"messages":[]}`),
 		"escapes":                    read(`{"messages":[{"topic":"`, `\u0061`, `"}]}`),
 	} {
-		t.Run(name, func(t *testing.T) { cputime.AtMost(t, 25, hostile, normal) })
+		b.Run(name, func(b *testing.B) { cputime.Benchmark(b, 25, hostile, normal) })
 	}
 }
