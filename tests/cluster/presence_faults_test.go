@@ -29,6 +29,18 @@ func TestPresenceFaults(t *testing.T) {
 	})
 }
 
+func TestUsersOfAKilledEdgeDisappear(t *testing.T) {
+	run(t, size{edges: 2, routers: 1, presence: 2}, func(c *fleet) {
+		f := &presenceFaults{fleet: c}
+		stays, goes := f.enterAt(c.edges[0]), f.enterAt(c.edges[1])
+		f.converge()
+		c.killEdge(goes.edge)
+		eventually(t, 5*time.Second, "only the user of the other edge is listed", func() bool {
+			return maps.Equal(stays.online(), map[string]bool{stays.name: true})
+		})
+	})
+}
+
 // presenceFaults is a fleet with users, and the state of the test.
 type presenceFaults struct {
 	*fleet
@@ -47,15 +59,17 @@ type user struct {
 // usersTopic is the topic that all users join.
 const usersTopic = "presence:faults"
 
-// enter connects a new user.
-func (f *presenceFaults) enter() {
+// enter connects a new user to a random edge.
+func (f *presenceFaults) enter() { f.enterAt(f.edges[f.random.IntN(len(f.edges))]) }
+
+func (f *presenceFaults) enterAt(e *edgeNode) *user {
 	f.names++
-	e := f.edges[f.random.IntN(len(f.edges))]
 	u := &user{client: f.connect(e), edge: e, name: fmt.Sprint("user-", f.names)}
 	if status := u.wait(u.send(usersTopic, "phx_join", fmt.Sprintf(`{"user_id":%q}`, u.name))); status != "ok" {
 		f.t.Errorf("the join of %s was rejected", u.name)
 	}
 	f.users = append(f.users, u)
+	return u
 }
 
 // leave disconnects a random user, or lets the user leave the topic.

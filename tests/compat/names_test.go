@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -208,7 +207,7 @@ func TestFramesAndSeriesStay(t *testing.T) {
 		}
 		var gone []string
 		defer func() { t.Logf("missing: %q", gone) }()
-		process.Eventually(t, 30*time.Second, "all series of the release are exported", func() bool {
+		process.Eventually(t, process.Patience, "all series of the release are exported", func() bool {
 			gone = missing(want, series(t, now))
 			return len(gone) == 0
 		})

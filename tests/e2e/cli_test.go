@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -46,7 +47,7 @@ func TestCommands(t *testing.T) {
 		}
 	})
 	t.Run("top", func(t *testing.T) {
-		process.Eventually(t, 5*time.Second, "presence counts the socket", func() bool {
+		process.Eventually(t, process.Patience, "presence counts the socket", func() bool {
 			return regexp.MustCompile(`edge-b\s+\S*\s*.*\b1\b`).MatchString(skein(t, "top", "--once"))
 		})
 		contains(t, skein(t, "top", "--once"), "edge-a", "edge-b")
@@ -76,14 +77,14 @@ func tailSeesPublish(t *testing.T, f *fleet, at []string, skein func(*testing.T,
 	t.Helper()
 	tail := newProcess(t, "tail", "skein", "", append([]string{"tail", "room:*", "--count", "2", "-o", "json"}, at...)...)
 	tail.Launch(t)
-	process.Eventually(t, 10*time.Second, "tail listens", func() bool { return strings.Contains(tail.Output.String(), "Listening") })
+	process.Eventually(t, process.Patience, "tail listens", func() bool { return strings.Contains(tail.Output.String(), "Listening") })
 	contains(t, skein(t, "publish", "room:cli", "news", `{"from":"the shell"}`), f.owner(t, "room:cli").ID)
 	pusher := connect(t, f.edges[0], nil)
 	pusher.join(t, "room:other")
 	if err := pusher.push("room:other", "said", map[string]int{"n": 1}); err != nil {
 		t.Fatal(err)
 	}
-	process.Eventually(t, 10*time.Second, "tail ends", func() bool {
+	process.Eventually(t, process.Patience, "tail ends", func() bool {
 		select {
 		case <-tail.Exited:
 			return true
@@ -130,7 +131,7 @@ func TestDev(t *testing.T) {
 	dev := newProcess(t, "dev", "skein", "", "dev", "--listen", listen)
 	dev.Launch(t)
 	var page string
-	process.Eventually(t, 30*time.Second, "the page is served", func() bool {
+	process.Eventually(t, process.Patience, "the page is served", func() bool {
 		body, ok := get(t, "http://"+listen+"/")
 		page = body
 		return ok
@@ -161,36 +162,43 @@ func TestDev(t *testing.T) {
 		if m.Event != "hi" {
 			t.Errorf("received %+v", m)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(process.Patience):
 		t.Error("bob received nothing")
 	}
 	if code := dev.Signal(t, syscall.SIGINT); code != 0 {
 		t.Errorf("after ctrl-C, skein dev exited with status %d", code)
 	}
-	within(t, 5*time.Second, "bob's socket is closed", func() { <-bob.gone })
+	within(t, process.Patience, "bob's socket is closed", func() { <-bob.gone })
 	if end := (wsclient.ClosedError{}); errors.As(bob.err(), &end) && end.Code == 1000 {
 		t.Error("ctrl-C closed a socket with code 1000, after which old clients do not reconnect")
 	}
 }
 
-// TestSecondSignalStopsImmediately sends SIGTERM twice.
+// The drain would need an hour. Signals that follow each other closely count as one, so the
+// test repeats the signal.
 func TestSecondSignalStopsImmediately(t *testing.T) {
 	t.Parallel()
-	f := startFleet(t)
-	p := f.routers[0].Process
-	if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	start := time.Now()
-	p.Signal(t, syscall.SIGTERM)
-	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("the process stopped only after %s", took)
+	e := plan{routers: 1, edges: 1, edgeFlags: []string{"--drain-delay", "1h"}}.start(t).edges[0]
+	connect(t, e, nil).join(t, "room:1")
+	process.Eventually(t, process.Patience, "the edge exits", func() bool {
+		if err := e.Cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+			t.Fatal(err)
+		}
+		select {
+		case <-e.Exited:
+			return true
+		case <-time.After(100 * time.Millisecond):
+			return false
+		}
+	})
+	if state := e.Cmd.ProcessState; state.Exited() {
+		t.Errorf("the edge ended with %s, not by the signal", state)
 	}
 }
 
 func get(t *testing.T, url string) (body string, ok bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

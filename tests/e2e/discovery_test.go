@@ -88,7 +88,7 @@ func TestAllRoutersGetNewPorts(t *testing.T) {
 		e.AwaitReady(t)
 	}
 	at := []string{"members", "--router", again[0].grpc, "--presence", presence.grpc}
-	process.Eventually(t, 20*time.Second, "presence and edges are members", func() bool {
+	process.Eventually(t, process.Patience, "presence and edges are members", func() bool {
 		out, _, _ := run(t, "skein", at...)
 		return !slices.ContainsFunc([]string{"second-1", "second-2", "second-3", "presence-1", "edge-a", "edge-b"}, func(id string) bool {
 			return !strings.Contains(out, id)
@@ -124,7 +124,7 @@ func (i *inbox) count(event string) int {
 func (i *inbox) await(t *testing.T, from, to *client, event string) {
 	t.Helper()
 	failed := 0
-	process.Eventually(t, 30*time.Second, event+" arrives", func() bool {
+	process.Eventually(t, process.Patience, event+" arrives", func() bool {
 		if n := i.count("phx_error"); n > failed {
 			failed = n
 			_ = to.push("room:1", "phx_join", struct{}{}) // fails until the topic has an owner

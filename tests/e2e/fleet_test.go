@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -132,7 +131,7 @@ func (r *router) conn(t *testing.T) *grpc.ClientConn {
 // owner returns the router that owns a topic.
 func (f *fleet) owner(t *testing.T, topic string) *router {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	info, err := adminv1.NewAdminServiceClient(f.routers[0].conn(t)).TracePublish(ctx, &adminv1.TracePublishRequest{Topic: topic})
 	if err != nil {

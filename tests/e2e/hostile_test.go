@@ -199,7 +199,7 @@ func slowReader(t *testing.T, f *fleet) {
 			t.Fatal(err)
 		}
 		if i%20 == 19 { // a normal client can read at this rate on any machine
-			process.Eventually(t, 20*time.Second, "the other client receives every message", func() bool { return got.Load() == int64(i+1) || twin.err() != nil })
+			process.Eventually(t, process.Patience, "the other client receives every message", func() bool { return got.Load() == int64(i+1) || twin.err() != nil })
 		}
 	}
 	twin.stays(t, "the other client")

@@ -68,7 +68,7 @@ func TestInspect(t *testing.T) {
 
 	contains(t, f.skein(t, "kick", "--connection", name), "Closed 1 connection")
 	logged(t, f.routers[0].Process, "RouterService/Disconnect")
-	process.Eventually(t, 10*time.Second, "the connection is not listed any more", func() bool {
+	process.Eventually(t, process.Patience, "the connection is not listed any more", func() bool {
 		_, stderr, code := run(t, "skein", f.at("conns", name)...)
 		return code == 1 && strings.Contains(stderr, "it may have ended")
 	})

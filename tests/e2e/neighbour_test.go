@@ -66,14 +66,14 @@ func (n *neighbour) talk(t *testing.T) {
 // or late.
 func (n *neighbour) undisturbed(t *testing.T) {
 	t.Helper()
-	process.Eventually(t, 20*time.Second, "the neighbour sent enough messages", func() bool {
+	process.Eventually(t, process.Patience, "the neighbour sent enough messages", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		return len(n.trips) >= 50 || n.sender.err() != nil
 	})
 	close(n.stop)
 	n.done.Wait()
-	process.Eventually(t, 15*time.Second, "the neighbour receives every message once and in order", func() bool {
+	process.Eventually(t, process.Patience, "the neighbour receives every message once and in order", func() bool {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		for i, payload := range n.received {

@@ -24,7 +24,7 @@ func newProcess(t *testing.T, id, binary, admin string, args ...string) *process
 // run runs a program of bin/ and waits until it exits.
 func run(t *testing.T, name string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, process.Built(t, name), args...)
 	var out, problems strings.Builder

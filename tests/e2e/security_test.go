@@ -135,7 +135,7 @@ func TestRotationUnderLoad(t *testing.T) {
 			t.Errorf("the file with the gossip keys did not change: %v", err)
 		}
 		for id, address := range map[string]string{"router-1": g.routers[0].grpc, "presence-1": g.presence.grpc, "edge-b": g.edges[1].listen} {
-			process.Eventually(t, 10*time.Second, id+" uses its new certificate", func() bool { return g.serves(address, id) })
+			process.Eventually(t, process.Patience, id+" uses its new certificate", func() bool { return g.serves(address, id) })
 		}
 		pass(t, time.Second)
 	}

@@ -51,6 +51,7 @@ func TestRollingRestartOfRoutersLosesNoMessage(t *testing.T) {
 	finish(t, tr)
 }
 
+// TestCrashOfTheOwner in tests/cluster checks how soon it resumes.
 func TestDeliveryResumesAfterRouterCrash(t *testing.T) {
 	t.Parallel()
 	f := startFleet(t)
@@ -75,7 +76,7 @@ func TestDeliveryResumesAfterRouterCrash(t *testing.T) {
 	}
 	stop := pushSteadily(t, publisher, topics)
 	defer stop()
-	process.Eventually(t, 5*time.Second, "every topic delivers", func() bool {
+	process.Eventually(t, process.Patience, "every topic delivers", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(latest) == topics
@@ -83,7 +84,7 @@ func TestDeliveryResumesAfterRouterCrash(t *testing.T) {
 
 	victim.Signal(t, syscall.SIGKILL)
 	killed := time.Now()
-	process.Eventually(t, 3*time.Second, "every topic delivers again", func() bool {
+	process.Eventually(t, process.Patience, "every topic delivers again", func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, at := range latest {

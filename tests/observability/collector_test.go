@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -47,7 +46,7 @@ service:
 	}
 	p := process.New(t, "collector", filepath.Join(dir, "collector"), "", "--config", config)
 	p.Launch(t)
-	process.Eventually(t, 30*time.Second, "the collector is ready", func() bool {
+	process.Eventually(t, process.Patience, "the collector is ready", func() bool {
 		p.Alive(t)
 		return strings.Contains(p.Output.String(), "Everything is ready")
 	})
@@ -124,7 +123,7 @@ func (c collector) spans(t *testing.T) []span {
 func (c collector) await(t *testing.T, trace, topic string, n int) []span {
 	t.Helper()
 	var found []span
-	process.Eventually(t, 30*time.Second, fmt.Sprintf("%d spans of %s", n, topic), func() bool {
+	process.Eventually(t, process.Patience, fmt.Sprintf("%d spans of %s", n, topic), func() bool {
 		found = nil
 		all := c.spans(t)
 		for _, s := range all {

@@ -95,7 +95,7 @@ func (m *member) conn(t *testing.T) *grpc.ClientConn {
 // owner returns the router that owns a topic, and the other one.
 func (f *fleet) owner(t *testing.T, topic string) (owner, other *member) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	info, err := adminv1.NewAdminServiceClient(f.routers[0].conn(t)).TracePublish(ctx, &adminv1.TracePublishRequest{Topic: topic})
 	if err != nil {
@@ -111,7 +111,7 @@ func (f *fleet) owner(t *testing.T, topic string) (owner, other *member) {
 // and edge reports the expected number of topics with their own ratio.
 func (f *fleet) sample(t *testing.T, topic string, own int, flags ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	skein := exec.CommandContext(ctx, process.Built(t, "skein"), append([]string{"trace", topic,
 		"--router", f.routers[0].serves, "--timeout", "20s", "-o", "json"}, flags...)...)
@@ -144,7 +144,7 @@ func (f *fleet) sample(t *testing.T, topic string, own int, flags ...string) {
 // get requests a path from the admin port of a member.
 func (m *member) get(t *testing.T, path string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.Admin+path, nil)
 	if err != nil {
@@ -171,7 +171,7 @@ type browser struct {
 // open connects to an edge and joins a topic. query is added to the URL.
 func open(t *testing.T, edge *member, topic, query string) browser {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	conn, _, err := wsclient.Upgrade(ctx, edge.serves, "/socket/websocket?vsn=2.0.0"+query, nil)
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -107,7 +106,7 @@ bridge: redis://127.0.0.1:1
 	for _, r := range rules(t) {
 		check("alert "+r.Alert, r.Expr)
 	}
-	process.Eventually(t, 10*time.Second, "all routers of each edge agree", func() bool {
+	process.Eventually(t, process.Patience, "all routers of each edge agree", func() bool {
 		return agreeing.MatchString(f.edges[0].get(t, "/metrics"))
 	})
 }

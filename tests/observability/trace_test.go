@@ -6,11 +6,11 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc/metadata"
 
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // hop is an expected span: its name and process, and those of its parent.
@@ -108,7 +108,7 @@ func watchedTopic(t *testing.T, c collector, f *fleet) {
 		hop{"edge deliver", "edge-a", "router fan-out", owner.ID})
 
 	owner, other := f.owner(t, published)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
 	if _, err := other.client(t).Publish(ctx, &routerv1.PublishRequest{Topic: published, Event: "news"}); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func watchedTopic(t *testing.T, c collector, f *fleet) {
 // within returns the context for a call of a backend in a sampled trace.
 func within(t *testing.T, trace string) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	t.Cleanup(cancel)
 	return metadata.AppendToOutgoingContext(ctx, "traceparent", "00-"+trace+"-"+theSpan+"-01")
 }

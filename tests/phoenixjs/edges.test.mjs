@@ -73,7 +73,8 @@ for (const [version, phoenix] of Object.entries(versions)) {
       for (const member of [alice, bob]) assert.deepEqual([member.joins, member.errors], [1, []]);
     });
 
-    test("a killed router closes no socket, and delivery resumes within 3 s", async () => {
+    // TestCrashOfTheOwner in tests/cluster checks how soon it resumes.
+    test("a killed router closes no socket, and delivery resumes", async () => {
       // If a router dies while its view lacks a router, edges assume that it was cut off, and end its channels.
       for (const { id, admin } of [...fleet.routers, ...fleet.edges]) {
         await eventually(`${id} has all routers in its view`, async () => {
@@ -87,12 +88,10 @@ for (const [version, phoenix] of Object.entries(versions)) {
       const bobs = await Promise.all(topics.map((topic) => there.join(topic, ["e"])));
       const [victim] = fleet.routers;
       await victim.stop("SIGKILL");
-      const killed = Date.now();
       await Promise.all(topics.map((_, i) => eventually(`delivery on ${topics[i]}`, async () => {
         alices[i].channel.push("e", { at: Date.now() });
         return bobs[i].seen.length > 0;
-      }, 3000)));
-      assert.ok(Date.now() - killed < 3500);
+      })));
       await victim.start();
       for (const client of [here, there]) assert.deepEqual([client.opens, client.closes], [1, []]);
       for (const member of [...alices, ...bobs]) assert.deepEqual([member.joins, member.errors], [1, []]);

@@ -25,7 +25,7 @@ class Watcher {
   }
 
   async lists(...keys) {
-    await eventually(`the list is ${keys}, got ${this.keys}`, () => String(this.keys) === String([...keys].sort()), 15_000);
+    await eventually(`the list is ${keys}, got ${this.keys}`, () => String(this.keys) === String([...keys].sort()));
   }
 }
 
@@ -74,7 +74,8 @@ for (const [version, phoenix] of Object.entries(versions)) {
       assert.deepEqual(watcher.events, ["+ada", "-ada"]);
     });
 
-    test("the users of a killed edge disappear within 5 s", async () => {
+    // TestUsersOfAKilledEdgeDisappear in tests/cluster checks how soon.
+    test("the users of a killed edge disappear", async () => {
       const room = topic();
       const ada = await enter(0, room, "ada");
       const bob = await enter(1, room, "bob");
@@ -83,11 +84,8 @@ for (const [version, phoenix] of Object.entries(versions)) {
       const edge = fleet.edges[1];
       bob.client.socket.reconnectTimer.scheduleTimeout = () => {};
       await edge.stop("SIGKILL");
-      const killed = Date.now();
       await ada.lists("ada");
-      const took = Date.now() - killed;
       await edge.start();
-      assert.ok(took < 5000, `bob was still listed after ${took} ms`);
       assert.deepEqual(ada.events, ["+ada", "+bob", "-bob"]);
     });
 

@@ -21,6 +21,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 )
 
+// Patience is how long a test waits for something that must happen. No test expects it to run out, on any machine.
+const Patience = 30 * time.Second
+
 // Process is one program that can be stopped, and started again with the same arguments.
 // Call its methods only in the goroutine of the test.
 type Process struct {
@@ -128,7 +131,7 @@ func (p *Process) Start(t *testing.T) {
 // AwaitReady waits until /readyz of the program returns 200.
 func (p *Process) AwaitReady(t *testing.T) {
 	t.Helper()
-	Eventually(t, 30*time.Second, p.ID+" is ready", func() bool {
+	Eventually(t, Patience, p.ID+" is ready", func() bool {
 		p.Alive(t)
 		return p.ready(t.Context())
 	})
@@ -171,8 +174,8 @@ func (p *Process) Signal(t *testing.T, sig syscall.Signal) int {
 	}
 	select {
 	case <-p.Exited:
-	case <-time.After(30 * time.Second):
-		t.Errorf("%s did not exit within 30 s after %s", p.ID, sig)
+	case <-time.After(Patience):
+		t.Errorf("%s did not exit within %s after %s", p.ID, Patience, sig)
 		_ = p.send(syscall.SIGKILL)
 		<-p.Exited
 	}
