@@ -44,6 +44,8 @@ type Server struct {
 	queueBytes int
 	log        *slog.Logger
 
+	attaching sync.Mutex // makes the exchange and streams agree on the current stream of an edge
+
 	mu      sync.Mutex             // guards the fields below
 	streams map[string]*edgeStream // of attached edges, by id
 	opaque  map[string]*edgeStream // the same, by [cluster.OpaqueID]
@@ -72,6 +74,16 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
 	}.Server(ctx, stream)
 	return streamStatus(err)
+}
+
+// attach makes p the current stream of its edge, for deliveries and for calls.
+func (s *Server) attach(hello *meshv1.Hello, p *edgeStream) (replaced exchange.EdgeStream, err error) {
+	s.attaching.Lock()
+	defer s.attaching.Unlock()
+	if p.edge, replaced, err = s.exchange.Attach(hello, p); err == nil {
+		s.enter(p)
+	}
+	return replaced, err
 }
 
 // edgeStream is the stream of one edge. It implements [exchange.EdgeStream].
@@ -134,12 +146,10 @@ func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {
 		return errOver
 	}
 	p.last = hello.GetReceived()
-	edge, replaced, err := p.server.exchange.Attach(hello, p)
+	replaced, err := p.server.attach(hello, p)
 	if err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	p.edge = edge
-	p.server.enter(p)
 	if earlier, ok := replaced.(*edgeStream); ok {
 		earlier.kick(errReplaced)
 	}

@@ -90,7 +90,7 @@ func (s *Server) attached() []*edgeStream {
 	return slices.Collect(maps.Values(s.streams))
 }
 
-// enter makes p the current stream of its edge.
+// enter sends the calls for the edge of p to this stream.
 func (s *Server) enter(p *edgeStream) {
 	s.mu.Lock()
 	s.streams[p.edge.ID()], s.opaque[cluster.OpaqueID(p.edge.ID())] = p, p
