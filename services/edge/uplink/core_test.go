@@ -234,6 +234,26 @@ func TestLaterProcessOfARouterReplacesTheEarlier(t *testing.T) {
 	}
 }
 
+func TestLateViewOfAnEarlierProcessOfARouterIsRejected(t *testing.T) {
+	b := newBench(t)
+	greet := func(incarnation uint64) *stream {
+		s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
+		if !b.core.handleHello(s.stream, &meshv1.Hello{Id: "a", Incarnation: incarnation}) {
+			t.Fatalf("incarnation %d was refused", incarnation)
+		}
+		return s
+	}
+	early, late := greet(1), greet(2)
+	late.report(viewOf("a"))
+	if b.core.handleView(early.stream, viewOf("a"), &b.fx) {
+		t.Error("the stream to the earlier process was attached")
+	}
+	early.end()
+	if b.core.streams["a"] != late.stream {
+		t.Error("the end of the earlier stream removed the later one")
+	}
+}
+
 // After the stream to a later process ends, the next stream to the earlier process must
 // continue its deliveries. Otherwise messages in flight are lost.
 func TestEarlierProcessOfARouterContinuesAfterTheLaterEnded(t *testing.T) {

@@ -155,7 +155,9 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 		if r.stream.view == nil {
 			r.accepted(r.stream.id)
 		}
-		c.handleView(r.stream, v, &r.fx)
+		if !c.handleView(r.stream, v, &r.fx) {
+			return pump.ErrReplaced
+		}
 	}
 	if n := m.GetNext(); n != nil {
 		r.begin(n)

@@ -44,21 +44,31 @@ func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
 		p.inbox, p.replaced = &inbox{incarnation: p.incarnation}, known
 	}
 	p.inbox.used = c.now
-	if other := c.streams[p.id]; other != nil && (p.seed || other.incarnation > p.incarnation) {
+	if p.seed && c.streams[p.id] != nil || c.outdated(p) {
 		return false
 	}
 	c.inboxes[p.id] = p.inbox
 	return true
 }
 
+// outdated reports whether a stream to a later process of p's router is attached.
+func (c *core) outdated(p *routerStream) bool {
+	other := c.streams[p.id]
+	return other != nil && other.incarnation > p.incarnation
+}
+
 // handleView stores the view of p's router. The stream is attached after its first
-// view.
-func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) {
+// view. It returns false if a stream to a later process of this router was attached
+// between the hello and the first view.
+func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) bool {
 	next := decodeView(message)
 	defer c.announceRest() // after the lock is free
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := p.view == nil
+	if first && c.outdated(p) {
+		return false
+	}
 	moved := first || p.view.hash != next.hash
 	p.view = next
 	if first {
@@ -88,6 +98,7 @@ func (c *core) handleView(p *routerStream, message *meshv1.View, fx *effects) {
 	if first && !p.seed {
 		c.sendBarriers(p, c.barriers[p.id]...)
 	}
+	return true
 }
 
 // detached removes a stream that has ended. The stream may never have been attached.
