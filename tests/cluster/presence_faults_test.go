@@ -35,7 +35,7 @@ func TestUsersOfAKilledEdgeDisappear(t *testing.T) {
 		stays, goes := f.enterAt(c.edges[0]), f.enterAt(c.edges[1])
 		f.converge()
 		c.killEdge(goes.edge)
-		eventually(t, 5*time.Second, "only the user of the other edge is listed", func() bool {
+		eventually(t, 2500*time.Millisecond, "only the user of the other edge is listed", func() bool {
 			return maps.Equal(stays.online(), map[string]bool{stays.name: true})
 		})
 	})

@@ -180,10 +180,15 @@ func TestSecondSignalStopsImmediately(t *testing.T) {
 	t.Parallel()
 	e := plan{routers: 1, edges: 1, edgeFlags: []string{"--drain-delay", "1h"}}.start(t).edges[0]
 	connect(t, e, nil).join(t, "room:1")
-	process.Eventually(t, process.Patience, "the edge exits", func() bool {
+	signal := func() {
 		if err := e.Cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			t.Fatal(err)
 		}
+	}
+	signal()
+	logged(t, e.Process, `"msg":"draining"`)
+	process.Eventually(t, process.Patience, "the edge exits", func() bool {
+		signal()
 		select {
 		case <-e.Exited:
 			return true

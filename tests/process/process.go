@@ -21,7 +21,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 )
 
-// Patience is how long a test waits for something that must happen. No test expects it to run out, on any machine.
+// Patience is how long a test waits for something that usually needs a few seconds at most.
 const Patience = 30 * time.Second
 
 // Process is one program that can be stopped, and started again with the same arguments.
