@@ -23,22 +23,19 @@ func TestCallsReachAnEdgeWhoseStreamsAttachTogether(t *testing.T) {
 	cancel()
 	for round := range rounds {
 		var attaching sync.WaitGroup
-		kicks := map[*edgeStream]context.Context{}
+		replaced := make(chan *edgeStream, streams)
 		for range streams {
-			ctx, kick := context.WithCancelCause(t.Context())
-			p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost), kick: kick}
-			kicks[p] = ctx
+			p := &edgeStream{server: s, out: queue.New(s.queueBytes, item.cost)}
+			p.kick = func(error) { replaced <- p }
 			attaching.Go(func() {
-				if err := p.attach(ctx, &meshv1.Hello{Id: "edge", Incarnation: 1}); err != nil {
+				if err := p.attach(t.Context(), &meshv1.Hello{Id: "edge", Incarnation: 1}); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		attaching.Wait()
-		for p, ctx := range kicks {
-			if ctx.Err() != nil {
-				p.close(ctx)
-			}
+		for len(replaced) > 0 {
+			(<-replaced).close(t.Context())
 		}
 		// The call returns the error of its context only after a stream has queued it.
 		if _, err := s.Call(ended, "edge", &meshv1.EdgeCall{}); !errors.Is(err, context.Canceled) {
