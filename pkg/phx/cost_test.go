@@ -26,7 +26,6 @@ type cost struct {
 	normal  []byte
 	hostile [][3]string // arguments of repeat
 	factor  float64     // of the CPU time
-	memory  uint64      // allocated bytes for each byte of the message
 }
 
 func decodeCost() cost {
@@ -58,7 +57,6 @@ func decodeCost() cost {
 			{`{`, `"\n\n\n\n\n\n\n\n":0,`, `"ref":0}`},
 		},
 		factor: 10,
-		memory: 100,
 	}
 }
 
@@ -78,7 +76,6 @@ func readerCost() cost {
 			{`{"a":`, `{"a":`, ``},
 		},
 		factor: 25,
-		memory: 100, // a byte can become six, and a growing slice allocates five times its final size
 	}
 }
 
@@ -100,7 +97,8 @@ func (c cost) fuzz(f *testing.F) {
 		runtime.ReadMemStats(&start)
 		c.read(data)
 		runtime.ReadMemStats(&end)
-		if allocated := end.TotalAlloc - start.TotalAlloc; allocated > c.memory*uint64(max(len(data), costSize)) {
+		// A byte can become six, and a growing slice allocates five times its final size.
+		if allocated := end.TotalAlloc - start.TotalAlloc; allocated > 100*uint64(max(len(data), costSize)) {
 			t.Errorf("it allocates %d bytes", allocated)
 		}
 		if searching && len(data) <= costSize {

@@ -220,10 +220,7 @@ func TestLaterProcessOfARouterReplacesTheEarlier(t *testing.T) {
 	b := newBench(t)
 	v := viewOf("a")
 	early := b.attach("a", v)
-	late := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
-	if !b.core.handleHello(late.stream, &meshv1.Hello{Id: "a", Incarnation: 2}) {
-		t.Fatal("refused")
-	}
+	late := b.greet("a", 2)
 	late.report(v)
 	if b.core.handleHello(newRouterStream(false, 1, nil), &meshv1.Hello{Id: "a", Incarnation: 1}) {
 		t.Error("the stream to an earlier process was accepted")
@@ -236,14 +233,7 @@ func TestLaterProcessOfARouterReplacesTheEarlier(t *testing.T) {
 
 func TestLateViewOfAnEarlierProcessOfARouterIsRejected(t *testing.T) {
 	b := newBench(t)
-	greet := func(incarnation uint64) *stream {
-		s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
-		if !b.core.handleHello(s.stream, &meshv1.Hello{Id: "a", Incarnation: incarnation}) {
-			t.Fatalf("incarnation %d was refused", incarnation)
-		}
-		return s
-	}
-	early, late := greet(1), greet(2)
+	early, late := b.greet("a", 1), b.greet("a", 2)
 	late.report(viewOf("a"))
 	if b.core.handleView(early.stream, viewOf("a"), &b.fx) {
 		t.Error("the stream to the earlier process was attached")
@@ -259,10 +249,7 @@ func TestLateViewOfAnEarlierProcessOfARouterIsRejected(t *testing.T) {
 func TestEarlierProcessOfARouterContinuesAfterTheLaterEnded(t *testing.T) {
 	b := newBench(t)
 	greet := func(incarnation uint64) *stream {
-		s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
-		if !b.core.handleHello(s.stream, &meshv1.Hello{Id: "a", Incarnation: incarnation}) {
-			t.Fatalf("incarnation %d was refused", incarnation)
-		}
+		s := b.greet("a", incarnation)
 		s.report(viewOf("a"))
 		return s
 	}

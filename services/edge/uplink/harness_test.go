@@ -77,11 +77,17 @@ func viewOf(ids ...string) *meshv1.View {
 const earlierRelease = "old"
 
 func (b *bench) attach(id string, v *meshv1.View) *stream {
-	s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
-	if !b.core.handleHello(s.stream, &meshv1.Hello{Id: id, Incarnation: 1, KeepsInterests: id != earlierRelease}) {
-		b.t.Fatalf("%s was refused", id)
-	}
+	s := b.greet(id, 1)
 	s.report(v)
+	return s
+}
+
+// greet begins a stream to a process of a router, which has not reported a view yet.
+func (b *bench) greet(id string, incarnation uint64) *stream {
+	s := &stream{bench: b, stream: newRouterStream(false, 1<<20, nil)}
+	if !b.core.handleHello(s.stream, &meshv1.Hello{Id: id, Incarnation: incarnation, KeepsInterests: id != earlierRelease}) {
+		b.t.Fatalf("incarnation %d of %s was refused", incarnation, id)
+	}
 	return s
 }
 
