@@ -13,8 +13,7 @@ import (
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
-	"github.com/skein-mesh/skein/internal/logpipe"
-	"github.com/skein-mesh/skein/internal/reclaim"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -34,7 +33,7 @@ import (
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := logpipe.Open(os.Stderr)
+	stderr := proc.OpenOutput(os.Stderr)
 	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
 		fmt.Fprintln(stderr, "skein-edge:", err)
@@ -80,7 +79,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), tel, reloads, e)
+	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), tel, reloads, e)
 }
 
 // listen opens the edge's ports. An address that is empty opens none.

@@ -8,7 +8,7 @@ import (
 	"io"
 	"net"
 
-	"github.com/skein-mesh/skein/internal/reclaim"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -88,7 +88,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 func (d *Daemon) Run(ctx context.Context, s Service) error {
 	d.Telemetry.Log.InfoContext(ctx, "starting", "version", version.Version,
 		"grpc", d.Members.Self().Address, "gossip", d.gossip, "admin", d.admin.Addr().String())
-	return lifecycle.Run(ctx, lifecycle.Func(reclaim.Run), d.Telemetry, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
+	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), d.Telemetry, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
 }
 
 // With returns a service that also runs further components. They start after s, and stop before it.

@@ -11,7 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/addressee"
+	"github.com/skein-mesh/skein/internal/meshcall"
 )
 
 // Limits for the pause between two attempts. The pause doubles after each attempt that
@@ -91,7 +91,7 @@ func (l *Link) open(ctx context.Context, accepted Accepted) error {
 	defer conn.Close() //nolint:errcheck // the stream has ended
 	l.conn.Store(conn)
 	defer l.conn.Store(nil)
-	return l.Stream(addressee.With(ctx, l.Peer), conn, accepted)
+	return l.Stream(meshcall.To(ctx, l.Peer), conn, accepted)
 }
 
 // Reconnect ends the current stream, or the pause before the next one, and

@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/proc"
 	observed "github.com/skein-mesh/skein/pkg/metrics"
 )
 
@@ -36,7 +36,7 @@ func (t *Telemetry) startLog(stderr io.Writer, id Identity) {
 	}}).WithAttrs([]slog.Attr{slog.String("service", id.Service), slog.String("id", id.ID)})
 	t.repeats = &repeats{summaries: lines, kinds: map[kind]*allowance{}}
 	t.Log = slog.New(limitedHandler{traceHandler{lines}, t.repeats})
-	pipe, ok := stderr.(*logpipe.Pipe)
+	pipe, ok := stderr.(*proc.Output)
 	if !ok {
 		return
 	}
@@ -125,9 +125,9 @@ func (h sdkHandler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // logStatus returns what did not reach the reader of the log.
-func (t *Telemetry) logStatus() logpipe.Status {
+func (t *Telemetry) logStatus() proc.OutputStatus {
 	if t.pipe == nil {
-		return logpipe.Status{}
+		return proc.OutputStatus{}
 	}
 	return t.pipe.Status()
 }

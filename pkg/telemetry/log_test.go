@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 )
@@ -102,9 +102,9 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // startPiped is start with the output of a program.
-func startPiped(t *testing.T, to io.Writer) (*Telemetry, *logpipe.Pipe) {
+func startPiped(t *testing.T, to io.Writer) (*Telemetry, *proc.Output) {
 	t.Helper()
-	before, pipe := slog.Default(), logpipe.New(to)
+	before, pipe := slog.Default(), proc.NewOutput(to)
 	t.Cleanup(func() { slog.SetDefault(before) })
 	tel, err := New(t.Context(), Default(), Identity{ID: "t-1"}, pipe)
 	if err != nil {

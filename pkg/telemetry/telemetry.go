@@ -27,7 +27,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
@@ -94,8 +94,8 @@ type Telemetry struct {
 	// Loops are checked by /healthz and /readyz.
 	Loops *watchdog.Loops
 
-	repeats  *repeats      // nil for [Nop]
-	pipe     *logpipe.Pipe // nil if the log has another writer
+	repeats  *repeats     // nil for [Nop]
+	pipe     *proc.Output // nil if the log has another writer
 	meters   metric.MeterProvider
 	tracers  trace.TracerProvider
 	registry *prometheus.Registry
@@ -119,7 +119,7 @@ func Nop() *Telemetry {
 // New returns the telemetry of a process that logs to stderr. With an OTLP endpoint, it
 // starts the goroutine that exports spans. [Telemetry.Run] ends it.
 //
-// The programs of Skein pass a [logpipe.Pipe], which never blocks. New then also redirects the
+// The programs of Skein pass a [proc.Output], which never blocks. New then also redirects the
 // global loggers of libraries. Other writers are called by the goroutine that logs.
 func New(ctx context.Context, cfg Config, id Identity, stderr io.Writer) (*Telemetry, error) {
 	t := &Telemetry{Level: NewLevel(cfg.LogLevel), Hosts: cfg.AllowedHosts, Loops: &watchdog.Loops{}, registry: prometheus.NewRegistry()}

@@ -40,7 +40,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/skein-mesh/skein/internal/addressee"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -139,7 +139,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		deps.Joined = func() bool { return true }
 	}
 	options := slices.Concat(deps.Security.Server(access()), service.Interceptors(),
-		[]grpc.ServerOption{addressee.Check(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
+		[]grpc.ServerOption{meshcall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	service.Register(server)
 	if deps.Discovery != nil {

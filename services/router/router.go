@@ -14,7 +14,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/addressee"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -113,7 +113,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	r.exchange, r.mesh, r.edges, r.sites = x, m, edges, sites
-	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), addressee.Check(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
+	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{x, m, r.hasHistory}

@@ -22,10 +22,9 @@ var layers = []struct {
 	{"services/edge/hub/", []string{"pkg/channel/", "pkg/metrics/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/handshake/", []string{"pkg/phx/"}},
 	{"services/edge/internal/rights/", []string{"pkg/grant/", "pkg/namespace/", "pkg/phx/"}},
-	{"services/edge/internal/listing/", []string{"services/edge/internal/rights/", "pkg/namespace/", "pkg/phx/"}},
 	{"services/edge/internal/latest/", []string{"pkg/backlog/", "pkg/wsframe/"}},
 	{"services/edge/internal/gate/", []string{"services/edge/internal/latest/", "pkg/channel/", "pkg/wsframe/"}},
-	{"services/edge/internal/protocol/", []string{"services/edge/internal/gate/", "services/edge/internal/listing/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
+	{"services/edge/internal/protocol/", []string{"services/edge/internal/gate/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
 	{"services/edge/session/", []string{"services/edge/internal/", "services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/internal/duplex/", []string{"services/edge/internal/latest/", "services/edge/transport/", "pkg/backlog/", "pkg/phx/", "pkg/wsframe/"}},
@@ -119,9 +118,9 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
 	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
-	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/listing/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
+	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
-	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/peers/", "services/router/internal/publish/",
+	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",
 	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
 	"internal/occupancy/", "services/presence/internal/events/census/",

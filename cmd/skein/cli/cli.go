@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/logpipe"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -86,7 +86,7 @@ type app struct {
 	resolve func() error // fills common from flags and the environment
 	secure  secure
 
-	pipes []*logpipe.Pipe // see [app.serve]
+	pipes []*proc.Output // see [app.serve]
 
 	helpError error // of a request for help about an unknown command
 
@@ -98,7 +98,7 @@ type app struct {
 func (a *app) serve() {
 	for _, w := range []*io.Writer{&a.Stdout, &a.Stderr} {
 		if file, ok := (*w).(*os.File); ok {
-			pipe := logpipe.Open(file)
+			pipe := proc.OpenOutput(file)
 			*w, a.pipes = pipe, append(a.pipes, pipe)
 		}
 	}

@@ -19,8 +19,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/joincall"
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -199,7 +199,7 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
 	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) {
-		return to.Join(joincall.In(ctx, ns.Topics, ns.Handler), req, opts...)
+		return to.Join(meshcall.InNamespace(ctx, ns.Topics, ns.Handler), req, opts...)
 	}
 	send(c, c.spec("join", ns, who, params), req, join, converted(joinResponse, done))
 }

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -33,7 +33,7 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 type delegatedPush struct {
 	stopped   context.Context // ends when the callout stops
 	scopedKey string
-	receipt   pushcall.Receipt // zero unless the call succeeded
+	receipt   meshcall.Receipt // zero unless the call succeeded
 }
 
 // invoke is a [method]. The deadline of ctx applies only until the router sends its header.
@@ -43,11 +43,11 @@ func (d *delegatedPush) invoke(router client, ctx context.Context, req *handlerv
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	deadline, _ := ctx.Deadline()
-	extended, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(pushcall.ExtraTime))
+	extended, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(meshcall.ExtraTime))
 	defer cancel()
 	defer context.AfterFunc(d.stopped, cancel)()
 	extend := context.AfterFunc(ctx, cancel)
-	stream, err := router.conn.NewStream(pushcall.Delegate(extended, d.scopedKey), &grpc.StreamDesc{}, handlerv1.ChannelHandler_Push_FullMethodName, opts...)
+	stream, err := router.conn.NewStream(meshcall.Delegate(extended, d.scopedKey), &grpc.StreamDesc{}, handlerv1.ChannelHandler_Push_FullMethodName, opts...)
 	if err == nil {
 		err = stream.SendMsg(req)
 	}
@@ -60,7 +60,7 @@ func (d *delegatedPush) invoke(router client, ctx context.Context, req *handlerv
 	}
 	switch {
 	case err == nil:
-		d.receipt = pushcall.ReceiptOf(stream.Trailer())
+		d.receipt = meshcall.ReceiptOf(stream.Trailer())
 		return resp, nil
 	case !inTime:
 		return nil, status.FromContextError(ctx.Err()).Err()

@@ -3,7 +3,7 @@ package callout
 import (
 	"sync"
 
-	"github.com/skein-mesh/skein/internal/stack"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/channel"
 )
 
@@ -54,7 +54,7 @@ func (l *workerPool) run(cost int, f func()) error {
 
 // work runs f, and then queued jobs until the queue is empty.
 func (l *workerPool) work(f func()) {
-	stack.Grow()
+	proc.GrowStack()
 	for f != nil {
 		f()
 		f = l.next()

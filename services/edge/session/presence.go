@@ -1,11 +1,11 @@
 package session
 
-import "github.com/skein-mesh/skein/services/edge/internal/listing"
+import "github.com/skein-mesh/skein/services/edge/internal/rights"
 
 // Limits of one entry in a presence list, in bytes.
 const (
-	MaxPresenceKey  = listing.MaxKey
-	MaxPresenceMeta = listing.MaxMeta // without white space
+	MaxPresenceKey  = rights.MaxPresenceKey
+	MaxPresenceMeta = rights.MaxPresenceMeta // without white space
 )
 
 // PresenceTracker keeps the presence list of each topic. Its methods never block:

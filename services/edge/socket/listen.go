@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/stack"
+	"github.com/skein-mesh/skein/internal/proc"
 )
 
 // listen returns the listener for [Server.accept].
@@ -93,7 +93,7 @@ func (s *Server) receive(conn net.Conn) {
 // serve handles the requests of a connection until it is closed or an engine takes it over.
 func (s *Server) serve(g *acceptedConn) {
 	defer s.serving.Done()
-	stack.Grow()
+	proc.GrowStack()
 	if s.checkProxyHeader(g) && s.checkTLS(g) {
 		_ = s.http.ServeConn(g) // its errors quote the request, which can have a token
 	}

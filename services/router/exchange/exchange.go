@@ -8,7 +8,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 	"github.com/skein-mesh/skein/services/router/internal/route"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
@@ -27,7 +26,7 @@ type Exchange struct {
 	mu     sync.RWMutex
 	groups [ring.Groups]*group
 
-	peers     peers.Set
+	peers     publish.Peers
 	inbound   map[string]*Inbound
 	members   *ownership.Members
 	isolation *ownership.Isolation
@@ -59,7 +58,7 @@ type group struct {
 
 // New returns an exchange with an empty view. It does not even contain this router.
 func New(opts Options) *Exchange {
-	x := &Exchange{opts: opts, alarm: make(chan struct{}, 1), hung: make(chan struct{}, 1), peers: peers.Set{}, inbound: map[string]*Inbound{}}
+	x := &Exchange{opts: opts, alarm: make(chan struct{}, 1), hung: make(chan struct{}, 1), peers: publish.Peers{}, inbound: map[string]*Inbound{}}
 	for i := range x.groups {
 		if x.groups[i] = x.groups[0]; i == 0 || opts.Parallel {
 			x.groups[i] = &group{}

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // Inbound is a stream that a peer opened to this router.
@@ -115,7 +115,7 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 		x.audience.Backends.Interrupt()
 	}
 	if m.GetEdges() != nil {
-		x.peers.SetEdges(in.id, peers.EdgesOf(m.GetEdges()))
+		x.peers.SetEdges(in.id, publish.EdgesOf(m.GetEdges()))
 	}
 	for _, interests := range m.GetInterests() {
 		x.audience.Edges.TakeOver(in.id, interests, x.opts.Now())

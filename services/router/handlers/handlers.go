@@ -22,8 +22,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/joincall"
-	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -57,7 +56,7 @@ type Deps struct {
 	Certificates func() []tlsfiles.Expiry
 	// Publish publishes a broadcast of a handler with its keys. It calls done once,
 	// with the owner of the topic or an error of package channel. Without it, edges publish.
-	Publish func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
+	Publish func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
 	// DialWith takes the place of Dial. The option sends the current headers.
 	DialWith func(target string, headers grpc.DialOption) (*grpc.ClientConn, error)
 	// Routes returns the current routes. Calls in flight finish with their backend, and a connection
@@ -80,7 +79,7 @@ type Proxy struct {
 	routes       func() *Routes
 	backends     *backends
 	metrics      *metrics
-	publish      func(ctx context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(owner string, err error))
+	publish      func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
 	log          *slog.Logger
 	certificates func() []tlsfiles.Expiry // nil for none
 
@@ -135,7 +134,7 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 // Join implements skein.handler.v1.
 func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
 	var to route
-	if atEdge, sent := joincall.Of(ctx); sent {
+	if atEdge, sent := meshcall.NamespaceOf(ctx); sent {
 		to = p.routes().join(req.GetCaller().GetTopic(), atEdge)
 	} else {
 		to = p.routes().topic("join", req.GetCaller().GetTopic())

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -28,11 +28,11 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 		return nil, errStopping
 	}
 	defer p.calls.leave()
-	scopedKey, delegated := pushcall.Delegated(ctx)
+	scopedKey, delegated := meshcall.Delegated(ctx)
 	within := context.WithoutCancel(ctx)
 	if deadline, ok := ctx.Deadline(); ok {
 		if delegated {
-			deadline = deadline.Add(-pushcall.ExtraTime)
+			deadline = deadline.Add(-meshcall.ExtraTime)
 		}
 		var cancel context.CancelFunc
 		within, cancel = context.WithDeadline(within, deadline)
@@ -85,7 +85,7 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()])
 		}
 		earlier[m.GetTopic()]++
-		keys := pushcall.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
+		keys := meshcall.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
 		p.publish(ctx, m, keys, func(owner string, err error) {
 			if b.GetExcludeSender() {
 				owner = ""
@@ -125,11 +125,11 @@ func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
 }
 
 // awaitOutcomes waits for the result of [Proxy.publishAll], even after ctx has ended.
-func awaitOutcomes(ctx context.Context, outcomes <-chan published) (r pushcall.Receipt) {
+func awaitOutcomes(ctx context.Context, outcomes <-chan published) (r meshcall.Receipt) {
 	if len(outcomes) < cap(outcomes) {
 		_ = grpc.SendHeader(ctx, nil) // it fails only if the edge no longer waits
 	}
-	late := time.NewTimer(pushcall.PublishTime)
+	late := time.NewTimer(meshcall.PublishTime)
 	defer late.Stop()
 	for range cap(outcomes) {
 		select {

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/skein-mesh/skein/internal/pushcall"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -24,7 +24,7 @@ import (
 // edge serves the proxy, and returns a client for it and the publishes. Those to "room:full" fail.
 func (w *world) edge(backend *fake) (handlerv1.ChannelHandlerClient, chan string) {
 	publishes := make(chan string, 10)
-	w.publish = func(_ context.Context, b *meshv1.Broadcast, keys pushcall.Keys, done func(string, error)) {
+	w.publish = func(_ context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(string, error)) {
 		publishes <- fmt.Sprintf("%s %s %d %x", b.GetTopic(), b.GetPayload(), b.GetExcept().GetId(), keys.Idempotency)
 		if b.GetTopic() == "room:full" {
 			done("", channel.ErrOverloaded)
@@ -59,10 +59,10 @@ func pushTo(topic string, private bool) *handlerv1.PushRequest {
 
 func TestRouterPublishesBroadcasts(t *testing.T) {
 	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
-		forged := pushcall.Receipt{Owners: []string{"forged"}, Failed: channel.ErrHistoryBytes}
+		forged := meshcall.Receipt{Owners: []string{"forged"}, Failed: channel.ErrHistoryBytes}
 		edge, publishes := w.edge(&fake{
 			before: func(ctx context.Context, _ string) error {
-				if _, leaked := pushcall.Delegated(ctx); leaked {
+				if _, leaked := meshcall.Delegated(ctx); leaked {
 					t.Error("the backend received the metadata of the edge")
 				}
 				return grpc.SetTrailer(ctx, forged.Trailer())
@@ -75,7 +75,7 @@ func TestRouterPublishesBroadcasts(t *testing.T) {
 			),
 		})
 		var trailer metadata.MD
-		resp, err := edge.Push(pushcall.Delegate(t.Context(), "\xffk"), pushTo("room:1", true), grpc.Trailer(&trailer))
+		resp, err := edge.Push(meshcall.Delegate(t.Context(), "\xffk"), pushTo("room:1", true), grpc.Trailer(&trailer))
 		if err != nil || len(resp.GetBroadcasts()) > 0 {
 			t.Fatalf("got %v, %v", resp, err)
 		}
@@ -86,7 +86,7 @@ func TestRouterPublishesBroadcasts(t *testing.T) {
 		if got := taken(publishes); !slices.Equal(got, want) {
 			t.Errorf("published %q, want %q", got, want)
 		}
-		if r := pushcall.ReceiptOf(trailer); !slices.Equal(r.Owners, []string{"owner-of-room:1@private"}) || !errors.Is(r.Failed, channel.ErrOverloaded) {
+		if r := meshcall.ReceiptOf(trailer); !slices.Equal(r.Owners, []string{"owner-of-room:1@private"}) || !errors.Is(r.Failed, channel.ErrOverloaded) {
 			t.Errorf("receipt %v", r)
 		}
 	})

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/joincall"
 	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
@@ -129,7 +129,7 @@ func (r *Routes) topic(method, topic string) route {
 
 // join is topic for a join whose edge has found it in a namespace. If that one is unknown here, only
 // its own handler may decide.
-func (r *Routes) join(topic string, atEdge joincall.Namespace) route {
+func (r *Routes) join(topic string, atEdge meshcall.Namespace) route {
 	to := r.topic("join", topic)
 	if to.target == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
 		return to

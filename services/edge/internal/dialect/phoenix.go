@@ -13,7 +13,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/gate"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
@@ -55,7 +54,7 @@ func readCursor(request []byte) (r protocol.Resume) {
 	switch {
 	case bytes.HasPrefix(request, []byte(`"`)):
 		r.Form, r.Since = gate.CursorInEvent, parseCursor(request, `""`)
-	case listing.IsObject(request):
+	case rights.IsObject(request):
 		values := phx.Members(request, "since", "connections")
 		r.Form, r.Since = gate.CursorInRef, parseCursor(values[0], phx.Null)
 		if list := values[1]; len(list) > 0 && len(list) <= maxEarlier && json.Unmarshal(list, &r.Earlier) == nil {
@@ -124,7 +123,7 @@ func pushToEdge(event string, m phx.Message) (r protocol.PushRequest, ok bool) {
 
 // WithField implements [protocol.Dialect].
 func (Phoenix) WithField(m phx.Message, name string, value phx.Term) ([]byte, error) {
-	if m.Binary || m.Payload != nil && !listing.IsObject(m.Payload) {
+	if m.Binary || m.Payload != nil && !rights.IsObject(m.Payload) {
 		return nil, protocol.ErrNoFields
 	}
 	return phx.WithMember(m.Payload, name, []byte(value)), nil

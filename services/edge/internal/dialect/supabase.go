@@ -14,7 +14,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
@@ -110,7 +109,7 @@ func (Supabase) JoinToken(params []byte) string {
 // JoinReply implements [protocol.Dialect]. The list of table changes is always empty, but the Swift
 // and Kotlin clients recognize a successful join by it.
 func (Supabase) JoinReply(p protocol.Payload) (protocol.Payload, error) {
-	if p.Binary || p.Data != nil && !listing.IsObject(p.Data) {
+	if p.Binary || p.Data != nil && !rights.IsObject(p.Data) {
 		return p, rights.Error("the reply of the handler must be a JSON object")
 	}
 	return protocol.Payload{Data: phx.WithMember(p.Data, "postgres_changes", []byte("[]"))}, nil

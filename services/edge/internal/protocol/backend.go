@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/phx"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // Caller is the channel for which a handler is called.
@@ -41,7 +41,7 @@ type Reply struct {
 }
 
 // Presence is the entry of a channel in the presence list of its topic.
-type Presence = listing.Presence
+type Presence = rights.Presence
 
 // JoinResponse is the response of a handler to a join.
 type JoinResponse struct {

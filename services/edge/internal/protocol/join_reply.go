@@ -10,7 +10,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
@@ -57,10 +56,10 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	c := j.c
 	reply, err1 := j.encodeReply(s, j.response.Reply.Payload, start)
 	pushes, err2 := c.encodeEvents(s, j.response.Pushes)
-	err := errors.Join(err1, err2, listing.Validate(j.response.Presence), listing.CheckKey(j.Options.Key))
+	err := errors.Join(err1, err2, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
 	j.entry = j.response.Presence
 	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
-		j.entry, err = listing.Of(p, j.params.json(), c.trustedToken(s), s.Now)
+		j.entry, err = rights.PresenceOf(p, j.params.json(), c.trustedToken(s), s.Now)
 	}
 	return append(j.withOldClose(reply), pushes...), err
 }

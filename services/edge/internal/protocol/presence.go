@@ -7,7 +7,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
@@ -73,7 +72,7 @@ func updated(s *step, c *Channel, m phx.Message) (presenceChange, error) {
 	case !m.Object:
 		return presenceChange{}, ErrNoFields
 	}
-	entry, err := listing.Update(*c.extra.entry, allowed, m.Payload)
+	entry, err := rights.UpdatePresence(*c.extra.entry, allowed, m.Payload)
 	return presenceChange{track: entry}, err
 }
 
@@ -86,15 +85,15 @@ func tracked(s *step, c *Channel, r PushRequest) (presenceChange, error) {
 		return presenceChange{}, rights.Error("presence is off")
 	case r.Kind == Untracks:
 		return presenceChange{untrack: true}, nil
-	case !listing.IsObject(r.Meta):
+	case !rights.IsObject(r.Meta):
 		return presenceChange{}, ErrNoFields
 	}
-	entry := &Presence{Key: c.extra.options.Key, Meta: listing.WithClaims(bytes.Clone(r.Meta), p.Meta, c.token())}
+	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, c.token())}
 	switch {
 	case c.extra.entry != nil:
 		entry.Key = c.extra.entry.Key
 	case p.Enabled() && !strings.HasPrefix(p.Key, namespace.KeyParams) && c.ns.Push != namespace.PushHandler:
 		return presenceChange{}, errNotListed
 	}
-	return presenceChange{track: entry, watch: true}, listing.Validate(entry)
+	return presenceChange{track: entry, watch: true}, rights.ValidatePresence(entry)
 }

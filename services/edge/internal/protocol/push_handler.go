@@ -10,7 +10,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // call is the state of a push about which a handler decides.
@@ -69,7 +69,7 @@ func (p *Push) respond(s *step, r PushResponse) {
 	pushes, err1 := c.encodeEvents(s, r.Pushes)
 	broadcasts, err2 := p.broadcasts(s, r.Broadcasts)
 	change, err3 := p.readReply(r)
-	if err := errors.Join(listing.Validate(r.Presence), err1, err2, err3); err != nil {
+	if err := errors.Join(rights.ValidatePresence(r.Presence), err1, err2, err3); err != nil {
 		p.handlerCrashed(s, err)
 		return
 	}

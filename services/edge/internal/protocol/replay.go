@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/gate"
-	"github.com/skein-mesh/skein/services/edge/internal/listing"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 const (
@@ -75,7 +75,7 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 		response.Data = []byte("{}")
 	}
 	end := bytes.LastIndexByte(response.Data, '}')
-	if response.Binary || end < 0 || !listing.IsObject(response.Data) {
+	if response.Binary || end < 0 || !rights.IsObject(response.Data) {
 		return response, errNoObject
 	}
 	data := bytes.Clone(response.Data[:end])

@@ -1,6 +1,8 @@
 // Package rights contains all rules for the rights of a client in a topic. The namespace
 // decides first, then the client's token, then the handler. A handler can reject what the
 // token allows, but it cannot allow what the token does not.
+//
+// It also builds and checks the entry of a channel in the presence list of its topic.
 package rights
 
 import (

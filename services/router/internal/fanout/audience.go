@@ -7,7 +7,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // Audience is all receivers of the messages that this router orders.
@@ -18,7 +18,7 @@ type Audience struct {
 }
 
 // NewAudience returns an audience without receivers.
-func NewAudience(m *ownership.Members, o *ownership.Owners, p peers.Set) Audience {
+func NewAudience(m *ownership.Members, o *ownership.Owners, p publish.Peers) Audience {
 	backends := NewBackends(m, p)
 	return Audience{NewEdges(o, p), backends, NewRouters(p, backends)}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // Sink receives the messages of a subscription. Its methods only queue.
@@ -35,14 +35,14 @@ type Backends struct {
 	index[*Subscription]
 
 	members *ownership.Members
-	peers   peers.Set
+	peers   publish.Peers
 	seq     uint64                   // of the last change
 	acked   map[string]uint64        // the last change that each link has acknowledged
 	waiting map[*Subscription]uint64 // not established, with the change that peers must acknowledge
 }
 
 // NewBackends returns an empty set.
-func NewBackends(m *ownership.Members, p peers.Set) *Backends {
+func NewBackends(m *ownership.Members, p publish.Peers) *Backends {
 	return &Backends{members: m, peers: p, seq: 1, acked: map[string]uint64{}, waiting: map[*Subscription]uint64{}}
 }
 

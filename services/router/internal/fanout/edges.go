@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // Times after the stream of an edge broke.
@@ -90,16 +90,16 @@ type Edges struct {
 	Interests Interests
 
 	owners   *ownership.Owners
-	peers    peers.Set
+	peers    publish.Peers
 	byID     map[string]*Edge
 	unsynced []*Edge
 	report   *meshv1.AttachedEdges // those that are not away; immutable
-	attached peers.Edges           // the same
+	attached publish.Edges         // the same
 	fence    uint64                // number of the last one
 }
 
 // NewEdges returns an empty set.
-func NewEdges(o *ownership.Owners, p peers.Set) *Edges {
+func NewEdges(o *ownership.Owners, p publish.Peers) *Edges {
 	return &Edges{owners: o, peers: p, byID: map[string]*Edge{}, report: &meshv1.AttachedEdges{}}
 }
 
@@ -162,7 +162,7 @@ func (es *Edges) All() []*Edge {
 }
 
 // Attached returns the edges that are not away.
-func (es *Edges) Attached() peers.Edges { return es.attached }
+func (es *Edges) Attached() publish.Edges { return es.attached }
 
 // Connected reports whether the stream of any edge is open.
 func (es *Edges) Connected() bool {
@@ -232,7 +232,7 @@ func (es *Edges) changed() {
 			es.report.Edges = append(es.report.Edges, e.Hello)
 		}
 	}
-	es.attached = peers.EdgesOf(es.report)
+	es.attached = publish.EdgesOf(es.report)
 	es.peers.SendAll(&meshv1.PeerRequest{Edges: es.report})
 }
 

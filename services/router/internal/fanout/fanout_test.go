@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // recorder is an edge stream, a link and a sink.
@@ -44,7 +44,7 @@ type follower struct{ *recorder }
 
 func (f follower) Announce(topic string, at channel.Position) { f.Deliver(head(topic, at)) }
 
-func newAudience(p peers.Set) Audience {
+func newAudience(p publish.Peers) Audience {
 	m := ownership.NewMembers("self", p)
 	m.Set([]*meshv1.Member{{Id: "self", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY}})
 	return NewAudience(m, ownership.NewOwners("self", p), p)
@@ -84,7 +84,7 @@ func TestOnlyBackendsThatCannotRepairAreInterrupted(t *testing.T) {
 		"the same for a prefix":  {Filter{"t", true}, gap(true), "interrupted", "interrupted"},
 	} {
 		var sink, plain, current, earlier recorder
-		a := newAudience(peers.Set{"current": {Link: &current, Hello: &meshv1.Hello{Histories: &meshv1.HistoryRules{}}}, "earlier": {Link: &earlier}})
+		a := newAudience(publish.Peers{"current": {Link: &current, Hello: &meshv1.Hello{Histories: &meshv1.HistoryRules{}}}, "earlier": {Link: &earlier}})
 		a.Backends.Subscribe(c.filter, follower{&sink})
 		a.Backends.Subscribe(c.filter, &plain)
 		a.Backends.Establish()

@@ -5,7 +5,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // HandOverTime is the time for which interest from a leaving router is valid, until the edge
@@ -32,7 +32,7 @@ type destination struct {
 
 // parcel has the topics for one destination that were not sent yet.
 type parcel struct {
-	link   peers.Link
+	link   publish.Link
 	topics []string
 	parts  uint32 // number of messages that were sent
 }

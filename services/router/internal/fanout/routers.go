@@ -7,14 +7,14 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // Routers has the filters of the backends at other routers.
 type Routers struct {
 	index[*router]
 
-	peers peers.Set
+	peers publish.Peers
 	local *Backends
 	byID  map[string]*router
 }
@@ -26,7 +26,7 @@ type router struct {
 }
 
 // NewRouters returns an empty set. Its fences use the acknowledgements of local.
-func NewRouters(p peers.Set, local *Backends) *Routers {
+func NewRouters(p publish.Peers, local *Backends) *Routers {
 	return &Routers{peers: p, local: local, byID: map[string]*router{}}
 }
 
@@ -112,7 +112,7 @@ func (rs *Routers) announce(r *router, topic string, at channel.Position) {
 	}
 }
 
-func (r *router) deliver(link peers.Link, b *meshv1.Broadcast) (dropped int) {
+func (r *router) deliver(link publish.Link, b *meshv1.Broadcast) (dropped int) {
 	if link.Deliver(b) {
 		r.missed.Store(false)
 		return 0
@@ -126,7 +126,7 @@ func (r *router) deliver(link peers.Link, b *meshv1.Broadcast) (dropped int) {
 // Fence implements [ownership.Receivers]. A peer acknowledges a change of subscriptions after
 // all earlier messages, so an empty change works as a fence.
 func (rs *Routers) Fence() (returned func() bool) {
-	owing := map[string]peers.Link{}
+	owing := map[string]publish.Link{}
 	for id, r := range rs.byID {
 		if link := rs.peers[id].Link; link != nil && len(r.filters) > 0 {
 			owing[id] = link
@@ -137,7 +137,7 @@ func (rs *Routers) Fence() (returned func() bool) {
 	}
 	seq := rs.local.seq
 	return func() bool {
-		maps.DeleteFunc(owing, func(id string, link peers.Link) bool { return rs.peers[id].Link != link || rs.local.acked[id] >= seq })
+		maps.DeleteFunc(owing, func(id string, link publish.Link) bool { return rs.peers[id].Link != link || rs.local.acked[id] >= seq })
 		return len(owing) == 0
 	}
 }

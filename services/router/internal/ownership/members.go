@@ -16,7 +16,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // RejoinTime is the maximum time for which a router that was disconnected waits for missing
@@ -32,7 +32,7 @@ type Members struct {
 	Now func() time.Time // replaces the clock of the system
 
 	id    string
-	peers peers.Set
+	peers publish.Peers
 
 	all      []*meshv1.Member          // from gossip
 	routers  map[string]*meshv1.Member // those of all that are routers
@@ -55,7 +55,7 @@ type Members struct {
 }
 
 // NewMembers returns an empty list for the router id.
-func NewMembers(id string, p peers.Set) *Members {
+func NewMembers(id string, p publish.Peers) *Members {
 	return &Members{Now: time.Now, id: id, peers: p, lost: map[string]uint64{}, suspects: map[string]bool{}, view: &meshv1.View{}}
 }
 
@@ -201,7 +201,7 @@ func (m *Members) Suspects() []string {
 
 // Prepared reports whether this router, with these edges, has both streams and all edges of
 // each other router that is not leaving.
-func (m *Members) Prepared(edges peers.Edges) bool {
+func (m *Members) Prepared(edges publish.Edges) bool {
 	for id, state := range m.Others() {
 		if p := m.peers[id]; state != meshv1.State_STATE_LEAVING && (p.Link == nil || p.Edges == nil || !edges.Cover(p.Edges)) {
 			return false
@@ -212,7 +212,7 @@ func (m *Members) Prepared(edges peers.Edges) bool {
 
 // Rejoin includes the suspects that have their connections again. edges are those of this
 // router. Rejoin reports whether a suspect waits for a timeout.
-func (m *Members) Rejoin(edges peers.Edges, now time.Time) (waits bool) {
+func (m *Members) Rejoin(edges publish.Edges, now time.Time) (waits bool) {
 	self := m.suspects[m.id]
 	for id := range m.suspects {
 		switch p := m.peers[id]; {

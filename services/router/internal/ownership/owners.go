@@ -6,7 +6,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 const (
@@ -33,7 +33,7 @@ type Owners struct {
 	// Isolated is set while this router is cut off. It keeps its topics, but orders nothing.
 	Isolated bool
 
-	peers    peers.Set
+	peers    publish.Peers
 	earlier  []ring.Ring        // views whose owners may not have released their topics
 	recent   []pastView         // views that may have ended less than Lately ago
 	releases map[string]release // the latest one of each peer
@@ -51,7 +51,7 @@ type release struct {
 }
 
 // NewOwners returns the owners of an empty view.
-func NewOwners(self string, p peers.Set) *Owners {
+func NewOwners(self string, p publish.Peers) *Owners {
 	return &Owners{Self: self, peers: p, releases: map[string]release{}}
 }
 

@@ -7,14 +7,14 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 var start = time.Unix(1e9, 0)
 
 // link records releases.
 type link struct {
-	peers.Link
+	publish.Link
 
 	released []uint64
 }
@@ -33,7 +33,7 @@ func (r *receivers) Fence() func() bool {
 func only(id string) ring.Ring { return ring.New(ring.Member{ID: id}) }
 
 func TestReleaseCountsOnlyForOneAdoptionOfAView(t *testing.T) {
-	o := NewOwners("a", peers.Set{"b": {Link: &link{}}})
+	o := NewOwners("a", publish.Peers{"b": {Link: &link{}}})
 	for range 2 {
 		o.Adopt(only("b"), start)
 		o.Adopt(only("a"), start)
@@ -49,7 +49,7 @@ func TestReleaseCountsOnlyForOneAdoptionOfAView(t *testing.T) {
 
 func TestOnlyTheFenceOfTheCurrentViewReleases(t *testing.T) {
 	l, r := &link{}, &receivers{}
-	o, fences := NewOwners("a", peers.Set{"b": {Link: l}}), NewFences(r)
+	o, fences := NewOwners("a", publish.Peers{"b": {Link: l}}), NewFences(r)
 	for _, id := range []string{"b", "c"} {
 		o.Adopt(only(id), start)
 		o.Release(fences, start)
@@ -74,19 +74,19 @@ func TestOwnedLatelyCoversSeveralViews(t *testing.T) {
 
 func TestSuspectReturnsWithAllEdges(t *testing.T) {
 	for name, c := range map[string]struct {
-		edges peers.Edges
+		edges publish.Edges
 		after time.Duration
 		want  bool
 	}{
 		"no report":          {nil, 0, false},
-		"an earlier process": {peers.Edges{"e": 1}, 0, false},
-		"the same edge":      {peers.Edges{"e": 2}, 0, true},
+		"an earlier process": {publish.Edges{"e": 1}, 0, false},
+		"the same edge":      {publish.Edges{"e": 2}, 0, true},
 		"the timeout":        {nil, RejoinTime, true},
 	} {
-		m := NewMembers("a", peers.Set{"b": {Link: &link{}, Linked: start, Edges: c.edges}})
+		m := NewMembers("a", publish.Peers{"b": {Link: &link{}, Linked: start, Edges: c.edges}})
 		m.Set([]*meshv1.Member{{Id: "b", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_READY}})
 		m.Suspect("b")
-		waits := m.Rejoin(peers.Edges{"e": 2}, start.Add(c.after))
+		waits := m.Rejoin(publish.Edges{"e": 2}, start.Add(c.after))
 		if view, _ := m.Update(); view.Has("b") != c.want || waits == c.want {
 			t.Errorf("%s: view %v, waits: %v", name, m.View(), waits)
 		}

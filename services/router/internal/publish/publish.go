@@ -1,5 +1,5 @@
 // Package publish has the values that pass through the stages of a router: route, append,
-// fan out, acknowledge.
+// fan out, acknowledge. It also has the list of other routers, which these stages share.
 package publish
 
 import (

@@ -8,13 +8,12 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // link has the publishes that one peer has not acknowledged.
 type link struct {
-	peers.Link
+	publish.Link
 
 	mu      sync.Mutex // guards the fields below, because all groups share the link
 	seq     uint64
@@ -60,7 +59,7 @@ func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
 
 // Take removes the forward with this seq from a link, or returns nil. It needs the lock of
 // no group. The caller passes the result to Acknowledged.
-func (t *Table) Take(id string, from peers.Link, seq uint64) *Forward {
+func (t *Table) Take(id string, from publish.Link, seq uint64) *Forward {
 	l := t.links[id]
 	if l == nil || l.Link != from {
 		return nil

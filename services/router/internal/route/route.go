@@ -14,7 +14,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -28,7 +27,7 @@ const (
 // Config connects a table to the rest of the router.
 type Config struct {
 	Owners *ownership.Owners
-	Peers  peers.Set
+	Peers  publish.Peers
 	Budget *publish.Budget
 	Chains *publish.Chains
 	Now    func() time.Time

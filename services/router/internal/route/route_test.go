@@ -9,14 +9,13 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // rig is the table of router "a" with a link to "b". It records what happens to each publish.
 type rig struct {
 	*Table
-	peers.Link
+	publish.Link
 
 	now     time.Time
 	blocked bool // the log is not ready, and its appends do not end
@@ -31,7 +30,7 @@ func (r *rig) Forward(p *meshv1.Publish) bool {
 func newRig() *rig {
 	r := &rig{now: time.Unix(1e9, 0)}
 	r.Table = New(Config{
-		Owners: ownership.NewOwners("a", nil), Peers: peers.Set{"b": {Link: r}}, Budget: &publish.Budget{Limit: 1 << 20},
+		Owners: ownership.NewOwners("a", nil), Peers: publish.Peers{"b": {Link: r}}, Budget: &publish.Budget{Limit: 1 << 20},
 		Now: func() time.Time { return r.now }, Wake: func() {},
 		HasHistory: func(string) bool { return true }, LogReady: func(string) bool { return !r.blocked },
 		LogAppends: func(string) bool { return r.blocked },

@@ -6,7 +6,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 const (
@@ -24,7 +24,7 @@ type bypass struct {
 	topics [ring.Groups]map[string]uint64 // that were ordered here, with the number of the view of their last report
 }
 
-func (b *bypass) differs(p peers.Peer) bool {
+func (b *bypass) differs(p publish.Peer) bool {
 	rules := p.Hello.GetHistories()
 	return rules != nil && (rules.GetTopics() != b.c.Rules.GetTopics() || rules.GetStore() != b.c.Rules.GetStore())
 }

@@ -17,7 +17,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -42,7 +41,7 @@ type router struct {
 }
 
 type link struct {
-	peers.Link
+	publish.Link
 
 	from  string
 	to    *router
@@ -69,7 +68,7 @@ func newFleet(configs ...Config) *fleet {
 	var members []*meshv1.Member
 	for i, c := range configs {
 		id, r := strconv.Itoa(i), &router{subscribed: map[string]bool{}, announced: map[string]channel.Position{}}
-		c.Peers, c.Budget, c.Subscribers = peers.Set{}, &publish.Budget{Limit: 1 << 20}, r
+		c.Peers, c.Budget, c.Subscribers = publish.Peers{}, &publish.Budget{Limit: 1 << 20}, r
 		c.Members, c.Owners = ownership.NewMembers(id, c.Peers), ownership.NewOwners(id, nil)
 		c.Now, c.Wake, c.Lock = func() time.Time { return f.now }, func() {}, func(_ int, do func()) { do() }
 		c.Done = func(_ publish.Request, o publish.Outcome) { r.outcome = o }
@@ -91,7 +90,7 @@ func newFleet(configs ...Config) *fleet {
 		r.c.Members.Set(members)
 		for _, to := range f.routers {
 			if l := (&link{from: r.c.Owners.Self, to: to}); to != r {
-				r.c.Peers[to.c.Owners.Self] = peers.Peer{Link: l, Hello: &meshv1.Hello{Histories: to.c.Rules}}
+				r.c.Peers[to.c.Owners.Self] = publish.Peer{Link: l, Hello: &meshv1.Hello{Histories: to.c.Rules}}
 				f.links = append(f.links, l)
 			}
 		}

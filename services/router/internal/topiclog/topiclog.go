@@ -19,7 +19,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
-	"github.com/skein-mesh/skein/services/router/internal/peers"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -83,7 +82,7 @@ type Config struct {
 
 	Members     *ownership.Members
 	Owners      *ownership.Owners
-	Peers       peers.Set
+	Peers       publish.Peers
 	Budget      *publish.Budget
 	Subscribers Subscribers
 	Sites       Sites                // nil without proof from other sites

@@ -1,10 +1,4 @@
-// Package reclaim returns the garbage of a burst of work to the operating system.
-//
-// Go lets the heap grow to twice the live data, and keeps that memory for later
-// allocations. After a wave of connects, half of the memory of a quiet process is unused.
-// A busy process needs this room, so it is left alone. One with little live data gets more, because
-// it would collect garbage many times per second.
-package reclaim
+package proc
 
 import (
 	"context"
@@ -30,8 +24,14 @@ const (
 	usualRoom, moreRoom = 100, 400 // values of GOGC
 )
 
-// Run watches the heap until ctx ends. A process needs one call.
-func Run(ctx context.Context) error {
+// ReclaimMemory returns the garbage of a burst of work to the operating system, until ctx ends.
+// A process needs one call.
+//
+// Go lets the heap grow to twice the live data, and keeps that memory for later
+// allocations. After a wave of connects, half of the memory of a quiet process is unused.
+// A busy process needs this room, so it is left alone. One with little live data gets more, because
+// it would collect garbage many times per second.
+func ReclaimMemory(ctx context.Context) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}

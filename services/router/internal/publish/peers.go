@@ -1,6 +1,4 @@
-// Package peers lists the streams between this router and the other routers. Each router
-// sends on the link that it opened, so two streams connect a pair.
-package peers
+package publish
 
 import (
 	"time"
@@ -49,25 +47,26 @@ func (e Edges) Cover(other Edges) bool {
 	return true
 }
 
-// Set has the peers with at least one stream by their ids.
-type Set map[string]Peer
+// Peers has the other routers with at least one stream, by their ids. Each router sends on the
+// link that it opened, so two streams connect a pair.
+type Peers map[string]Peer
 
 // SetLink replaces the link to a peer. nil removes it.
-func (s Set) SetLink(id string, link Link, now time.Time) {
+func (s Peers) SetLink(id string, link Link, now time.Time) {
 	p := s[id]
 	p.Link, p.Linked = link, now
 	s.put(id, p)
 }
 
 // SetInbound replaces the stream of a peer. nil removes it.
-func (s Set) SetInbound(id string, hello *meshv1.Hello) {
+func (s Peers) SetInbound(id string, hello *meshv1.Hello) {
 	p := s[id]
 	p.Hello, p.Edges = hello, nil
 	s.put(id, p)
 }
 
 // SetHistories records the rules of a peer that has reloaded them.
-func (s Set) SetHistories(id string, rules *meshv1.HistoryRules) {
+func (s Peers) SetHistories(id string, rules *meshv1.HistoryRules) {
 	p := s[id]
 	p.Hello = proto.CloneOf(p.Hello)
 	p.Hello.Histories = rules
@@ -75,27 +74,27 @@ func (s Set) SetHistories(id string, rules *meshv1.HistoryRules) {
 }
 
 // SetEdges records the edges that a peer reports.
-func (s Set) SetEdges(id string, edges Edges) {
+func (s Peers) SetEdges(id string, edges Edges) {
 	p := s[id]
 	p.Edges = edges
 	s.put(id, p)
 }
 
-func (s Set) put(id string, p Peer) {
+func (s Peers) put(id string, p Peer) {
 	if s[id] = p; p.Link == nil && p.Hello == nil {
 		delete(s, id)
 	}
 }
 
 // Send sends a message to a peer if it is linked.
-func (s Set) Send(id string, m *meshv1.PeerRequest) {
+func (s Peers) Send(id string, m *meshv1.PeerRequest) {
 	if link := s[id].Link; link != nil {
 		link.Control(m)
 	}
 }
 
 // SendAll sends a message to all linked peers.
-func (s Set) SendAll(m *meshv1.PeerRequest) {
+func (s Peers) SendAll(m *meshv1.PeerRequest) {
 	for id := range s {
 		s.Send(id, m)
 	}

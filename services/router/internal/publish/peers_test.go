@@ -1,4 +1,4 @@
-package peers
+package publish
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestPeerStaysUntilBothStreamsEnd(t *testing.T) {
-	s := Set{}
+	s := Peers{}
 	s.SetLink("b", struct{ Link }{}, time.Time{})
 	s.SetInbound("b", &meshv1.Hello{})
 	s.SetEdges("b", Edges{"e": 1})

@@ -1,4 +1,4 @@
-package reclaim
+package proc
 
 import (
 	"context"
@@ -74,7 +74,7 @@ func TestGarbageReturnsToTheSystem(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_ = Run(ctx)
+		_ = ReclaimMemory(ctx)
 		var m runtime.MemStats
 		if runtime.ReadMemStats(&m); m.HeapSys-m.HeapReleased > 4*minBurst {
 			t.Errorf("the heap keeps %d bytes", m.HeapSys-m.HeapReleased)

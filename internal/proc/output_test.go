@@ -1,4 +1,4 @@
-package logpipe
+package proc
 
 import (
 	"errors"
@@ -35,9 +35,9 @@ func (r *reader) String() string {
 	return r.text.String()
 }
 
-func open(accept func([]byte) (int, error)) (*Pipe, *reader) {
+func open(accept func([]byte) (int, error)) (*Output, *reader) {
 	r := &reader{accept: accept}
-	p := New(r)
+	p := NewOutput(r)
 	p.OnRecovery(func(dropped uint64) { fmt.Fprintln(p, "dropped", dropped) })
 	return p, r
 }
@@ -45,7 +45,7 @@ func open(accept func([]byte) (int, error)) (*Pipe, *reader) {
 // many lines of 100 bytes exceed the limit.
 const many = 2 * maxBytes / 100
 
-func writeMany(p *Pipe) {
+func writeMany(p *Output) {
 	for i := range many {
 		fmt.Fprintf(p, "%099d\n", i)
 	}

@@ -1,14 +1,4 @@
-// Package pushcall has what an edge and a router add to a call of ChannelHandler.Push, so that the
-// router publishes the broadcasts of the response. It travels as gRPC metadata, which routers never
-// pass on: a backend can neither read nor forge it.
-//
-//	edge   ──▶ request with [Delegate]
-//	edge   ◀── header, if the handler has responded and the publishes take longer
-//	edge   ◀── response without broadcasts, and a [Receipt]
-//
-// If either side does not know this exchange, the response keeps its broadcasts, and the edge
-// publishes them.
-package pushcall
+package meshcall
 
 import (
 	"context"
@@ -35,6 +25,13 @@ const (
 
 // Delegate returns the context of a call whose broadcasts the router publishes. scopedKey is empty
 // if the push has no key.
+//
+//	edge   ──▶ request with this context
+//	edge   ◀── header, if the handler has responded and the publishes take longer
+//	edge   ◀── response without broadcasts, and a [Receipt]
+//
+// If either side does not know this exchange, the response keeps its broadcasts, and the edge
+// publishes them.
 func Delegate(ctx context.Context, scopedKey string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, keyName, scopedKey)
 }

@@ -1,5 +1,4 @@
-// Package listing builds and checks the entry of a channel in the presence list of its topic.
-package listing
+package rights
 
 import (
 	"bytes"
@@ -14,13 +13,12 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
-	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // Limits of one entry in a presence list, in bytes.
 const (
-	MaxKey  = 255
-	MaxMeta = 4 << 10 // without white space
+	MaxPresenceKey  = 255
+	MaxPresenceMeta = 4 << 10 // without white space
 )
 
 // Presence is the entry of a channel in the presence list of its topic.
@@ -29,19 +27,19 @@ type Presence struct {
 	Meta []byte // JSON object
 }
 
-// Validate reports whether p, which may be nil, can be sent to clients.
-func Validate(p *Presence) error {
+// ValidatePresence reports whether p, which may be nil, can be sent to clients.
+func ValidatePresence(p *Presence) error {
 	switch {
 	case p == nil:
 		return nil
 	case p.Key == "":
 		return errNobody
 	case !fits(p.Meta):
-		return rights.Error(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxMeta))
+		return Error(fmt.Sprintf("presence metadata is larger than the limit of %d bytes", MaxPresenceMeta))
 	case len(p.Meta) > 0 && (!phx.WellFormed(p.Meta) || !IsObject(p.Meta)):
 		return errors.New("presence metadata is not a JSON object")
 	}
-	return CheckKey(p.Key)
+	return CheckPresenceKey(p.Key)
 }
 
 var errNobody = errors.New("presence has no key")
@@ -49,34 +47,34 @@ var errNobody = errors.New("presence has no key")
 // fits reports whether metadata is within the limit.
 func fits(meta []byte) bool {
 	var compact bytes.Buffer
-	return len(meta) <= MaxMeta || len(meta) <= maxText && json.Compact(&compact, meta) == nil && compact.Len() <= MaxMeta
+	return len(meta) <= MaxPresenceMeta || len(meta) <= maxText && json.Compact(&compact, meta) == nil && compact.Len() <= MaxPresenceMeta
 }
 
 // IsObject reports whether valid JSON text is an object.
 func IsObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
 
-// Of returns the entry that the namespace takes from the parameters of a join and from its token,
+// PresenceOf returns the entry that the namespace takes from the parameters of a join and from its token,
 // or nil if they have no key.
-func Of(p *namespace.Presence, params []byte, t *rights.Token, now time.Time) (*Presence, error) {
+func PresenceOf(p *namespace.Presence, params []byte, t *Token, now time.Time) (*Presence, error) {
 	var key []byte
 	if claim, ok := strings.CutPrefix(p.Key, namespace.KeyClaims); ok {
 		key = t.Claim(claim)
 	} else {
 		key = find(params, strings.TrimPrefix(p.Key, namespace.KeyParams))[0]
 	}
-	entry := &Presence{Key: rights.ID(key)}
+	entry := &Presence{Key: ID(key)}
 	if entry.Key == "" {
 		return nil, nil
 	}
 	entry.Meta = WithClaims(paramsMeta(p.Meta, params, now), p.Meta, t)
-	return entry, Validate(entry)
+	return entry, ValidatePresence(entry)
 }
 
-// Update returns the entry with the fields of a JSON object. null removes a field.
-func Update(entry Presence, allowed []string, object []byte) (*Presence, error) {
+// UpdatePresence returns the entry with the fields of a JSON object. null removes a field.
+func UpdatePresence(entry Presence, allowed []string, object []byte) (*Presence, error) {
 	for field := range phx.Each(object) {
 		if !slices.Contains(allowed, string(field)) {
-			return nil, rights.Error(fmt.Sprintf("presence.update does not allow the field %.64q", field))
+			return nil, Error(fmt.Sprintf("presence.update does not allow the field %.64q", field))
 		}
 	}
 	for i, value := range phx.Members(object, allowed...) {
@@ -88,18 +86,18 @@ func Update(entry Presence, allowed []string, object []byte) (*Presence, error) 
 			entry.Meta = phx.WithMember(entry.Meta, allowed[i], value)
 		}
 	}
-	return &entry, Validate(&entry)
+	return &entry, ValidatePresence(&entry)
 }
 
 // errPresenceKey is the error for keys that break the lists of other clients.
-const errPresenceKey rights.Error = "invalid presence key"
+const errPresenceKey Error = "invalid presence key"
 
-// CheckKey rejects long keys, and names of properties that every JavaScript object has. phoenix.js
+// CheckPresenceKey rejects long keys, and names of properties that every JavaScript object has. phoenix.js
 // stores presences in a plain object and would read such a property as a presence. It
 // would then throw an exception in every client that lists the topic.
-func CheckKey(key string) error {
-	if len(key) > MaxKey {
-		return rights.Error(fmt.Sprintf("presence key is longer than the limit of %d bytes", MaxKey))
+func CheckPresenceKey(key string) error {
+	if len(key) > MaxPresenceKey {
+		return Error(fmt.Sprintf("presence key is longer than the limit of %d bytes", MaxPresenceKey))
 	}
 	switch key {
 	case "constructor", "hasOwnProperty", "isPrototypeOf", "propertyIsEnumerable", "toLocaleString", "toString", "valueOf",
@@ -133,7 +131,7 @@ const (
 )
 
 // maxText is the size in bytes above which metadata is too large, whatever its white space.
-const maxText = 2 * MaxMeta
+const maxText = 2 * MaxPresenceMeta
 
 // fields yields the metadata fields for the value of a source: the members for NAME.*, or
 // else one field with the last name of the path. Its value is nil if it is missing.
@@ -176,7 +174,7 @@ func paramsMeta(sources []string, params []byte, now time.Time) []byte {
 
 // WithClaims sets the fields of the metadata whose source is a claim. A client cannot supply
 // such a field, even if its token lacks the claim.
-func WithClaims(meta []byte, sources []string, t *rights.Token) []byte {
+func WithClaims(meta []byte, sources []string, t *Token) []byte {
 	for _, source := range sources {
 		path, ok := strings.CutPrefix(source, namespace.KeyClaims)
 		if !ok || len(meta) > maxText { // such metadata is rejected

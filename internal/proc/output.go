@@ -1,6 +1,4 @@
-// Package logpipe separates a process from the reader of its output. The reader can stall or
-// end, and its disk can fill up. The process then loses lines, but it neither waits nor exits.
-package logpipe
+package proc
 
 import (
 	"bytes"
@@ -16,14 +14,17 @@ import (
 const (
 	maxBytes  = 512 << 10             // of the lines that wait
 	lastBytes = 8 << 10               // of the lines that a slow reader receives at the exit
-	flushTime = time.Second           // [Pipe.Flush] waits this long for all lines, and again for the last ones
+	flushTime = time.Second           // [Output.Flush] waits this long for all lines, and again for the last ones
 	retryTime = 10 * time.Millisecond // between two writes to a full descriptor that does not block
 )
 
-// Pipe passes lines to a writer without waiting for it. If too many lines wait, it drops the
+// Output separates a process from the reader of its stdout or stderr. The reader can stall or end,
+// and its disk can fill up. The process then loses lines, but it neither waits nor exits.
+//
+// It passes lines to a writer without waiting for it. If too many lines wait, it drops the
 // oldest, because the newest explain why a process has ended. All methods may be called
 // concurrently.
-type Pipe struct {
+type Output struct {
 	// Static after construction.
 	to io.Writer
 
@@ -34,13 +35,13 @@ type Pipe struct {
 	lines     [][]byte
 	bytes     int
 	drained   chan struct{} // closed when drain returns; nil while it does not run
-	status    Status
+	status    OutputStatus
 	reported  uint64 // dropped lines that recovered has received
 	recovered func(dropped uint64)
 }
 
-// Status describes the lines that did not reach the reader.
-type Status struct {
+// OutputStatus describes the lines that did not reach the reader.
+type OutputStatus struct {
 	Full    uint64    // lines that were dropped because too many waited
 	Failed  uint64    // lines whose write failed
 	Dropped time.Time // when the last line was dropped
@@ -48,33 +49,33 @@ type Status struct {
 	Writing time.Time // when the current write began; zero if there is none
 }
 
-// New returns a pipe to a writer.
-func New(to io.Writer) *Pipe { return &Pipe{to: to} }
+// NewOutput returns a pipe to a writer.
+func NewOutput(to io.Writer) *Output { return &Output{to: to} }
 
-// Open returns a pipe to stdout or stderr. From now on, the process survives if their reader ends.
-func Open(to io.Writer) *Pipe {
+// OpenOutput returns a pipe to stdout or stderr. From now on, the process survives if their reader ends.
+func OpenOutput(to io.Writer) *Output {
 	// Child processes would inherit the effect of signal.Ignore.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	return New(to)
+	return NewOutput(to)
 }
 
 // OnRecovery sets a function that is called when the reader has caught up after lines were
 // dropped. It may write to the pipe.
-func (p *Pipe) OnRecovery(recovered func(dropped uint64)) {
+func (p *Output) OnRecovery(recovered func(dropped uint64)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.recovered = recovered
 }
 
 // Status returns the current status.
-func (p *Pipe) Status() Status {
+func (p *Output) Status() OutputStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status
 }
 
 // Write queues a copy of line. It never fails.
-func (p *Pipe) Write(line []byte) (int, error) {
+func (p *Output) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lines, p.bytes = append(p.lines, bytes.Clone(line)), p.bytes+len(line)
@@ -87,7 +88,7 @@ func (p *Pipe) Write(line []byte) (int, error) {
 }
 
 // Flush waits until the lines are written, but at most two seconds. Call it before the exit.
-func (p *Pipe) Flush() {
+func (p *Output) Flush() {
 	for _, keep := range []int{maxBytes, lastBytes} {
 		p.mu.Lock()
 		p.trim(keep)
@@ -104,7 +105,7 @@ func (p *Pipe) Flush() {
 }
 
 // trim drops the oldest lines above a limit, but never the newest one. The caller holds mu.
-func (p *Pipe) trim(limit int) {
+func (p *Output) trim(limit int) {
 	for p.bytes > limit && len(p.lines) > 1 {
 		p.pop()
 		p.status.Full++
@@ -113,7 +114,7 @@ func (p *Pipe) trim(limit int) {
 }
 
 // pop removes the oldest line. The caller holds mu.
-func (p *Pipe) pop() []byte {
+func (p *Output) pop() []byte {
 	line := p.lines[0]
 	p.lines[0] = nil
 	p.lines, p.bytes = p.lines[1:], p.bytes-len(line)
@@ -122,7 +123,7 @@ func (p *Pipe) pop() []byte {
 
 // drain writes until no line waits. Each line has its own write, so that the lines of processes
 // that share a pipe do not mix.
-func (p *Pipe) drain() {
+func (p *Output) drain() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(p.lines) > 0 {
@@ -144,7 +145,7 @@ func (p *Pipe) drain() {
 }
 
 // report calls recovered if lines were dropped. The caller holds mu, which is free during the call.
-func (p *Pipe) report() {
+func (p *Output) report() {
 	dropped, recovered := p.status.Full+p.status.Failed-p.reported, p.recovered
 	if dropped == 0 || recovered == nil {
 		return
@@ -155,7 +156,7 @@ func (p *Pipe) report() {
 	recovered(dropped)
 }
 
-func (p *Pipe) write(line []byte) error {
+func (p *Output) write(line []byte) error {
 	if p.torn {
 		line = append([]byte{'\n'}, line...)
 	}
