@@ -1,9 +1,8 @@
 package session
 
 import (
-	"time"
-
 	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
 // Backend calls the handlers of namespaces. It calls done exactly once for each call,
@@ -19,88 +18,27 @@ type Backend interface {
 	Leave(ns *namespace.Namespace, c Caller, reason LeaveReason)
 }
 
-// Caller is the channel for which a handler is called.
-type Caller struct {
-	Connection uint64 // id of the socket in this edge
-	Topic      string
-	JoinRef    string
-	User       string
-	Claims     []byte // of the token as JSON text; nil for none
-	Assigns    []byte // of the channel as JSON text, or of the socket if the channel has none
-	Trace      []byte // context of the trace that the call belongs to; nil for none
-	Private    bool   // a private channel of a Supabase client; Topic is its name
-	Key        string // that the client attached to a push; empty for none
-	ScopedKey  string // the same for histories, in which the keys of different users never match
-}
+// The requests and responses of a [Backend].
+type (
+	Caller       = protocol.Caller       // the channel for which a handler is called
+	Payload      = protocol.Payload      // JSON text, or opaque bytes
+	Event        = protocol.Event        // a named payload
+	Reply        = protocol.Reply        // the reply to a join or a push
+	Presence     = protocol.Presence     // the entry of a channel in the presence list of its topic
+	JoinResponse = protocol.JoinResponse // the response of a handler to a join
+	PushResponse = protocol.PushResponse // the response of a handler to a push
+	Broadcast    = protocol.Broadcast    // an event for all subscribers of a topic
+	LeaveReason  = protocol.LeaveReason  // the reason for the end of a channel
+)
 
-// Payload is JSON text, or opaque bytes.
-type Payload struct {
-	Data   []byte
-	Binary bool
-}
-
-// Event is a named payload.
-type Event struct {
-	Name string
-	Payload
-}
-
-// Reply is the reply to a join or a push.
-type Reply struct {
-	Status string // ok, error or another status from the handler
-	Payload
-}
-
-// Presence is the entry of a channel in the presence list of its topic.
-type Presence struct {
-	Key  string
-	Meta []byte // JSON object
-}
-
-// JoinResponse is the response of a handler to a join.
-type JoinResponse struct {
-	Refused  bool // Reply.Status is then error
-	Reply    Reply
-	Assigns  []byte    // replaces the channel's, unless nil
-	Pushes   []Event   // to this client, after the reply
-	Presence *Presence // nil if the handler returned none
-	User     string    // of the channel; empty for that of the socket or the token
-	Expires  time.Time // the channel ends then, and the client joins again; zero for never
-}
-
-// PushResponse is the response of a handler to a push.
-type PushResponse struct {
-	Reply      *Reply      // nil for none
-	Assigns    []byte      // replaces the channel's, unless nil
-	Pushes     []Event     // to this client, before the reply
-	Broadcasts []Broadcast // to the topic, before the reply
-	Stop       bool        // ends the channel with phx_close, after the reply
-	StopReason string      // for the client
-	Presence   *Presence   // the new entry in the presence list; nil for no change
-	Untrack    bool        // removes the channel from the presence list
-	Failed     error       // why a router could not publish a broadcast; the client receives it in place of Reply
-}
-
-// Broadcast is an event for all subscribers of the channel's topic, or of another one.
-type Broadcast struct {
-	Topic         string // empty for the channel's own
-	Event         Event
-	ExcludeSender bool   // this client does not receive it
-	Key           string // idempotency key from the handler; empty for none
-	LatestKey     string // name of the value that it updates; empty for none
-}
-
-// LeaveReason is the reason for the end of a channel.
-type LeaveReason int
-
-// The reasons.
+// The reasons for the end of a channel.
 const (
-	LeftByClient LeaveReason = iota // phx_leave
-	LeftClosed                      // its socket closed
-	LeftReplaced                    // joined again on the same socket
-	LeftCrashed                     // a push failed in the handler
-	LeftStopped                     // the handler ended it
-	LeftKicked                      // a backend ended it
-	LeftExpired                     // its token or the decision of its handler expired
-	LeftLost                        // no router could serve the topic
+	LeftByClient = protocol.LeftByClient
+	LeftClosed   = protocol.LeftClosed
+	LeftReplaced = protocol.LeftReplaced
+	LeftCrashed  = protocol.LeftCrashed
+	LeftStopped  = protocol.LeftStopped
+	LeftKicked   = protocol.LeftKicked
+	LeftExpired  = protocol.LeftExpired
+	LeftLost     = protocol.LeftLost
 )

@@ -49,17 +49,17 @@ func (s *Session) call(effect protocol.Effect) {
 	case protocol.CallPush:
 		p := e.Push
 		e.Caller.Trace = spanOf(p.Span()).context
-		deps.Backend.Push(e.Namespace, Caller(e.Caller), e.Event, e.Ref, Payload(e.Payload), func(r PushResponse, err error) {
-			s.post(protocol.PushReplied{Push: p, Response: r.internal(), Err: err})
+		deps.Backend.Push(e.Namespace, e.Caller, e.Event, e.Ref, e.Payload, func(r PushResponse, err error) {
+			s.post(protocol.PushReplied{Push: p, Response: r, Err: err})
 		})
 	case protocol.CallJoin:
 		c := e.Channel
 		e.Caller.Trace = spanOf(e.Span).context
-		deps.Backend.Join(e.Namespace, Caller(e.Caller), Payload(e.Params), func(r JoinResponse, err error) {
-			s.post(protocol.JoinReplied{Channel: c, Response: r.internal(), Err: err})
+		deps.Backend.Join(e.Namespace, e.Caller, e.Params, func(r JoinResponse, err error) {
+			s.post(protocol.JoinReplied{Channel: c, Response: r, Err: err})
 		})
 	case protocol.Leave:
-		deps.Backend.Leave(e.Namespace, Caller(e.Caller), LeaveReason(e.Reason))
+		deps.Backend.Leave(e.Namespace, e.Caller, e.Reason)
 	case protocol.Verify:
 		c := e.Channel
 		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.verified(protocol.Verified{Channel: c, Grant: g, Err: err}) })
@@ -80,12 +80,12 @@ func (s *Session) call(effect protocol.Effect) {
 func (s *Session) list(effect protocol.Effect) {
 	switch tracker, occupants := s.shared.Presence, s.shared.Occupants; e := effect.(type) {
 	case protocol.Watch:
-		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.MaxListed, (*Presence)(e.Entry))
+		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.MaxListed, e.Entry)
 	case protocol.Track:
 		if e.Entry == nil {
 			tracker.Untrack(e.Channel.Topic(), channelOf(e.Channel))
 		} else {
-			tracker.Track(e.Channel.Topic(), channelOf(e.Channel), Presence(*e.Entry))
+			tracker.Track(e.Channel.Topic(), channelOf(e.Channel), *e.Entry)
 		}
 	case protocol.Unwatch:
 		tracker.Leave(e.Channel.Topic(), channelOf(e.Channel), e.Returns)

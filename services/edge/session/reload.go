@@ -30,7 +30,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 		return nil, err
 	}
 	r := &Rules{settings: protocol.Settings{
-		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: protocol.Limits(o.Limits), Start: s.start,
+		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Start: s.start,
 		Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
 		CloseOnError: o.CloseOnError, CloseReasonEvent: o.CloseReasonEvent,
 	}}

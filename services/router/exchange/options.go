@@ -3,12 +3,12 @@ package exchange
 import (
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 	"github.com/skein-mesh/skein/services/router/internal/route"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
@@ -69,17 +69,7 @@ type Origin interface {
 }
 
 // Outcome is the result of a publish.
-type Outcome struct {
-	Owner string              // the router that ordered the message, "" if it was rejected
-	Error meshv1.PublishError // unspecified if the message was ordered
-
-	// Uncertain is set with an error if the owner may have ordered the message.
-	Uncertain bool
-	// Position of the message in the history of its topic; zero if the topic has none.
-	Position channel.Position
-	// Reason explains the error, such as that of the history store. It may be empty.
-	Reason string
-}
+type Outcome = publish.Outcome
 
 // Source is the kind of sender from which this router received a publish.
 type Source int

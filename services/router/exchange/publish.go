@@ -82,7 +82,7 @@ func (x *Exchange) acknowledge(r publish.Request, o publish.Outcome) {
 	x.chains.Record(r, o, x.opts.Now)
 	o.Uncertain = o.Error != publish.Accepted && (o.Uncertain || r.Sent)
 	if origin, ok := r.Origin.(Origin); ok {
-		origin.Done(r.GetSeq(), Outcome(o))
+		origin.Done(r.GetSeq(), o)
 	}
 }
 
@@ -119,9 +119,5 @@ func (o *Options) traceForward(b *meshv1.Broadcast, owner string) (*meshv1.Broad
 	if len(b.GetTrace()) == 0 || o.Trace == nil {
 		return b, nil
 	}
-	b, traced := o.Trace.Forward(b, owner)
-	if traced == nil {
-		return b, nil
-	}
-	return b, func(result publish.Outcome) { traced(Outcome(result)) }
+	return o.Trace.Forward(b, owner)
 }

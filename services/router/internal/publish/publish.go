@@ -27,13 +27,17 @@ func (r Request) cost() int64 {
 	return int64(len(b.GetTopic()) + len(b.GetEvent()) + len(b.GetPayload()) + 128)
 }
 
-// Outcome is the result of a request.
+// Outcome is the result of a publish.
 type Outcome struct {
-	Owner     string
-	Error     meshv1.PublishError
-	Uncertain bool // in spite of the error, the owner may have ordered the message
-	Position  channel.Position
-	Reason    string // for the error; may be empty
+	Owner string              // the router that ordered the message, "" if it was rejected
+	Error meshv1.PublishError // unspecified if the message was ordered
+
+	// Uncertain is set with an error if the owner may have ordered the message.
+	Uncertain bool
+	// Position of the message in the history of its topic; zero if the topic has none.
+	Position channel.Position
+	// Reason explains the error, such as that of the history store. It may be empty.
+	Reason string
 }
 
 // Errors of outcomes.
