@@ -135,7 +135,8 @@ func watch(ctx context.Context, r router, topic string, yield func(PresenceChang
 		if resp.GetMore() {
 			continue
 		}
-		if active = true; !yield(change, nil) {
+		active = true
+		if !yield(change, nil) {
 			return active, errStopped
 		}
 		change = PresenceChange{}

@@ -81,7 +81,8 @@ func (c *Client) follow(ctx context.Context, interrupted func(error), listen fun
 		if !active || !again(err) {
 			c.failover(current)
 		}
-		if failures++; active {
+		failures++
+		if active {
 			failures = 0
 		}
 		if (active || failures >= len(c.routers)) && !pause(ctx, failures/len(c.routers)) {

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -89,10 +90,7 @@ func (d *Dashboard) Run(ctx context.Context) error {
 func (d *Dashboard) followKeys(ctx context.Context) error {
 	replaced := make(chan struct{}, 1)
 	defer d.deps.Security.WatchKeys(func() {
-		select {
-		case replaced <- struct{}{}:
-		default:
-		}
+		wait.Wake(replaced)
 	})()
 	for {
 		d.sessions.endInvalid(ctx)

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -100,10 +101,11 @@ func listPresences(presences []*presencev1.Presence) []listedPresence {
 // tail sends the messages of a topic to its pages until ctx ends.
 func (d *Dashboard) tail(ctx context.Context, topic string) {
 	for {
-		if err := d.receiveMessages(ctx, topic); ctx.Err() == nil {
+		err := d.receiveMessages(ctx, topic)
+		if ctx.Err() == nil {
 			d.publish(ctx, prefixTopic+topic, "stale", stale{time.Now(), reason(err)})
 		}
-		if !sleep(ctx, retryInterval) {
+		if !wait.Sleep(ctx, retryInterval) {
 			return
 		}
 	}
@@ -199,7 +201,7 @@ func (d *Dashboard) joinUser(ctx context.Context, user string) (connections, err
 
 // watchUser sends the connections of a user to its pages until ctx ends.
 func (d *Dashboard) watchUser(ctx context.Context, user string) {
-	for sleep(ctx, connectionsInterval) {
+	for wait.Sleep(ctx, connectionsInterval) {
 		if all, err := d.joinUser(ctx, user); err == nil {
 			d.publish(ctx, prefixUser+user, "connections", all)
 		}

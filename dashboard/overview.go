@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -121,7 +122,7 @@ func (d *Dashboard) watchFleet(ctx context.Context) {
 			return
 		}
 		d.publish(ctx, topicFleet, "stale", d.overview.fail(err))
-		if !sleep(ctx, retryInterval) {
+		if !wait.Sleep(ctx, retryInterval) {
 			return
 		}
 	}
@@ -200,14 +201,4 @@ func fieldsOf(m proto.Message) (fields, error) {
 	var all fields
 	err = json.Unmarshal(text, &all)
 	return all, err
-}
-
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -48,12 +49,8 @@ func (o Dashboard) Validate(p Protection) error {
 	if o.Address == "" {
 		return nil
 	}
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
+	var problems validate.Problems
+	check := problems.Check
 	_, _, err := cluster.SplitHostPort(o.Address)
 	check(err == nil, "dashboard: %w", err)
 	u, err := url.Parse(o.URL)
@@ -66,7 +63,8 @@ func (o Dashboard) Validate(p Protection) error {
 		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer, or set insecure if you trust the network", o.Address)
 	check(o.Issuer == "" || !p.APIKeys || p.TLS,
 		"dashboard-oidc-issuer: its users have no API key, so the dashboard needs a certificate to call the fleet; set tls-cert, tls-key and tls-ca")
-	return errors.Join(append(errs, o.validateOIDC())...)
+	problems.Add(o.validateOIDC())
+	return problems.Err()
 }
 
 func (o Dashboard) validateOIDC() error {

@@ -49,7 +49,8 @@ func JSON(text string) string {
 		if r < ' ' { // only between values
 			return string(r)
 		}
-		if high, low := utf16.EncodeRune(r); r > 0xffff {
+		high, low := utf16.EncodeRune(r)
+		if r > 0xffff {
 			return fmt.Sprintf(`\u%04x\u%04x`, high, low)
 		}
 		return fmt.Sprintf(`\u%04x`, r)

@@ -54,7 +54,8 @@ func (c *conn) run(name string, o *operation, await func(func(uintptr) bool) err
 	defer o.mu.Unlock()
 	o.p, o.n = p, 0
 	err := await(o.attempt)
-	if o.p = nil; err != nil {
+	o.p = nil
+	if err != nil {
 		o.err = errors.Unwrap(err)
 	}
 	if o.err == nil || errors.Is(o.err, io.EOF) {

@@ -124,13 +124,15 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	s := *r.state.Load()
 	next, file, restart, err := r.next()
 	var changed []string
-	if r.tried = file.Text; err == nil {
+	r.tried = file.Text
+	if err == nil {
 		changed, err = r.apply(ctx, next, &s)
 	}
 	if err != nil && len(restart) > 0 {
 		err = fmt.Errorf("%w (these changed options need a restart, so they still have their old values: %s)", err, strings.Join(restart, ", "))
 	}
-	if s.problem, s.outdated = text(err), false; err == nil {
+	s.problem, s.outdated = text(err), false
+	if err == nil {
 		r.earlier = append(r.earlier[max(0, len(r.earlier)-maxEarlier):], sha256.Sum256([]byte(r.file.Text)))
 		r.file, s.restart, s.secrets = file, restart, ""
 	}
@@ -192,7 +194,8 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	}
 	r.running, r.secrets = next, secrets
 	r.tel.Level.Configure(r.own(next).LogLevel)
-	if s.rules, s.watched = rules, r.own(next).WatchConfig; len(changed) > 0 {
+	s.rules, s.watched = rules, r.own(next).WatchConfig
+	if len(changed) > 0 {
 		s.loaded = time.Now()
 	}
 	slices.Sort(changed)

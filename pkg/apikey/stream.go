@@ -21,7 +21,8 @@ func (g *Gate) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 	defer cancel(nil)
 	s := &stream{admitted: admitted{ss, ctx}, cancel: cancel, revoked: make(chan struct{}), listens: info.IsClientStream, pass: pass}
 	defer g.keys.Watch(s.review)()
-	if s.review(); s.refusal() == nil { // the keys may have changed before Watch
+	s.review()
+	if s.refusal() == nil { // the keys may have changed before Watch
 		err = handler(srv, s)
 	}
 	if refused := s.refusal(); refused != nil {
@@ -65,7 +66,8 @@ func (s *stream) review() {
 	if s.pass, err = s.pass.gate.admit(s.ctx, s.pass.method); err == nil && s.request != nil {
 		err = s.pass.check(s.ctx, s.request)
 	}
-	if s.refused = err; err != nil {
+	s.refused = err
+	if err != nil {
 		close(s.revoked)
 		s.cancel(err)
 	}

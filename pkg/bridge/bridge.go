@@ -17,6 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -142,7 +143,7 @@ func (b *Bridge) Send(group int, item *meshv1.SiteItem) {
 	if !b.outbox.add(group, item) {
 		b.counts.dropped.Add(1)
 	}
-	b.signal()
+	wait.Wake(b.wake)
 }
 
 // Admits returns false if Redis is too slow for the items of this process, and the topic of m is a cause.
@@ -153,7 +154,7 @@ func (b *Bridge) Admits(m *meshv1.Broadcast) bool {
 // SendLoss reports to the other sites that they may have missed an item of a group.
 func (b *Bridge) SendLoss(group int) {
 	b.outbox.lose(group)
-	b.signal()
+	wait.Wake(b.wake)
 }
 
 // Yield delays the next items by two round trips, so that those which another process of this
@@ -165,14 +166,7 @@ func (b *Bridge) Yield() { b.yield.Store(true) }
 func (b *Bridge) Receives(group int) bool {
 	g := &b.groups[group]
 	if !g.wanted.Swap(true) {
-		b.signal()
+		wait.Wake(b.wake)
 	}
 	return g.receives.Load() || b.Problem() != ""
-}
-
-func (b *Bridge) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/rueidis"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -48,7 +49,7 @@ func (r *receiver) run(ctx context.Context, client rueidis.Client) error {
 		case err == nil: // the server has ended the subscription
 			redirects = 0
 		case client.Mode() == rueidis.ClientModeCluster && strings.HasPrefix(err.Error(), "MOVED") && redirects < maxRedirects:
-			sleep(ctx, retryInterval)
+			wait.Sleep(ctx, retryInterval)
 		default:
 			return fmt.Errorf("subscribe: %w", err)
 		}
@@ -67,7 +68,7 @@ func (r *receiver) subscribed(s rueidis.PubSubSubscription) {
 	}
 	g.receives.Store(true)
 	r.to.Subscribed(r.group)
-	r.bridge.signal()
+	wait.Wake(r.bridge.wake)
 }
 
 func (r *receiver) interrupted() {
@@ -89,7 +90,7 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 	}
 	if reporter, ok := r.to.(Reporter); ok && m.GetStatus() != nil && reporter.ReceiveStatus(m) {
 		b.statusDue.Store(true)
-		b.signal()
+		wait.Wake(b.wake)
 	}
 	if m.GetSite() == b.config.Site {
 		return

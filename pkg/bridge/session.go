@@ -9,6 +9,7 @@ import (
 	"github.com/redis/rueidis"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/ring"
 )
@@ -36,19 +37,12 @@ func (b *Bridge) Run(ctx context.Context, to Receiver) error {
 		for i, interested := range to.Interests() {
 			b.groups[i].missed.Store(interested || b.groups[i].wanted.Load())
 		}
-		sleep(ctx, retryInterval)
+		wait.Sleep(ctx, retryInterval)
 	}
 	if n := b.outbox.len(); n > 0 {
 		b.config.Log.WarnContext(ctx, "stopping with messages that other sites have not received", "messages", n)
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // session is one connection. Each failure ends it, so that the library hides no interruption.
@@ -141,7 +135,7 @@ func (s *session) serve(ctx context.Context, stop <-chan struct{}) error {
 		if sent, err := s.sendBatch(ctx); err != nil {
 			return err
 		} else if sent {
-			s.signal()
+			wait.Wake(s.wake)
 		}
 		select {
 		case <-ctx.Done():
@@ -152,7 +146,7 @@ func (s *session) serve(ctx context.Context, stop <-chan struct{}) error {
 			s.statusDue.Store(true)
 			s.readInterests()
 		case <-s.wake:
-			sleep(ctx, sendInterval)
+			wait.Sleep(ctx, sendInterval)
 		}
 	}
 }
@@ -172,7 +166,7 @@ func (s *session) finish(ctx context.Context) error {
 
 func (s *session) sendBatch(ctx context.Context) (sent bool, err error) {
 	if s.yield.Swap(false) {
-		sleep(ctx, min(2*s.roundTrip+10*sendInterval, retryInterval))
+		wait.Sleep(ctx, min(2*s.roundTrip+10*sendInterval, retryInterval))
 	}
 	if err := ctx.Err(); err != nil {
 		return false, err

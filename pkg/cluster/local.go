@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // Registry connects the [Local] memberships of one process. All methods may be
@@ -105,9 +107,6 @@ func (l *Local) join() {
 // notify signals a change to all members. The caller holds mu.
 func (r *Registry) notify() {
 	for _, l := range r.alive {
-		select {
-		case l.changed <- struct{}{}:
-		default:
-		}
+		wait.Wake(l.changed)
 	}
 }

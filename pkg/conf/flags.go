@@ -64,7 +64,8 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		}
 		name, isFlag := strings.CutPrefix(arg, "--")
 		if !isFlag || name == "" {
-			if flag, _, _ := strings.Cut(arg, "="); strings.HasPrefix(arg, "-") {
+			flag, _, _ := strings.Cut(arg, "=")
+			if strings.HasPrefix(arg, "-") {
 				arg, secret = flag, takesSecret(fs.Lookup(flag[1:]))
 			} else if secret {
 				arg = hidden

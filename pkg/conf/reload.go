@@ -21,7 +21,8 @@ func Pin(next, running Config) []string { return pin(options(next), options(runn
 
 func pin(next, running []*option, prefix string) (differed []string) {
 	for i, o := range next {
-		switch was := running[i]; o.reload {
+		was := running[i]
+		switch o.reload {
 		case reloadAll:
 		case reloadRows:
 			differed = append(differed, o.pinRows(was)...)

@@ -5,12 +5,12 @@ package namespace
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
@@ -125,12 +125,8 @@ func (n *Namespace) OnlyLatest(event string) bool { return matchesAny(n.LatestEv
 
 // Validate returns all errors in n.
 func (n *Namespace) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf("namespace %q: "+format, append([]any{n.Topics}, args...)...))
-		}
-	}
+	problems := validate.Problems{Prefix: fmt.Sprintf("namespace %q: ", n.Topics)}
+	check := problems.Check
 	validateTopics(n.Topics, check)
 	check(slices.Contains([]Join{JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
 	check(slices.Contains([]Push{PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),
@@ -146,7 +142,7 @@ func (n *Namespace) Validate() error {
 	n.History.validate(check)
 	check(n.Replay >= 0 && n.Replay <= MaxReplay, "replay: must be 0 to %d, got %d", MaxReplay, n.Replay)
 	check(n.Replay == 0 || n.History.Enabled(), "replay: it needs a history; set history.size")
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 func (n *Namespace) validateEvents(check func(ok bool, format string, args ...any)) {

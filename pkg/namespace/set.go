@@ -82,7 +82,8 @@ func (s *Set) find(topic string) *Namespace {
 		return n
 	}
 	found := search{patterns: s.patterns, topic: topic, best: len(s.patterns)}
-	if found.visit(&s.index, topic); found.best < len(s.patterns) {
+	found.visit(&s.index, topic)
+	if found.best < len(s.patterns) {
 		return s.patterns[found.best]
 	}
 	return nil

@@ -72,7 +72,8 @@ func LongList(object []byte, limit int) (name []byte, found bool) {
 // count consumes an array and returns its length. It stops above limit, and at an error.
 func (s *scanner) count(limit int) (n int) {
 	for more := true; more && n <= limit; more = s.next() == ',' {
-		if s.pos++; !s.value() {
+		s.pos++
+		if !s.value() {
 			break
 		}
 		n++

@@ -55,7 +55,8 @@ func setPassword(options *rueidis.ClientOption, file string) (err error) {
 	if options.Password, err = keyfile.Secret(file); err != nil {
 		return fmt.Errorf("password_file: %w", err)
 	}
-	if user := options.Username; options.Sentinel.MasterSet == "" { // rueidis would also call it for the sentinels
+	user := options.Username
+	if options.Sentinel.MasterSet == "" { // rueidis would also call it for the sentinels
 		options.AuthCredentialsFn = func(rueidis.AuthCredentialsContext) (rueidis.AuthCredentials, error) {
 			password, err := keyfile.Secret(file)
 			return rueidis.AuthCredentials{Username: user, Password: password, RefreshAfter: time.Now().Add(passwordInterval)}, err

@@ -26,7 +26,8 @@ type spanExporter struct {
 }
 
 func newSpanExporter(ctx context.Context, to target, log *slog.Logger) (e spanExporter, err error) {
-	switch e.log = log; {
+	e.log = log
+	switch {
 	case to.http:
 		options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(to.url), otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf)}
 		if to.plaintext() {
@@ -58,7 +59,8 @@ type metricExporter struct {
 }
 
 func newMetricExporter(ctx context.Context, to target, log *slog.Logger) (e metricExporter, err error) {
-	switch e.log = log; {
+	e.log = log
+	switch {
 	case to.http:
 		options := []otlpmetrichttp.Option{otlpmetrichttp.WithEndpointURL(to.url)}
 		if to.plaintext() {

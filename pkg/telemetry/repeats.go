@@ -101,7 +101,8 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 // take returns the number of suppressed lines, which the caller reports.
 func (a *allowance) take() int {
 	n := a.suppressed
-	if a.suppressed = 0; n > 0 {
+	a.suppressed = 0
+	if n > 0 {
 		a.summary.Stop()
 	}
 	return n

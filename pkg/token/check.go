@@ -244,7 +244,8 @@ func (l *lookup) find(t *jwt.Token) (any, error) {
 	// Package jwt can try several keys, but does not tell which one matched.
 	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
 	for i, k := range candidates {
-		if l.key = k; i == len(candidates)-1 || t.Method.Verify(signed, t.Signature, k.material) == nil {
+		l.key = k
+		if i == len(candidates)-1 || t.Method.Verify(signed, t.Signature, k.material) == nil {
 			break
 		}
 	}

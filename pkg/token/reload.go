@@ -88,7 +88,8 @@ func (r rules) accepts(g *grant.Grant) bool {
 	if c.UnmarshalJSON(g.Claims) != nil {
 		return false
 	}
-	if c.NotBefore, c.IssuedAt = nil, nil; c.ExpiresAt != nil {
+	c.NotBefore, c.IssuedAt = nil, nil
+	if c.ExpiresAt != nil {
 		c.ExpiresAt = jwt.NewNumericDate(time.Now().Add(time.Hour))
 	}
 	now, err := grant.ParseWithUser(g.Claims, r.userClaim)
@@ -116,7 +117,8 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 	return func() {
 		v.reading.Lock()
 		defer v.reading.Unlock()
-		if v.files = files; otherJWKS {
+		v.files = files
+		if otherJWKS {
 			v.jwks = jwks
 			v.counts.fetched.Store(0)
 		}

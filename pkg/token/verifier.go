@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
@@ -164,10 +165,7 @@ func (v *Verifier) park(p parked, checked *keySet) (parking, error) {
 		return undecidable, errOverloaded
 	}
 	v.parked = append(v.parked, p)
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(v.wake)
 	return waits, nil
 }
 
@@ -297,10 +295,7 @@ func (v *Verifier) publishUnder(p *policy) {
 	}
 	keys := newKeySet(append(all, v.jwks...), p.JWKS != "" && v.jwks == nil).under(p)
 	if keys.revokes(v.keys.Swap(keys)) {
-		select {
-		case v.revocations <- struct{}{}:
-		default:
-		}
+		wait.Wake(v.revocations)
 	}
 }
 

@@ -61,13 +61,15 @@ type progress struct {
 // compression was not negotiated; then compressed messages are an [Error].
 func (d *Decoder) Next(data []byte, limits Limits, z *Inflater) (m Message, rest []byte, ok bool, err error) {
 	if d.kept != nil {
-		if m, rest, ok, err = d.kept.next(data, limits, z); d.kept.idle() {
+		m, rest, ok, err = d.kept.next(data, limits, z)
+		if d.kept.idle() {
 			d.kept = nil
 		}
 		return m, rest, ok, err
 	}
 	var p progress
-	if m, rest, ok, err = p.next(data, limits, z); !p.idle() {
+	m, rest, ok, err = p.next(data, limits, z)
+	if !p.idle() {
 		d.kept = new(p)
 	}
 	return m, rest, ok, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -143,12 +144,8 @@ func Default() Config {
 
 // Validate reports all errors in c.
 func (c Config) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
+	var problems validate.Problems
+	check := problems.Check
 	if c.ID != "" {
 		check(cluster.CheckID(c.ID) == nil, "id: %v", cluster.CheckID(c.ID))
 	}
@@ -170,15 +167,15 @@ func (c Config) Validate() error {
 	check(c.Capacity >= 1 && c.Capacity <= maxCapacity, "capacity: must be 1 to %d, got %d", maxCapacity, c.Capacity)
 	check(len(c.Cluster) <= maxCluster, "cluster: the name must have at most %d bytes", maxCluster)
 	check(len(c.Routers) > 0, "routers: at least one address is required")
-	errs = append(errs, c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext())
+	problems.Add(c.Routers.Validate("routers", c.DiscoveryInterval), c.validatePlaintext())
 	check(c.UplinkBytes >= 1<<20, "uplink-bytes: must be at least 1MiB, got %s", c.UplinkBytes)
 	c.validate(check)
 	callouts := c.callouts()
 	callouts.ConnectTimeout = 1 // reported with the namespace settings
-	errs = append(errs, c.validateMounts(check), callouts.Validate(), c.draining().Validate(), c.RefusalThrottle.Validate(),
+	problems.Add(c.validateMounts(check), callouts.Validate(), c.draining().Validate(), c.RefusalThrottle.Validate(),
 		c.Sockets.Config.Validate(), c.Settings.Validate(), c.Config.Validate(),
 		c.TLS.Validate(), c.Public.Validate())
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // validatePlaintext reports remote routers without TLS. Routers that are discovered later

@@ -1,12 +1,11 @@
 package edge
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/internal/supabase"
@@ -70,12 +69,8 @@ const minWindow = time.Second
 
 // validate reports all errors in a mount, each with the prefix.
 func (m Mount) validate(prefix string) error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(prefix+format, args...))
-		}
-	}
+	problems := validate.Problems{Prefix: prefix}
+	check := problems.Check
 	if err := socket.CheckPath(m.Path); err != nil {
 		check(false, "%v", err)
 	}
@@ -88,5 +83,5 @@ func (m Mount) validate(prefix string) error {
 	m.Check(check)
 	check(m.MaxJoins >= 1, "max-joins: must be at least 1, got %d", m.MaxJoins)
 	check(m.PushesPerSecond >= 0, "pushes-per-second: must not be negative, got %d", m.PushesPerSecond)
-	return errors.Join(errs...)
+	return problems.Err()
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -95,10 +96,7 @@ func (r *review) postpone(outdated ...transport.Conn) {
 			r.outdated, r.deadline = append(r.outdated, c), time.Now().Add(redecideTime)
 		}
 	}
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(r.wake)
 }
 
 // next returns the first outdated connection and the pause after it, or nil.
@@ -132,7 +130,8 @@ func (r *review) Run(ctx context.Context) error {
 		case <-due:
 		}
 		c, pause := r.next()
-		if due = nil; c != nil {
+		due = nil
+		if c != nil {
 			r.one(c, session.Change{Rejoin: true})
 			due = time.After(pause)
 		}

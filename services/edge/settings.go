@@ -60,7 +60,8 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 	}
 	s.sockets = e.sockets.NewSettings(cfg.limits(), sockets)
 	pages := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
-	if s.pages = pages; e.deps.Page != nil {
+	s.pages = pages
+	if e.deps.Page != nil {
 		pages.Handle("/", e.deps.Page)
 	}
 	return s, e.supabasePages(pages, s)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/resources"
@@ -71,7 +72,7 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 		return own
 	})
 	if err == nil && len(ofOthers) > 0 {
-		sleep(ctx, rulesTime) // if ctx ends, the next call fails
+		wait.Sleep(ctx, rulesTime) // if ctx ends, the next call fails
 		err = store.Invalidate(ctx, func(topic string) bool {
 			_, agrees := r.exchange.OwnerAgrees(topic)
 			return agrees && ofOthers[topic]
@@ -94,7 +95,7 @@ func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
 	defer cancel()
 	removed := func(topic string) bool { return before.History(topic) != nil && current.History(topic) == nil }
-	for r.exchange.Appends(removed) && sleep(ctx, step) { // the last appends would issue cursors after the gap
+	for r.exchange.Appends(removed) && wait.Sleep(ctx, step) { // the last appends would issue cursors after the gap
 	}
 	err := store.Invalidate(ctx, func(topic string) bool {
 		_, agrees := r.exchange.OwnerAgrees(topic)
@@ -121,7 +122,7 @@ func (r *Router) logLosses(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	var logged exchange.Stats
 	for running := true; running; {
-		running = sleep(ctx, lossInterval)
+		running = wait.Sleep(ctx, lossInterval)
 		s := r.exchange.Stats()
 		if n := s.LostHistories - logged.LostHistories; n > 0 {
 			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
@@ -138,7 +139,7 @@ func (r *Router) logLosses(ctx context.Context) error {
 // timeout, because the exchange deletes them when the transfer stalls.
 func (r *Router) awaitHistories(ctx context.Context) {
 	for r.stateInView() == meshv1.State_STATE_LEAVING {
-		if s := r.exchange.Stats(); s.Histories == 0 || s.Routers == 0 || !sleep(ctx, step) {
+		if s := r.exchange.Stats(); s.Histories == 0 || s.Routers == 0 || !wait.Sleep(ctx, step) {
 			return
 		}
 	}

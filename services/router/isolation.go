@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -13,7 +14,7 @@ const isolationInterval = time.Second
 // logIsolation logs when this router begins and ends to refuse publishes, until ctx ends.
 func (r *Router) logIsolation(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
-	for isolated := false; sleep(ctx, isolationInterval); {
+	for isolated := false; wait.Sleep(ctx, isolationInterval); {
 		if r.exchange.Isolated() == isolated {
 			continue
 		}

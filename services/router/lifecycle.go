@@ -8,6 +8,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -77,7 +78,7 @@ func (r *Router) join(ctx context.Context) {
 // watchID returns when ctx ends. While this router has a [cluster.Successor], it is not
 // ready and accepts no streams.
 func (r *Router) watchID(ctx context.Context) {
-	for replaced := false; sleep(ctx, idInterval); {
+	for replaced := false; wait.Sleep(ctx, idInterval); {
 		other, now := cluster.Successor(r.deps.Membership.Members(), r.deps.Membership.Self())
 		if now == replaced {
 			continue
@@ -85,7 +86,7 @@ func (r *Router) watchID(ctx context.Context) {
 		if replaced = now; replaced {
 			r.deps.Telemetry.Log.ErrorContext(ctx, "router stopped serving: another process has the same id and started later; give each process its own id",
 				"id", other.ID, "other", other.Address)
-			sleep(ctx, idInterval) // messages that it has ordered must still arrive, because edges do not continue streams of an earlier process
+			wait.Sleep(ctx, idInterval) // messages that it has ordered must still arrive, because edges do not continue streams of an earlier process
 			r.streams.Refuse(errReplaced)
 		} else {
 			r.deps.Telemetry.Log.InfoContext(ctx, "router resumed serving: the other process with the same id has ended", "id", r.deps.Membership.Self().ID)
@@ -176,7 +177,7 @@ func (r *Router) await(ctx context.Context, limit time.Duration, done func() boo
 		if done() {
 			return true
 		}
-		if time.Now().After(end) || !sleep(ctx, step) {
+		if time.Now().After(end) || !wait.Sleep(ctx, step) {
 			return false
 		}
 	}

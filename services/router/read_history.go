@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/mesh"
@@ -55,7 +56,7 @@ func (r *historyReader) Read(ctx context.Context, req *meshv1.ReadHistoryRequest
 		case !r.Has(req.GetTopic()):
 			return nil, status.Errorf(codes.FailedPrecondition, "topic %q has no history; set history in its namespace, at routers and edges", req.GetTopic())
 		}
-		if !sleep(ctx, step) {
+		if !wait.Sleep(ctx, step) {
 			return nil, status.Error(codes.Unavailable, "no router has the history of the topic now; try again")
 		}
 	}

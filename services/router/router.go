@@ -289,17 +289,5 @@ func (r *Router) reconnect(ctx context.Context) {
 
 var errHung = status.Error(codes.Unavailable, "this router was paused or replaced for a while; reconnect")
 
-// sleep waits for d. It returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
-}
-
 // Stats returns the counters of the exchange.
 func (r *Router) Stats() exchange.Stats { return r.exchange.Stats() }

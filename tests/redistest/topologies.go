@@ -67,7 +67,8 @@ func MoveSlot(tb testing.TB, from, to *Server, key string, halfway func()) {
 	to.Do(tb, set+" IMPORTING "+from.Do(tb, "CLUSTER MYID"))
 	from.Do(tb, set+" MIGRATING "+target)
 	for i, key := range strings.Fields(strings.Trim(from.Do(tb, "CLUSTER GETKEYSINSLOT "+slot+" 1000"), "[]")) {
-		if from.Do(tb, "MIGRATE "+to.Host+" 6379 "+key+" 0 5000"); i == 0 {
+		from.Do(tb, "MIGRATE "+to.Host+" 6379 "+key+" 0 5000")
+		if i == 0 {
 			halfway()
 		}
 	}

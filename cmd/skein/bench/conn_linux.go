@@ -161,13 +161,10 @@ func (c *conn) send(b []byte) error {
 		case time.Now().After(deadline):
 			return errStuck
 		}
-		wait(time.Millisecond)
+		<-time.After(time.Millisecond)
 	}
 	return nil
 }
-
-// wait blocks the calling goroutine.
-func wait(d time.Duration) { <-time.After(d) }
 
 // drop closes the socket immediately.
 func (c *conn) drop() {

@@ -9,6 +9,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -230,9 +231,9 @@ func (p *pace) steady(ctx context.Context, duration time.Duration) {
 			p.sendTo(k%len(p.publishers), 1)
 		}
 		next := began + time.Duration(float64(k)/p.rate*float64(time.Second))
-		sleep(ctx, next-p.clock())
+		wait.Sleep(ctx, next-p.clock())
 	}
-	sleep(ctx, began+duration-p.clock())
+	wait.Sleep(ctx, began+duration-p.clock())
 }
 
 // flatOut always sends as many messages as the windows allow.
@@ -243,7 +244,7 @@ func (p *pace) flatOut(ctx context.Context, duration time.Duration) {
 			sent = p.sendTo(i, p.window) || sent
 		}
 		if !sent {
-			sleep(ctx, 200*time.Microsecond)
+			wait.Sleep(ctx, 200*time.Microsecond)
 		}
 	}
 }
@@ -263,17 +264,4 @@ func (p *pace) sendTo(i, n int) bool {
 		publisher.fail(err)
 	}
 	return true
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -107,7 +107,8 @@ func (a *app) conns(ctx context.Context, req *adminv1.ListConnectionsRequest) (c
 	var list conns
 	err := a.withAdmin(ctx, func(ctx context.Context, c adminv1.AdminServiceClient) error {
 		resp, err := c.ListConnections(ctx, req)
-		if list = newConns(resp); req.GetUser() != "" {
+		list = newConns(resp)
+		if req.GetUser() != "" {
 			list.Endings = newEndings(resp.GetEndings())
 		}
 		return err

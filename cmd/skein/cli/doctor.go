@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
 
@@ -86,8 +87,8 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 		if len(uncertain) == 0 || time.Since(began) >= duration {
 			return d, nil
 		}
-		if err := pause(ctx, examineInterval); err != nil {
-			return d, fmt.Errorf("look again: %w", err)
+		if !wait.Sleep(ctx, examineInterval) {
+			return d, fmt.Errorf("look again: %w", ctx.Err())
 		}
 	}
 }

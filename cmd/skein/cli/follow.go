@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/internal/display"
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // follower contains the flags of a command that shows the progress of an operation.
@@ -59,7 +60,7 @@ func (a *app) follow(ctx context.Context, interval time.Duration, goesOn string,
 				}
 				lastResponse = time.Now()
 				p.show(last)
-				if !last.done && pause(ctx, interval) != nil {
+				if !last.done && !wait.Sleep(ctx, interval) {
 					return ctx.Err()
 				}
 			}
@@ -77,7 +78,7 @@ func (a *app) follow(ctx context.Context, interval time.Duration, goesOn string,
 			return err
 		}
 		p.show(progressUpdate{line: "Retrying: " + err.Error(), view: map[string]string{"error": err.Error()}})
-		_ = pause(ctx, interval) // the loop checks ctx next
+		wait.Sleep(ctx, interval) // the loop checks ctx next
 	}
 }
 

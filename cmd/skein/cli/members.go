@@ -114,12 +114,14 @@ func (a *app) queryViews(ctx context.Context, conn *grpc.ClientConn, first *admi
 	responses := make([]*adminv1.ListMembersResponse, len(all))
 	routers := make([]process, len(all))
 	for i, m := range all {
-		if routers[i] = (process{id: m.ID, address: m.Address}); m.ID == first.GetSelf() {
+		routers[i] = process{id: m.ID, address: m.Address}
+		if m.ID == first.GetSelf() {
 			routers[i].address = ""
 		}
 	}
 	errs := a.queryRouters(ctx, conn, routers, func(ctx context.Context, i int, c adminv1.AdminServiceClient) (err error) {
-		if responses[i] = first; routers[i].address != "" {
+		responses[i] = first
+		if routers[i].address != "" {
 			responses[i], err = c.ListMembers(ctx, &adminv1.ListMembersRequest{})
 		}
 		return err

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/skein-mesh/skein/cmd/skein/top"
+	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -99,7 +100,7 @@ func (a *app) watchFleet(ctx context.Context, interval time.Duration, show func(
 			return err
 		}
 		show(top.Sample{Problem: "presence does not respond: " + err.Error()})
-		if pause(ctx, time.Second) != nil {
+		if !wait.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -141,7 +142,7 @@ func (a *app) watchMembers(ctx context.Context, show func(top.Sample)) {
 			}
 		}
 		show(sample)
-		if pause(ctx, membersEvery) != nil {
+		if !wait.Sleep(ctx, membersEvery) {
 			return
 		}
 	}
@@ -158,16 +159,4 @@ func (a *app) phase(ctx context.Context) string {
 		return err
 	})
 	return phase
-}
-
-// pause waits, or returns why ctx ended.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // watcher is the flags of a command that can repeat its output.
@@ -45,7 +47,7 @@ func (a *app) show(ctx context.Context, w watcher, query func(context.Context) (
 		if err := a.showAgain(r); err != nil {
 			return err
 		}
-		_ = pause(ctx, w.interval) // the next query sees that ctx ended
+		wait.Sleep(ctx, w.interval) // the next query sees that ctx ended
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fasthttp/websocket"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	position "github.com/skein-mesh/skein/pkg/channel"
 )
 
@@ -77,7 +78,7 @@ func (c *client) live(ctx context.Context) {
 			c.receive(ctx, conn)
 		}
 		if ctx.Err() == nil {
-			pause(ctx, reconnectDelays[min(tries, len(reconnectDelays)-1)])
+			wait.Sleep(ctx, reconnectDelays[min(tries, len(reconnectDelays)-1)])
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	skein "github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // event is the name of every message.
@@ -156,7 +157,7 @@ func (r *run) awaitJoins(ctx context.Context) error {
 			return nil
 		case rejected >= len(r.clients) || time.Now().After(deadline):
 			return fmt.Errorf("%w\nName the edges or their load balancer with --edge, and set --socket-params, --join-params and --topic-prefix if the topics are protected", waiting)
-		case !pause(ctx, 20*time.Millisecond):
+		case !wait.Sleep(ctx, 20*time.Millisecond):
 			return errors.New("interrupted before all clients had joined")
 		}
 	}
@@ -164,7 +165,7 @@ func (r *run) awaitJoins(ctx context.Context) error {
 
 // keepAlive sends the heartbeats of all clients.
 func (r *run) keepAlive(ctx context.Context) {
-	for pause(ctx, heartbeatInterval) {
+	for wait.Sleep(ctx, heartbeatInterval) {
 		for _, c := range r.clients {
 			c.heartbeat()
 		}
@@ -174,7 +175,7 @@ func (r *run) keepAlive(ctx context.Context) {
 // observe sets the marks of the flows and reports the progress.
 func (r *run) observe(ctx context.Context, report func(Progress)) {
 	began, marked := time.Now(), time.Now()
-	for pause(ctx, time.Second) {
+	for wait.Sleep(ctx, time.Second) {
 		if time.Since(marked) >= markInterval {
 			marked = time.Now()
 			r.deliveries.mark()
@@ -276,7 +277,7 @@ func (r *run) result(ctx context.Context, published time.Duration) *Result {
 	defer cancel()
 	for i, c := range r.clients {
 		connected := c.ready() == nil
-		for !connected && pause(ctx, 20*time.Millisecond) {
+		for !connected && wait.Sleep(ctx, 20*time.Millisecond) {
 			connected = c.ready() == nil
 		}
 		s := r.deliveries.result(i, publisher, r.topic)
@@ -301,24 +302,9 @@ func pace(ctx context.Context, rate float64, index, callers int, send func(n int
 	began, first := time.Now(), float64(index)/float64(callers)
 	for n := 0; ; n++ {
 		at := time.Duration((float64(n) + first) / rate * float64(time.Second))
-		if !pause(ctx, time.Until(began.Add(at))) {
+		if !wait.Sleep(ctx, time.Until(began.Add(at))) {
 			return
 		}
 		send(n)
-	}
-}
-
-// pause waits for d. It returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -28,7 +28,8 @@ func parseDNS(text string, port uint16) (dns, error) {
 	if err := checkName(host); err != nil {
 		return dns{}, fmt.Errorf("%.100q: %w", text, err)
 	}
-	switch labels := strings.SplitN(host, ".", 3); {
+	labels := strings.SplitN(host, ".", 3)
+	switch {
 	case strings.HasPrefix(host, "_"):
 		if len(labels) < 3 || !strings.HasPrefix(labels[1], "_") {
 			return dns{}, fmt.Errorf("%.100q: SRV records need a name such as _gossip._tcp.routers.example", text)

@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // Intervals and timeouts of queries.
@@ -100,7 +102,7 @@ func (w *Watcher) Changed() <-chan struct{} { return w.changed }
 // of the interval, but at most about once a second.
 func (w *Watcher) Refresh() {
 	for _, needed := range w.needed {
-		signal(needed)
+		wait.Wake(needed)
 	}
 }
 
@@ -128,7 +130,8 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 	for before, pause := none, retry; ; {
 		why := w.query(ctx, i, before)
 		wait := w.interval
-		if before = why; why == none {
+		before = why
+		if why == none {
 			pause = retry
 		} else {
 			wait = min(pause, w.interval)
@@ -142,7 +145,7 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 
 // listen wakes follow after each change.
 func (w *Watcher) listen(ctx context.Context, i int, n notifier, wake chan<- struct{}) {
-	err := n.notify(ctx, func() { signal(wake) })
+	err := n.notify(ctx, func() { wait.Wake(wake) })
 	if err != nil {
 		w.log.WarnContext(ctx, "cannot watch for changes, querying periodically", "source", w.sources[i].Name, "interval", w.interval, "error", err)
 	}
@@ -170,14 +173,6 @@ func await(ctx context.Context, d time.Duration, needed, wake <-chan struct{}) b
 				timer.Reset(changeDelay)
 			}
 		}
-	}
-}
-
-// signal sends to a channel of capacity one, unless it is full.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }
 
@@ -226,7 +221,7 @@ func (w *Watcher) learn(i int, addresses []string) bool {
 	w.all = slices.Concat(w.responses...)
 	slices.Sort(w.all)
 	w.all = slices.Compact(w.all)
-	signal(w.changed)
+	wait.Wake(w.changed)
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 )
 
@@ -55,7 +56,7 @@ func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.complain(change)
 	s.noteVanished(change)
 	s.watchID()
-	s.signal()
+	wait.Wake(s.changed)
 }
 
 func (s *Serf) handleKeyQuery(q *gossip.Query, keys keyring) {

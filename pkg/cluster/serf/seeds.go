@@ -12,6 +12,7 @@ import (
 
 	gossip "github.com/hashicorp/serf/serf"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/version"
 )
@@ -149,7 +150,7 @@ func (s *Serf) firstJoin() {
 	}
 	if !s.joined.Swap(true) {
 		s.config.Log.Info("gossip: joined", "members", len(members))
-		s.signal()
+		wait.Wake(s.changed)
 	}
 }
 

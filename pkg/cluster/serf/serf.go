@@ -27,6 +27,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -208,7 +209,7 @@ func (s *Serf) SetState(state cluster.State) error {
 	s.self = next
 	agent, leaving := s.agent, s.leaving
 	s.mu.Unlock()
-	s.signal()
+	wait.Wake(s.changed)
 	if agent == nil || leaving != nil {
 		return nil
 	}
@@ -263,7 +264,7 @@ func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error)
 	s.agent = agent
 	s.mu.Unlock()
 	close(s.created)
-	s.signal()
+	wait.Wake(s.changed)
 	return agent, keyring{config.MemberlistConfig.Keyring, s.config.KeyFile}, nil
 }
 
@@ -278,11 +279,4 @@ func (s *Serf) stop(ctx context.Context, agent *gossip.Serf) error {
 		err = errors.Join(err, fmt.Errorf("stop gossip: %w", shutdown))
 	}
 	return err
-}
-
-func (s *Serf) signal() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
 }

@@ -62,7 +62,8 @@ func (r *Rules) admission(req *handshake.Request) any {
 		return text
 	}
 	a := admission{hasOrigin: req.HasOrigin, byHandler: r.config.Connect == ConnectHandler, originByHandler: r.origins.byHandler}
-	if a.origin = bounded(req.Origin, maxOrigin); a.hasOrigin && req.URL != nil {
+	a.origin = bounded(req.Origin, maxOrigin)
+	if a.hasOrigin && req.URL != nil {
 		a.scheme, a.host = req.URL.Scheme, bounded(req.URL.Host, maxOrigin)
 	}
 	a.apiKey = bounded(apiKeyOf(req), maxAPIKey)

@@ -36,6 +36,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -143,10 +144,7 @@ func (d *Drain) Moved() uint64 { return d.closes[rebalanced].Load() }
 
 // Wake makes Run check the hints immediately.
 func (d *Drain) Wake() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(d.wake)
 }
 
 // Draining reports whether the edge drains, and the start time of this state.

@@ -105,7 +105,8 @@ func parseExtensions(lines []string) (all []extension, ok bool) {
 	for _, line := range lines {
 		p := scanner{rest: line}
 		for more := true; more; more = p.skip(',') {
-			if p.space(); p.rest == "" || p.rest[0] == ',' {
+			p.space()
+			if p.rest == "" || p.rest[0] == ',' {
 				continue // an empty element
 			}
 			e, ok := p.extension()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -130,7 +131,7 @@ type driver struct{ *Conn }
 func (d driver) Flush() { d.wake() }
 
 // Nudge makes a paused POST check the session again.
-func (d driver) Nudge() { signal(d.nudged) }
+func (d driver) Nudge() { wait.Wake(d.nudged) }
 
 // Closing counts the end, and schedules the call of Handler.Closed.
 func (d driver) Closing(why phx.Ending, _ string) {
@@ -147,7 +148,7 @@ func (d driver) Closing(why phx.Ending, _ string) {
 
 func (c *Conn) wake() {
 	if p := c.poller.Load(); p != nil {
-		signal(p.wake)
+		wait.Wake(p.wake)
 	}
 }
 
@@ -178,11 +179,4 @@ func (c *Conn) stale(now time.Time) bool {
 
 func status(s int) *meshv1.PollResponse {
 	return &meshv1.PollResponse{Status: uint32(s)} //nolint:gosec // an HTTP status
-}
-
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	grpcstatus "google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -35,7 +36,7 @@ func (s *Server) forward(ctx context.Context, req *meshv1.PollRequest) *meshv1.P
 		switch {
 		case err == nil:
 			return response
-		case !notForwarded(err) || time.Since(began) >= retryTime || !pause(ctx, retryPause):
+		case !notForwarded(err) || time.Since(began) >= retryTime || !wait.Sleep(ctx, retryPause):
 			s.opts.Log.DebugContext(ctx, "forwarding a long-poll request failed", "edge", req.GetEdge(), "error", err)
 			return status(http.StatusInternalServerError)
 		}
@@ -68,18 +69,6 @@ func notForwarded(err error) bool {
 	return false
 }
 
-// pause waits for d. It returns false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // cutting registers a request that the end of a drain cancels. undo removes it.
 func (s *Server) cutting(cancel *context.CancelFunc) (undo func()) {
 	s.mu.Lock()
@@ -89,7 +78,7 @@ func (s *Server) cutting(cancel *context.CancelFunc) (undo func()) {
 		s.mu.Lock()
 		delete(s.forwards, cancel)
 		s.mu.Unlock()
-		signal(s.ending)
+		wait.Wake(s.ending)
 	}
 }
 

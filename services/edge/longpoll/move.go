@@ -3,6 +3,7 @@ package longpoll
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 )
@@ -93,6 +94,6 @@ func (c *Conn) endPosts() {
 	c.core.Mu.Lock()
 	c.core.EndInput()
 	c.core.Mu.Unlock()
-	signal(c.nudged)
+	wait.Wake(c.nudged)
 	c.server.scheduleClosed(c)
 }

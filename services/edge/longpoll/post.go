@@ -32,7 +32,8 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 			op = wsframe.Binary
 		}
 		taken, _ := c.core.Deliver(&c.server.settings().conns, op, m.GetData())
-		if s = c.wait(ctx); !taken {
+		s = c.wait(ctx)
+		if !taken {
 			return status(max(s, http.StatusRequestTimeout)) // never 200, even if the pause has just ended
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -207,7 +208,7 @@ func (s *Server) scheduleClosed(c *Conn) {
 	s.mu.Lock()
 	s.ended = append(s.ended, c)
 	s.mu.Unlock()
-	signal(s.ending)
+	wait.Wake(s.ending)
 }
 
 func (s *Server) notifyClosed() {
@@ -228,5 +229,5 @@ func (s *Server) handlerClosed(c *Conn) {
 	s.mu.Lock()
 	s.open--
 	s.mu.Unlock()
-	signal(s.ending)
+	wait.Wake(s.ending)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/internal/occupancy"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -139,10 +140,7 @@ func (t *Tracker) do(change func(*core)) {
 	t.mu.Lock()
 	change(t.core)
 	t.mu.Unlock()
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	wait.Wake(t.wake)
 }
 
 // Run sends presence events until ctx ends. Then it sends the last changes to the
@@ -292,10 +290,7 @@ func (t *Tracker) handle(s *stream, m *meshv1.TrackResponse) error {
 		t.mu.Lock()
 		s.taken = max(s.taken, m.GetTaken())
 		t.mu.Unlock()
-		select {
-		case t.taken <- struct{}{}:
-		default:
-		}
+		wait.Wake(t.taken)
 	}
 	return nil
 }

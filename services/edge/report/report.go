@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/queue"
@@ -70,10 +71,7 @@ func New(deps Deps) *Reporter {
 
 // Changed sends a report immediately, because the state of the edge has changed.
 func (r *Reporter) Changed() {
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	wait.Wake(r.changed)
 }
 
 // Run reports until ctx ends.

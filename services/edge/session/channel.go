@@ -173,7 +173,8 @@ func (c *Channel) goLive(e *protocol.GoLive) *protocol.Opened {
 			c.session.conn.Send(frame)
 		}
 		result.Progress, result.Err = f.gate.Open((*outbox)(c), e.Form, e.Start, missed), nil
-		if result.Bytes = c.reserve(e.Shed); f.gate.Idle() && f.user == nil {
+		result.Bytes = c.reserve(e.Shed)
+		if f.gate.Idle() && f.user == nil {
 			c.filter = nil
 		}
 	})
@@ -229,7 +230,8 @@ func (c *Channel) missed(e protocol.CatchUp) gate.Missed {
 	list := make([]gate.Delivery, len(frames))
 	for i := range list {
 		b := &p.Broadcasts[i]
-		if list[i].At = b.Position; !c.Excludes(b) && !c.session.shared.isAmong(b.Except, e.Earlier) {
+		list[i].At = b.Position
+		if !c.Excludes(b) && !c.session.shared.isAmong(b.Except, e.Earlier) {
 			list[i].Frame = frames[i]
 		}
 	}

@@ -122,7 +122,8 @@ func (s *Session) Ended(why phx.Ending) {
 	ending := Ending{Kind: SocketClosed, Connection: s.conn.ID(), Reason: why.String(), Detail: causeOf(why)}
 	if noted, ok := s.shared.closures.LoadAndDelete(s); ok {
 		c, _ := noted.(closure)
-		if users = c.users; c.why == why && c.reason != "" {
+		users = c.users
+		if c.why == why && c.reason != "" {
 			ending.Detail = c.reason
 		}
 	}

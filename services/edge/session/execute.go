@@ -1,6 +1,8 @@
 package session
 
 import (
+	"fmt"
+
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
@@ -39,7 +41,8 @@ func (s *Session) execute(effect protocol.Effect) {
 
 // call executes the effects that reach other processes.
 func (s *Session) call(effect protocol.Effect) {
-	switch deps := s.shared; e := effect.(type) {
+	deps := s.shared
+	switch e := effect.(type) {
 	case protocol.Publish:
 		p := e.Push
 		if within := spanOf(p.Span()).context; within != nil {
@@ -78,7 +81,8 @@ func (s *Session) call(effect protocol.Effect) {
 
 // list executes the effects on presence lists and occupants.
 func (s *Session) list(effect protocol.Effect) {
-	switch tracker, occupants := s.shared.Presence, s.shared.Occupants; e := effect.(type) {
+	tracker, occupants := s.shared.Presence, s.shared.Occupants
+	switch e := effect.(type) {
 	case protocol.Watch:
 		tracker.Enter(e.Channel.Topic(), channelOf(e.Channel), e.MaxListed, e.Entry)
 	case protocol.Track:
@@ -122,7 +126,8 @@ func (s *Session) occupant(c *protocol.Channel) any {
 
 // observe executes the effects for operators.
 func (s *Session) observe(effect protocol.Effect) {
-	switch deps := s.shared; e := effect.(type) {
+	deps := s.shared
+	switch e := effect.(type) {
 	case protocol.BeginSpan:
 		if context, end := deps.Tracer.Begin(e.Within, e.Topic, e.Name); end != nil {
 			e.Host = span{context, end}
@@ -145,6 +150,10 @@ func (s *Session) observe(effect protocol.Effect) {
 		if deps.Dropped != nil {
 			deps.Dropped(s.socketUser(), e.Messages, e.Err)
 		}
+	case protocol.Banned, protocol.Outdated:
+		// Disconnect and Reload have already read these from their step.
+	default:
+		panic(fmt.Sprintf("session: the effect %T has no case", effect))
 	}
 }
 

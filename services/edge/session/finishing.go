@@ -62,7 +62,8 @@ func (s *Session) finished() {
 	f := &s.shared.finishing
 	f.mu.Lock()
 	s.shared.Budget.finishing.release(f.sessions[s])
-	if delete(f.sessions, s); len(f.sessions) == 0 {
+	delete(f.sessions, s)
+	if len(f.sessions) == 0 {
 		f.sessions = nil
 	}
 	f.mu.Unlock()

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/metrics"
@@ -77,19 +77,15 @@ type Deps struct {
 
 // validate returns an error for each missing dependency that a namespace needs.
 func (d *Deps) validate(names *namespace.Set) error {
-	var errs []error
+	var problems validate.Problems
 	for _, ns := range names.All() {
-		check := func(ok bool, what string) {
-			if !ok {
-				errs = append(errs, fmt.Errorf("namespace %q needs %s", ns.Topics, what))
-			}
-		}
-		check(d.Backend != nil || !ns.CallsHandler(), "a backend to ask")
-		check(d.Tokens != nil || ns.Join != namespace.JoinToken, "keys to check tokens with")
-		check(d.Histories != nil || !ns.History.Enabled(), "a reader for histories")
-		check(d.Presence != nil || !ns.Presence.Enabled(), "a list of people")
+		problems.Prefix = fmt.Sprintf("namespace %q needs ", ns.Topics)
+		problems.Check(d.Backend != nil || !ns.CallsHandler(), "a connection to its handler")
+		problems.Check(d.Tokens != nil || ns.Join != namespace.JoinToken, "keys to verify tokens")
+		problems.Check(d.Histories != nil || !ns.History.Enabled(), "a reader for histories")
+		problems.Check(d.Presence != nil || !ns.Presence.Enabled(), "a presence tracker")
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // Shared contains the common data of all sessions of a mount. It is safe for concurrent

@@ -82,7 +82,8 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 		s.conn.Resume()
 	}
 	if at := fx.WakeAt; !at.IsZero() && (t.wakeAt.IsZero() || at.Before(t.wakeAt)) {
-		if t.wakeAt = at; t.timer == nil {
+		t.wakeAt = at
+		if t.timer == nil {
 			t.timer = time.AfterFunc(at.Sub(now), s.tick)
 		} else {
 			t.timer.Reset(at.Sub(now))

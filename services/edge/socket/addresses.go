@@ -33,7 +33,8 @@ func NewAddresses(limit int) *Addresses {
 // SetLimit changes the limit for new connections; 0 means no limit. The zero Addresses counts
 // nothing until it has a limit. It then counts the addresses of the open connections.
 func (a *Addresses) SetLimit(limit int, open iter.Seq[netip.Addr]) {
-	if a.limit.Store(int64(limit)); limit == 0 || a.counting.Load() {
+	a.limit.Store(int64(limit))
+	if limit == 0 || a.counting.Load() {
 		return
 	}
 	count := map[netip.Addr]int{}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/internal/rawio"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
@@ -72,7 +73,7 @@ func (f *flusher) mark(c *nativeConn) {
 	first := len(f.dirty) == 1
 	f.mu.Unlock()
 	if first {
-		signal(f.wake)
+		wait.Wake(f.wake)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 )
@@ -100,13 +101,13 @@ func (p *portable) abort() {
 func (p *portable) stop() {}
 
 // Flush implements [duplex.Driver].
-func (c *portableConn) Flush() { signal(c.wake) }
+func (c *portableConn) Flush() { wait.Wake(c.wake) }
 
 // Nudge implements [duplex.Driver]. It also interrupts the read of a connection that is no
 // longer open, because the reader may have to call Handler.Closed.
 func (c *portableConn) Nudge() {
-	signal(c.resume)
-	signal(c.wake)
+	wait.Wake(c.resume)
+	wait.Wake(c.wake)
 	if c.ending.Load() {
 		c.interrupted.Store(true)
 		_ = c.accepted.SetReadDeadline(time.Unix(1, 0)) // fails only if the connection is closed
@@ -118,11 +119,4 @@ func (c *portableConn) Closing(why phx.Ending, reason string) {
 	c.queueClose(why, reason)
 	c.ending.Store(true)
 	_ = c.accepted.SetWriteDeadline(time.Now().Add(c.mount.server.opts.Limits.CloseWait)) // fails only if the connection is closed
-}
-
-func signal(ch chan struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
 }

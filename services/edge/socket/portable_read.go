@@ -65,7 +65,8 @@ func (c *portableConn) readFrames() error {
 		if err != nil {
 			return err
 		}
-		if data = rest; complete {
+		data = rest
+		if complete {
 			c.waitResume()
 			idle = time.Now().Add(c.mount.config().IdleTimeout)
 		} else if data, err = c.receive(buf, idle); err != nil {

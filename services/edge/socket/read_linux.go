@@ -124,7 +124,8 @@ func (l *loop) input(c *nativeConn, data []byte, owned bool) bool {
 			return true
 		}
 		l.frames++
-		if data = rest; m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
+		data = rest
+		if m.Op == wsframe.Pong && c.core.Pong(m.Payload) {
 			continue
 		}
 		c.lastFrame.Store(l.now)
@@ -165,7 +166,8 @@ func (l *loop) refuse(c *nativeConn, err error) {
 func (l *loop) end(c *nativeConn) {
 	c.inputDone = true
 	c.core.Mu.Lock()
-	if c.peerDone = true; c.streams { // its client has no other way to close
+	c.peerDone = true
+	if c.streams { // its client has no other way to close
 		c.core.BeginClose(phx.EndedByClient, "")
 	}
 	wait := c.core.Phase() == duplex.Closing && !c.flushed() && !c.broken

@@ -113,7 +113,8 @@ func (s *Server) recordEnding(c *Conn) {
 			cause = "the client sent data after its request for server-sent events"
 		}
 	case phx.EndedPayload:
-		if cause = "the client sent text that is not UTF-8"; c.deflate {
+		cause = "the client sent text that is not UTF-8"
+		if c.deflate {
 			cause += ", or keeps its compression context although it must not; turn compress off for such clients"
 		}
 	case phx.EndedTooBig:

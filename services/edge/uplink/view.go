@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -40,7 +41,8 @@ func (c *core) handleHello(p *routerStream, hello *meshv1.Hello) bool {
 	defer c.mu.Unlock()
 	p.id, p.incarnation, p.keeps = hello.GetId(), hello.GetIncarnation(), hello.GetKeepsInterests()
 	known := c.inboxes[p.id]
-	if p.inbox = known; known == nil || known.incarnation != p.incarnation {
+	p.inbox = known
+	if known == nil || known.incarnation != p.incarnation {
 		p.inbox, p.replaced = &inbox{incarnation: p.incarnation}, known
 	}
 	p.inbox.used = c.now
@@ -162,10 +164,7 @@ func (c *core) elect(fx *effects) bool {
 // updateMembers updates the known members from all reported views. Without an attached
 // stream, the last known members remain.
 func (c *core) updateMembers() {
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	wait.Wake(c.changed)
 	if len(c.attached) == 0 {
 		return
 	}

@@ -21,7 +21,8 @@ const (
 func (p *Planner) AfterDrain(s Sample, edge string) *fleetv1.Plan {
 	edges := make([]*fleetv1.Edge, len(s.Edges))
 	for i, e := range s.Edges {
-		if edges[i] = e; e.GetId() == edge {
+		edges[i] = e
+		if e.GetId() == edge {
 			edges[i] = proto.CloneOf(e)
 			edges[i].State = fleetv1.EdgeState_EDGE_STATE_DRAINING
 		}

@@ -77,7 +77,8 @@ func (s *edgeLoad) update(e *fleetv1.Edge, settings Settings) {
 	}
 	const smoothing = 0.3
 	s.use += smoothing * (use - s.use)
-	if s.what = what; s.use > 1 {
+	s.what = what
+	if s.use > 1 {
 		s.high++
 	} else {
 		s.high = 0

@@ -120,7 +120,8 @@ func (f *flow) since(nodes []*node) (moved, recent, missing int) {
 		if n > 0 && moved == 0 {
 			before = sum(f.ticks[i].connections)
 		}
-		if moved += n; latest.at.Sub(t.at) < lateReturn {
+		moved += n
+		if latest.at.Sub(t.at) < lateReturn {
 			recent += n
 		}
 	}

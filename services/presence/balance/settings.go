@@ -1,9 +1,9 @@
 package balance
 
 import (
-	"errors"
-	"fmt"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/validate"
 )
 
 // Settings control when connections move, and how fast.
@@ -32,12 +32,8 @@ func Default() Settings {
 
 // Validate reports all errors in s.
 func (s Settings) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
+	var problems validate.Problems
+	check := problems.Check
 	check(s.MinMoves >= 1, "min-moves: must be at least 1, got %d", s.MinMoves)
 	check(s.MinMoveShare > 0 && s.MinMoveShare < 1, "min-move-share: must be between 0 and 1, got %v", s.MinMoveShare)
 	check(s.MovesPerSecond > 0, "max-moves-per-second: must be positive, got %v", s.MovesPerSecond)
@@ -50,5 +46,5 @@ func (s Settings) Validate() error {
 	}
 	check(s.HighCPU >= 0 && s.HighCPU <= 1, "high-cpu: must be between 0 and 1, got %v", s.HighCPU)
 	check(s.HighMemory >= 0 && s.HighMemory <= 1, "high-memory: must be between 0 and 1, got %v", s.HighMemory)
-	return errors.Join(errs...)
+	return problems.Err()
 }

@@ -32,7 +32,8 @@ func (p *problem) shown() bool { return p.last.Sub(p.first) >= p.Check.Severity(
 
 // ended reports whether the problem has been absent long enough.
 func (p *problem) ended(now time.Time) bool {
-	switch absent := now.Sub(p.last); {
+	absent := now.Sub(p.last)
+	switch {
 	case p.Check.Severity().Lasting == 0:
 		return absent > 0
 	case p.shown():

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
@@ -47,10 +48,7 @@ func (r *presenceStore) do(f func(l *store.Store, now time.Time)) {
 	r.store.Awake(now)
 	f(r.store, now)
 	if r.store.Waits() {
-		select {
-		case r.waits <- struct{}{}:
-		default:
-		}
+		wait.Wake(r.waits)
 	}
 }
 

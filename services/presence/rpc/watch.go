@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/queue"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
@@ -25,10 +26,7 @@ func newWatcher(queueBytes int) *watcher {
 // Send implements [store.Sink].
 func (w *watcher) Send(r *presencev1.WatchResponse) {
 	if w.out.Push(r) != nil {
-		select {
-		case w.full <- struct{}{}:
-		default:
-		}
+		wait.Wake(w.full)
 	}
 }
 

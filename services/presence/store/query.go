@@ -163,7 +163,8 @@ func changes(joins, leaves []*presencev1.Presence) []*presencev1.WatchResponse {
 			all, size = append(all, &presencev1.WatchResponse{}), 0
 		}
 		size += len(p.GetKey()) + len(p.GetRef()) + len(p.GetMeta())
-		if r := all[len(all)-1]; i < len(joins) {
+		r := all[len(all)-1]
+		if i < len(joins) {
 			r.Joins = append(r.Joins, p)
 		} else {
 			r.Leaves = append(r.Leaves, p)

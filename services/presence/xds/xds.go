@@ -82,7 +82,8 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 		}
 		next, unusable := assignment(edges())
 		if list := strings.Join(unusable, " "); list != skipped && s.streams.Load() > 0 {
-			if skipped = list; list != "" {
+			skipped = list
+			if list != "" {
 				s.log.WarnContext(ctx, "edges without an IP address for load balancers", "edges", list, "remedy", "set advertise of these edges to IP:port")
 			}
 		}

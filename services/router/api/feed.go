@@ -95,7 +95,8 @@ func (s *Server) flush(stream routerv1.RouterService_SubscribeServer, f *feed) e
 				return err
 			}
 		}
-		if f.ready = nil; f.lost {
+		f.ready = nil
+		if f.lost {
 			return errInterrupted
 		}
 		after, missing := f.follower.BeginRead()

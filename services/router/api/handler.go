@@ -15,8 +15,10 @@ import (
 func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error)) {
 	p, hasHistory := &meshv1.Publish{Broadcast: b}, s.histories.Has(b.GetTopic())
 	skips := s.classify(b, keys.Latest, keys.Sender)
-	if b.SkipHistory = b.GetLatestKey() != 0 || hasHistory && skips; hasHistory && !b.GetSkipHistory() {
-		if p.Key = []byte(keys.Idempotency); keys.Idempotency == "" {
+	b.SkipHistory = b.GetLatestKey() != 0 || hasHistory && skips
+	if hasHistory && !b.GetSkipHistory() {
+		p.Key = []byte(keys.Idempotency)
+		if keys.Idempotency == "" {
 			p.Key = newKey()
 		}
 	}

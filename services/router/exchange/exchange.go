@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -60,7 +61,8 @@ type group struct {
 func New(opts Options) *Exchange {
 	x := &Exchange{opts: opts, alarm: make(chan struct{}, 1), hung: make(chan struct{}, 1), peers: publish.Peers{}, inbound: map[string]*Inbound{}}
 	for i := range x.groups {
-		if x.groups[i] = x.groups[0]; i == 0 || opts.Parallel {
+		x.groups[i] = x.groups[0]
+		if i == 0 || opts.Parallel {
 			x.groups[i] = &group{}
 		}
 	}
@@ -94,7 +96,8 @@ func New(opts Options) *Exchange {
 // inGroup calls do with the lock of a group.
 func (x *Exchange) inGroup(group int, do func()) {
 	now := x.opts.Now()
-	if x.mu.RLock(); x.watchdog.Overdue(now) { // the next tick would be too late
+	x.mu.RLock()
+	if x.watchdog.Overdue(now) { // the next tick would be too late
 		x.mu.RUnlock()
 		x.begin()
 		x.commit()
@@ -165,8 +168,5 @@ func (x *Exchange) Tick() bool {
 
 // wake requests calls of Tick.
 func (x *Exchange) wake() {
-	select {
-	case x.alarm <- struct{}{}:
-	default:
-	}
+	wait.Wake(x.alarm)
 }

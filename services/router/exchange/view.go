@@ -3,6 +3,7 @@ package exchange
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -100,10 +101,7 @@ func (x *Exchange) rejoin() {
 	now := x.opts.Now()
 	x.members.SuspectAll(now)
 	x.updateView(now)
-	select {
-	case x.hung <- struct{}{}:
-	default:
-	}
+	wait.Wake(x.hung)
 }
 
 func (x *Exchange) endLogs() {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/resolver"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // resolveInterval is the time between two DNS queries for the name of a backend.
@@ -63,7 +65,7 @@ func (p *poller) run(ctx context.Context, query resolver.Resolver, build func() 
 // UpdateState implements [resolver.ClientConn]. A name without addresses keeps its last ones,
 // because a fault of DNS must not close connections that work.
 func (p *poller) UpdateState(s resolver.State) error {
-	defer p.signal()
+	defer wait.Wake(p.resolved)
 	empty := len(s.Addresses)+len(s.Endpoints) == 0
 	if empty && p.found {
 		return nil
@@ -74,15 +76,8 @@ func (p *poller) UpdateState(s resolver.State) error {
 
 // ReportError implements [resolver.ClientConn].
 func (p *poller) ReportError(err error) {
-	defer p.signal()
+	defer wait.Wake(p.resolved)
 	p.ClientConn.ReportError(err)
-}
-
-func (p *poller) signal() {
-	select {
-	case p.resolved <- struct{}{}:
-	default:
-	}
 }
 
 // ResolveNow implements [resolver.Resolver]. The next query follows soon enough.

@@ -161,7 +161,8 @@ func (l *Log) compact() {
 	l.entries = append([]entry(nil), l.entries[l.head:]...)
 	l.first, l.head = l.first-l.head, 0
 	keys := l.keys
-	if l.keys = nil; len(keys) > 0 {
+	l.keys = nil
+	if len(keys) > 0 {
 		l.keys = make(map[string]uint64, len(keys))
 		maps.Copy(l.keys, keys)
 	}

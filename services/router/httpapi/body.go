@@ -57,7 +57,8 @@ func readUpTo(r io.Reader, limit, length int64) ([]byte, error) {
 			body = append(make([]byte, 0, size), body...)
 		}
 		n, err := r.Read(body[len(body):cap(body)])
-		if body = body[:len(body)+n]; err == io.EOF {
+		body = body[:len(body)+n]
+		if err == io.EOF {
 			return body, nil
 		} else if err != nil {
 			return nil, err

@@ -31,7 +31,8 @@ func plainBatch(text []byte, r *routerv1.PublishBatchRequest) bool {
 		}
 		for element := range phx.Elements(list) {
 			m := new(routerv1.PublishRequest)
-			if r.Messages = append(r.Messages, m); len(r.GetMessages()) > limits.List || !plainMessage(element, m) {
+			r.Messages = append(r.Messages, m)
+			if len(r.GetMessages()) > limits.List || !plainMessage(element, m) {
 				return false
 			}
 		}

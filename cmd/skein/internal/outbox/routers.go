@@ -104,7 +104,8 @@ func (p *routers) publish(ctx context.Context, rows []*row, noHistory map[string
 		})
 		var again []*row
 		for i, result := range results {
-			if r := rows[i]; codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != "" {
+			r := rows[i]
+			if codeOf(result) == codes.FailedPrecondition && messages[i].GetIdempotencyKey() != "" {
 				noHistory[r.topic] = strings.Contains(result.GetError().GetMessage(), "has no history") // or else only this event skips it
 				again = append(again, r)
 			} else {

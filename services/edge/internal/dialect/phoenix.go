@@ -108,7 +108,8 @@ func pushToEdge(event string, m phx.Message) (r protocol.PushRequest, ok bool) {
 		member = "access_token"
 		fallthrough
 	case eventToken:
-		if r.Kind = protocol.RenewsToken; !m.Binary {
+		r.Kind = protocol.RenewsToken
+		if !m.Binary {
 			r.Token = textOf(phx.Members(m.Payload, member)[0])
 		}
 	case eventConnection:

@@ -64,7 +64,8 @@ func (Supabase) Join(ns *namespace.Namespace, name string, params protocol.Paylo
 	if r.Options.Key == "" {
 		r.Options.Key = uuid.NewString()
 	}
-	if r.Format.Supabase = true; socket.Version == phx.V2 {
+	r.Format.Supabase = true
+	if socket.Version == phx.V2 {
 		r.Format.Version = phx.Supabase
 	}
 	if ns.History.Enabled() && !params.Binary {

@@ -176,7 +176,8 @@ func (c *Conn) Schedule() {
 // Drained records that the writer found the outbox empty, so that the next frame notifies
 // it. Mu is held.
 func (c *Conn) Drained() {
-	if c.scheduled = false; c.values != nil {
+	c.scheduled = false
+	if c.values != nil {
 		c.releaseValues()
 	}
 }

@@ -81,7 +81,8 @@ func (c *Conn) Pong(payload []byte) (expected bool) {
 	v := c.values
 	switch {
 	case c.greeting == greeted && latest.AnswersGreeting(payload):
-		if c.greeting = answered; v != nil {
+		c.greeting = answered
+		if v != nil {
 			v.Greeted()
 		}
 	case v != nil && v.Pong(v.settings.Backlog.Now(), payload):
@@ -137,7 +138,8 @@ func (c *Conn) endValues(moves bool) {
 	if v == nil {
 		return
 	}
-	if c.values = nil; moves {
+	c.values = nil
+	if moves {
 		v.Finish(v.settings.Backlog)
 	}
 	if v.timer != nil {

@@ -90,7 +90,8 @@ func (g *Gate) CatchUp(out Outbox, missed Missed) Progress {
 			g.advance(out, r.pop())
 			p.Sent = true
 		}
-		switch p.Head = r.head; {
+		p.Head = r.head
+		switch {
 		case g.last.Offset == r.head:
 			g.replay = nil
 			g.Announce(out)

@@ -80,7 +80,8 @@ func (p *Pacer) Add(now int64, v Value, l backlog.Limits) {
 
 // Release moves waiting values to the outbox, as far as the client keeps up.
 func (p *Pacer) Release(now int64, l backlog.Limits) {
-	if p.queued = p.Queued(); p.waiting.Len() == 0 {
+	p.queued = p.Queued()
+	if p.waiting.Len() == 0 {
 		return
 	}
 	if p.window.undecided(now) { // a client that answers no pings may still be fast
@@ -105,7 +106,8 @@ func (p *Pacer) Release(now int64, l backlog.Limits) {
 func (p *Pacer) Finish(l backlog.Limits) {
 	p.waiting.Replace()
 	for p.waiting.Len() > 0 {
-		if v := p.waiting.Pop(); p.out.HasRoom(l) {
+		v := p.waiting.Pop()
+		if p.out.HasRoom(l) {
 			p.out.PushLast(v.Frame)
 		} else {
 			v.Owner.Dropped()

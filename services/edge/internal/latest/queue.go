@@ -121,7 +121,8 @@ func (q *Queue) Pop() Value {
 	v := q.values[0]
 	q.values[0] = Value{}
 	q.values, q.popped, q.cost = q.values[1:], q.popped+1, q.cost-v.cost()
-	if delete(q.index, v.Key); len(q.values) == 0 {
+	delete(q.index, v.Key)
+	if len(q.values) == 0 {
 		q.rebuild(nil, q.Replaces()) // frees the memory
 	}
 	return v

@@ -25,8 +25,8 @@ type Effects struct {
 }
 
 // Effect is an [Outcome], or one of the types in this file. [Subscribe] and [GoLive] are pointers into
-// their join. Small garbage of each join would share its pages with the channels, which stay.
-type Effect any
+// their join, because short-lived allocations among the long-lived channels would fragment the heap.
+type Effect interface{ isEffect() }
 
 // Effects on the connection.
 type (
@@ -175,6 +175,8 @@ type (
 		Channel *Channel
 		Live    bool
 	}
+	// Outdated reports that a [Reload] has left a channel with its old namespace.
+	Outdated struct{}
 	// BeginSpan starts a span.
 	BeginSpan struct{ *Span }
 	// EndSpan ends a span.
@@ -188,3 +190,33 @@ type Span struct {
 	Err         error  // reason of a failure; set before [EndSpan]
 	Host        any    // belongs to the executor of the effects
 }
+
+func (Outcome) isEffect()      {}
+func (Send) isEffect()         {}
+func (Close) isEffect()        {}
+func (Finished) isEffect()     {}
+func (*Subscribe) isEffect()   {}
+func (*GoLive) isEffect()      {}
+func (CatchUp) isEffect()      {}
+func (Announce) isEffect()     {}
+func (Unsubscribe) isEffect()  {}
+func (Identify) isEffect()     {}
+func (Verify) isEffect()       {}
+func (Read) isEffect()         {}
+func (CallJoin) isEffect()     {}
+func (CallPush) isEffect()     {}
+func (Leave) isEffect()        {}
+func (Publish) isEffect()      {}
+func (Watch) isEffect()        {}
+func (Track) isEffect()        {}
+func (Unwatch) isEffect()      {}
+func (Occupy) isEffect()       {}
+func (Vacate) isEffect()       {}
+func (Rejected) isEffect()     {}
+func (JoinUnserved) isEffect() {}
+func (Ended) isEffect()        {}
+func (Dropped) isEffect()      {}
+func (Banned) isEffect()       {}
+func (Outdated) isEffect()     {}
+func (BeginSpan) isEffect()    {}
+func (EndSpan) isEffect()      {}

@@ -56,7 +56,8 @@ func (c *Channel) explain(s *step, why LeaveReason, reason string) {
 // channel is their only reply.
 func (c *Channel) emptyMailbox(s *step) {
 	for len(c.waiting()) > 0 && !isJoin(c.waiting()[0]) {
-		if s.do(unreplied); isPush(s.dequeue(c)) {
+		s.do(unreplied)
+		if isPush(s.dequeue(c)) {
 			s.report(wsframe.Frame{}, errUnmatched)
 		}
 	}

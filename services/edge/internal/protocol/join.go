@@ -95,7 +95,8 @@ func startJoin(s *step, old *Channel, m phx.Message) *Channel {
 	c := newChannel(s, ns, r, m)
 	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic}
 	c.work = &j.work
-	if c.work.join = j; c.extra != nil {
+	c.work.join = j
+	if c.extra != nil {
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
 	}
 	s.beginSpan(&j.span, c.topic, "edge join")

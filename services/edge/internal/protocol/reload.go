@@ -23,9 +23,6 @@ type Reload struct {
 	Rejoin  bool
 }
 
-// Outdated is the effect of a [Reload] that has left a channel with its old namespace.
-type Outdated struct{}
-
 // maxSpare is the size of the largest token that a channel keeps for later rules.
 const maxSpare = 16 << 10
 
@@ -96,7 +93,8 @@ func (e Reload) apply(s *step) {
 		if err := c.follow(s, ns, e); err != nil {
 			c.expire(s, err)
 		}
-		if c.watchRights(s); e.Occupy && c.listed {
+		c.watchRights(s)
+		if e.Occupy && c.listed {
 			s.do(Occupy{c, s.userOf(c)})
 		}
 	})
@@ -167,12 +165,14 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 		if c.extra == nil {
 			c.extra = new(extra)
 		}
-		if c.extra.token, c.extra.spare, c.extra.warned = token, "", false; s.userOf(c) != before {
+		c.extra.token, c.extra.spare, c.extra.warned = token, "", false
+		if s.userOf(c) != before {
 			s.do(Identify{c, s.userOf(c)})
 		}
 	}
 	was := c.ns
-	if c.ns = ns; c.extra == nil {
+	c.ns = ns
+	if c.extra == nil {
 		return
 	}
 	c.extra.admitted = ns.CallsHandler()

@@ -147,7 +147,8 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 		if s.identity == nil {
 			s.identity = new(identity)
 		}
-		if s.identity.token = t; s.User() != before {
+		s.identity.token = t
+		if s.User() != before {
 			s.do(Identify{nil, s.User()})
 		}
 	}

@@ -154,7 +154,8 @@ func (s *step) dequeue(c *Channel) phx.Message {
 // do. Every event that concerns a channel ends with it. c may be nil.
 func (s *step) advance(c *Channel) {
 	for len(c.waiting()) > 0 && !c.busy() {
-		if c.watchRights(s); len(c.waiting()) == 0 {
+		c.watchRights(s)
+		if len(c.waiting()) == 0 {
 			break
 		}
 		queue := c.work.queue

@@ -38,6 +38,12 @@ type world struct {
 	observer
 }
 
+// queued is an action in the queue of effects.
+type queued struct {
+	protocol.Effect
+	action
+}
+
 type action struct {
 	name string
 	do   func()
@@ -137,7 +143,7 @@ func (w *world) execute(effect protocol.Effect) {
 // now passes the result of an effect before the next effect, but other events can come first.
 func (w *world) now(name string, e protocol.Input) {
 	if w.lazy {
-		w.fx.Queue = slices.Insert(w.fx.Queue, 0, protocol.Effect(action{name, func() { w.step(e) }}))
+		w.fx.Queue = slices.Insert(w.fx.Queue, 0, protocol.Effect(queued{action: action{name, func() { w.step(e) }}}))
 	} else {
 		w.step(e)
 	}
@@ -145,7 +151,7 @@ func (w *world) now(name string, e protocol.Input) {
 
 func (w *world) call(effect protocol.Effect) {
 	switch e := effect.(type) {
-	case action:
+	case queued:
 		e.do()
 	case protocol.Verify:
 		w.later("verify", func() {

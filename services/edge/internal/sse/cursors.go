@@ -62,7 +62,8 @@ func (all topics) appendID(b []byte) []byte {
 		if len(b) > start {
 			b = append(b, ',')
 		}
-		if b = append(strconv.AppendUint(b, uint64(t.key), base), ':'); t.closed {
+		b = append(strconv.AppendUint(b, uint64(t.key), base), ':')
+		if t.closed {
 			b = append(b, closedTag...)
 		} else {
 			b = strconv.AppendUint(append(strconv.AppendUint(b, t.at.Epoch, base), ':'), t.at.Offset, base)

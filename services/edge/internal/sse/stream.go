@@ -153,7 +153,8 @@ func (s *Stream) Send(f wsframe.Frame) {
 		s.write(e.Text)
 		return
 	}
-	if t.at = cursorOf(e.Ref); string(e.Event) == `"`+eventCursor+`"` {
+	t.at = cursorOf(e.Ref)
+	if string(e.Event) == `"`+eventCursor+`"` {
 		s.write(s.topics.appendID(nil))
 	} else {
 		s.writeWithID(e.Text)
@@ -240,7 +241,8 @@ func (s *Stream) respond() {
 		s.Conn.SendLatest(o.values.Pop())
 	}
 	s.timer.Stop()
-	if s.timer = nil; !o.expires.IsZero() {
+	s.timer = nil
+	if !o.expires.IsZero() {
 		// Also if no topic needs the token, because the next request can.
 		s.timer = time.AfterFunc(time.Until(o.expires), func() {
 			s.mu.Lock()
@@ -349,7 +351,8 @@ func (s *Stream) Closed() { s.Ended(phx.EndedLost) }
 // Ended implements [transport.EndHandler].
 func (s *Stream) Ended(why phx.Ending) {
 	s.mu.Lock()
-	if s.ended = true; s.timer != nil {
+	s.ended = true
+	if s.timer != nil {
 		s.timer.Stop()
 	}
 	s.mu.Unlock()

@@ -1,13 +1,13 @@
 package simulate
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
@@ -83,12 +83,8 @@ const (
 
 // Validate reports all errors in o.
 func (o *Options) Validate() error {
-	var errs []error
-	check := func(ok bool, format string, args ...any) {
-		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
-		}
-	}
+	var problems validate.Problems
+	check := problems.Check
 	choose := func(what, given string, names []string) {
 		check(slices.Contains(names, given), "%s: %q is none of %s", what, given, strings.Join(names, ", "))
 	}
@@ -101,7 +97,8 @@ func (o *Options) Validate() error {
 	o.Traffic.validate(check)
 	check(o.Count >= 1 && o.Count <= 100, "balancers: must be between 1 and 100, got %d", o.Count)
 	check(o.AgentInter >= step && o.AgentInter <= time.Hour, "agent-inter: must be between %s and 1h, got %s", step, o.AgentInter)
-	return errors.Join(append(errs, o.Settings.Validate())...)
+	problems.Add(o.Settings.Validate())
+	return problems.Err()
 }
 
 type checker func(ok bool, format string, args ...any)

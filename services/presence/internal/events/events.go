@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -72,14 +73,7 @@ func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
 	defer s.mu.Unlock()
 	f(s.census, time.Now())
 	if s.census.Active() {
-		signal(s.active)
-	}
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		wait.Wake(s.active)
 	}
 }
 
@@ -94,7 +88,8 @@ func (s *Sender) Run(ctx context.Context) error {
 func (s *Sender) linger(ctx context.Context) error {
 	<-ctx.Done()
 	var active bool
-	if s.Do(func(c *census.Census, _ time.Time) { active = c.Active() }); active {
+	s.Do(func(c *census.Census, _ time.Time) { active = c.Active() })
+	if active {
 		<-time.After(lingerTime)
 	}
 	return nil
@@ -118,7 +113,7 @@ func (s *Sender) decide(ctx context.Context) error {
 			}
 		})
 		s.deciding.record(ctx, s.deps.Log, err)
-		signal(s.ticked)
+		wait.Wake(s.ticked)
 		await(ctx, time.After(tickInterval))
 	}
 	return nil
@@ -148,12 +143,13 @@ func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) 
 	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(ctx, request(r.Events))
 	s.Do(func(c *census.Census, now time.Time) { c.Sent(r, resultOf(err), now) })
 	if err != nil {
-		if e := r.Events[0]; len(r.Events) == 1 {
+		e := r.Events[0]
+		if len(r.Events) == 1 {
 			err = fmt.Errorf("%s of %.100q: %w", typeOf(e), e.Key.Name, err)
 		}
 		s.sending.record(ctx, s.deps.Log, err)
 	}
-	signal(s.ticked)
+	wait.Wake(s.ticked)
 }
 
 func resultOf(err error) census.Result {
@@ -190,7 +186,8 @@ func request(events []census.Event) *handlerv1.HandleEventsRequest {
 	req := &handlerv1.HandleEventsRequest{}
 	for _, e := range events {
 		m := &handlerv1.OccupancyEvent{Type: typeOf(e), Time: timestamppb.New(time.UnixMilli(e.Time))}
-		if m.Subject = (&handlerv1.OccupancyEvent_User{User: e.Key.Name}); e.Key.IsTopic {
+		m.Subject = &handlerv1.OccupancyEvent_User{User: e.Key.Name}
+		if e.Key.IsTopic {
 			m.Subject = &handlerv1.OccupancyEvent_Topic{Topic: e.Key.Name}
 		}
 		// Every instance computes the same id for an event that the edges store.

@@ -41,7 +41,8 @@ func (s *Store) check(ctx context.Context, replicas int) error {
 			before = &scriptCall{}
 		}
 		c := appendCall(root, before.known, namespace.History{TTL: time.Minute}, []*meshv1.Publish{{}})
-		if s.send(ctx, replicas, c); c.code == "TRYAGAIN" { // only this slot is affected
+		s.send(ctx, replicas, c)
+		if c.code == "TRYAGAIN" { // only this slot is affected
 			continue
 		} else if c.err != nil {
 			s.reachable = c.code == "OOM" || errors.Is(c.err, errReplicas)

@@ -130,7 +130,8 @@ func (q *appendQueue) next() map[string]*call {
 			if len(calls) == 0 || batch[topic] != nil {
 				continue
 			}
-			if batch[topic] = calls[0]; len(calls) == 1 {
+			batch[topic] = calls[0]
+			if len(calls) == 1 {
 				delete(q.waiting, topic)
 			} else {
 				q.waiting[topic], unfinished = calls[1:], append(unfinished, topic)

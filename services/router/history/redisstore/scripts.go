@@ -90,7 +90,8 @@ func (s *Store) command(client rueidis.CommandClient, c *scriptCall, deadline st
 		strconv.FormatBool(s.options.Shared && s.options.Replicas == 0),
 	}
 	var command rueidis.Completed
-	if n := int64(len(keys)); c.whole {
+	n := int64(len(keys))
+	if c.whole {
 		command = client.B().Eval().Script(c.script.text).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Arg(deadline).Build()
 	} else {
 		command = client.B().Evalsha().Sha1(c.script.sha1).Numkeys(n).Key(keys...).Arg(open...).Arg(c.args...).Arg(deadline).Build()

@@ -57,7 +57,8 @@ func (s *Store) send(ctx context.Context, replicas int, calls ...*scriptCall) {
 			}
 			again = append(again, c)
 		}
-		if open, conn = again, s.conn.Load(); pause > 0 {
+		open, conn = again, s.conn.Load()
+		if pause > 0 {
 			<-time.After(pause)
 		}
 	}

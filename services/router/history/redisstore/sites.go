@@ -45,7 +45,8 @@ func (s *Store) Invalidate(ctx context.Context, match func(topic string) bool) e
 			scan := conn.client.B().Scan().Cursor(page.Cursor).Match(s.root("*") + "*").Count(500).Build()
 			page, err = conn.client.Do(limited, scan.SetSlot(root)).AsScanEntry()
 			err = cmp.Or(err, s.skipOffsets(limited, page.Elements, match))
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				return err
 			}
 		}

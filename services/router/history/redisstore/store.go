@@ -146,7 +146,8 @@ func (s *Store) report(ctx context.Context, err error, failure *error) {
 	switch log, before := s.options.Log, s.Problem(); {
 	case ctx.Err() != nil:
 	case err != nil:
-		if s.problem.Store(new(err.Error())); before != err.Error() {
+		s.problem.Store(new(err.Error()))
+		if before != err.Error() {
 			log.WarnContext(ctx, "history store unusable, publishes to topics with a history fail", "address", s.hosts, "err", err)
 		}
 	case before != "":

@@ -58,7 +58,8 @@ func (bs *Backends) Matches(topic string) (matches bool) {
 // Deliver sends b to the matching subscriptions.
 func (bs *Backends) Deliver(b *meshv1.Broadcast) (receivers, dropped int) {
 	bs.match(b.GetTopic(), func(s *Subscription) {
-		if receivers++; !s.sink.Deliver(b) {
+		receivers++
+		if !s.sink.Deliver(b) {
 			dropped++
 		}
 	})

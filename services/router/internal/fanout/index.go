@@ -67,13 +67,15 @@ func (x *index[T]) remove(f Filter, v T) (last bool) {
 
 // put sets a list of a map, which has no empty lists.
 func put[T any](m map[string][]T, key string, list []T) {
-	if m[key] = list; len(list) == 0 {
+	m[key] = list
+	if len(list) == 0 {
 		delete(m, key)
 	}
 }
 
 func (x *index[T]) count(f Filter, change int) {
-	if x.size += change; !f.Prefix {
+	x.size += change
+	if !f.Prefix {
 		return
 	}
 	if x.byLength[len(f.Name)] += change; x.byLength[len(f.Name)] == 0 {

@@ -14,7 +14,8 @@ func (es *Edges) Admits(group int, b *meshv1.Broadcast) bool {
 	edges, congested := 0, 0
 	for _, a := range es.Interests.groups[group].of(b.GetTopic()) {
 		if stream, ok := a.edge.Stream.(Limited); ok && a.current() && a.edge.Lost.IsZero() {
-			if edges++; !stream.Admits(b) {
+			edges++
+			if !stream.Admits(b) {
 				congested++
 			}
 		}

@@ -59,7 +59,8 @@ func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bo
 	i.hadEdges = edges || i.hadEdges && missing > 0
 	i.wasCut = i.wasCut && missing > 0
 	minority, began := i.hadEdges && missing >= reached, cmp.Or(i.began, now)
-	switch i.began = (time.Time{}); {
+	i.began = time.Time{}
+	switch {
 	case minority && !edges:
 		i.began, i.cut, i.wasCut = began, now, true
 	case minority && unresponsive: // the streams may still continue

@@ -114,7 +114,8 @@ func (m *Members) noteReturns(before map[string]*meshv1.Member) {
 		}
 		lost, returns := m.lost[id]
 		m.unknown = m.unknown || !known && lost != incarnation
-		if delete(m.lost, id); !returns && before[id].GetState() != state {
+		delete(m.lost, id)
+		if !returns && before[id].GetState() != state {
 			replacements++
 		}
 	}
@@ -128,7 +129,8 @@ func (m *Members) noteLosses(before map[string]*meshv1.Member, now time.Time) {
 		if id == m.id || m.routers[id].GetIncarnation() == r.GetIncarnation() && m.routers[id] != nil || r.GetState() != meshv1.State_STATE_READY {
 			continue
 		}
-		if m.lostAt = now; m.routers[id] != nil { // it has restarted
+		m.lostAt = now
+		if m.routers[id] != nil { // it has restarted
 			continue
 		}
 		m.lost[id] = r.GetIncarnation()
@@ -189,7 +191,8 @@ func (m *Members) setSuspect(id string, suspect bool) {
 	if m.suspects[id] != suspect {
 		m.outdated, m.upset = true, true
 	}
-	if m.suspects[id] = true; !suspect {
+	m.suspects[id] = true
+	if !suspect {
 		delete(m.suspects, id)
 	}
 }

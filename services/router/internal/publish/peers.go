@@ -81,7 +81,8 @@ func (s Peers) SetEdges(id string, edges Edges) {
 }
 
 func (s Peers) put(id string, p Peer) {
-	if s[id] = p; p.Link == nil && p.Hello == nil {
+	s[id] = p
+	if p.Link == nil && p.Hello == nil {
 		delete(s, id)
 	}
 }

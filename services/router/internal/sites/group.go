@@ -97,7 +97,8 @@ func (g *group) expire(now time.Time) {
 			g.bytes.Add(-size(list[0].publish))
 			list[0] = kept{}
 		}
-		if g.kept[topic] = list; len(list) == 0 {
+		g.kept[topic] = list
+		if len(list) == 0 {
 			delete(g.kept, topic)
 		}
 	}

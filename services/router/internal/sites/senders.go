@@ -78,7 +78,8 @@ func (all senders) expire(now time.Time) (gaps []string) {
 		if s.unresponsive || now.Sub(s.received) < statusTimeout {
 			continue
 		}
-		if s.unresponsive = true; s.gone || s.status.GetEnded() {
+		s.unresponsive = true
+		if s.gone || s.status.GetEnded() {
 			delete(all, n)
 		}
 		if !s.status.GetEnded() {

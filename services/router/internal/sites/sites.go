@@ -117,7 +117,8 @@ func (s *Sites) Subscribed(group int) {
 	now := time.Now()
 	s.mu.Lock()
 	first := s.subscribed[group].IsZero()
-	if s.subscribed[group] = now; group == 0 {
+	s.subscribed[group] = now
+	if group == 0 {
 		s.senders.restart(now)
 	}
 	s.mu.Unlock()

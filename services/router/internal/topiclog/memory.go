@@ -54,7 +54,8 @@ type kept struct {
 }
 
 func (g *group) touch(k *kept, now time.Time) {
-	if k.written = now; k.element == nil {
+	k.written = now
+	if k.element == nil {
 		k.element = g.byAge.PushBack(k)
 	}
 	g.byAge.MoveToBack(k.element)
@@ -103,7 +104,8 @@ func (m *memory) count(k *kept) {
 	if k.bytes = topicBytes + len(k.topic) + k.Memory(); k.bytes == before {
 		return
 	}
-	if m.bytes.Add(int64(k.bytes - before)); m.excess() > 0 {
+	m.bytes.Add(int64(k.bytes - before))
+	if m.excess() > 0 {
 		m.c.Wake()
 	}
 }
@@ -195,7 +197,8 @@ func (m *memory) Tick(now time.Time) {
 	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {
 		for _, k := range m.groups[m.trimming].logs {
 			used := k.Trim(now)
-			if m.count(k); !used && now.Sub(k.needed) >= history.PositionTTL {
+			m.count(k)
+			if !used && now.Sub(k.needed) >= history.PositionTTL {
 				m.remove(k)
 			} else if k.element == nil && m.dispensable(k) {
 				m.groups[m.trimming].touch(k, now)
@@ -221,7 +224,8 @@ func (m *memory) evict(now time.Time) {
 			m.remove(k)
 		default:
 			m.evicted += k.Evict(m.excess(), now)
-			if m.count(k); k.Bytes() == 0 {
+			m.count(k)
+			if k.Bytes() == 0 {
 				g.exempt(k)
 			}
 		}

@@ -154,7 +154,8 @@ func (s *stored) call(t *calls, limits namespace.History, publishes []*meshv1.Pu
 	s.c.Store.Append(t.topic, limits, publishes, func(results []history.Appended, err error) {
 		s.c.Lock(t.group, func() {
 			t.appending = false
-			if done(results, err); err == nil {
+			done(results, err)
+			if err == nil {
 				s.appendGap(t)
 			}
 			s.advance(t)
@@ -286,7 +287,8 @@ func (s *stored) appendGap(t *calls) {
 		if err != nil { // Tick repeats it, and the store reports its problem
 			return
 		}
-		if t.gaps -= gaps; s.c.Owners.Owns(t.topic) {
+		t.gaps -= gaps
+		if s.c.Owners.Owns(t.topic) {
 			s.c.Subscribers.Announce(t.topic, results[0].Position)
 		}
 	})
@@ -329,7 +331,8 @@ func (s *stored) Tick(now time.Time) {
 		if !t.late.IsZero() && now.After(t.late) {
 			t.doubt, t.late = true, time.Time{}
 		}
-		if s.appendGap(t); t.doubt && t.checks == 0 && !s.Saturated() {
+		s.appendGap(t)
+		if t.doubt && t.checks == 0 && !s.Saturated() {
 			s.check(t)
 		}
 	})

@@ -132,7 +132,8 @@ func New(c Config) *Logs {
 	l.split = split{c: &c, absent: map[ring.Member]*absence{}, expired: map[ring.Member]uint64{}}
 	l.Transfer = newTransfer(&c, l.memory, l.heads, &l.bypass)
 	l.memory.mayBegin = l.Transfer.absent
-	if l.log = l.memory; c.Store != nil {
+	l.log = l.memory
+	if c.Store != nil {
 		l.log = &stored{c: &c, heads: l.heads, bypass: &l.bypass}
 	}
 	return l

@@ -74,7 +74,8 @@ func (t *Transfer) absent(topic string) bool { return t.out.get(topic) == nil &&
 func (t *Transfer) handle(from string, m *meshv1.PeerRequest) {
 	var responses []*meshv1.HistoryResponse
 	for _, part := range m.GetHistories() {
-		if accepted := t.receive(from, part); part.GetLast() {
+		accepted := t.receive(from, part)
+		if part.GetLast() {
 			responses = append(responses, &meshv1.HistoryResponse{Topic: part.GetTopic(), Accepted: accepted})
 		} else {
 			t.c.note(from, &meshv1.HistoryNote{Topic: part.GetTopic(), Note: &meshv1.HistoryNote_Receiving{Receiving: true}})

@@ -171,7 +171,8 @@ func (c *session) read() {
 		if err != nil {
 			return
 		}
-		if batch = append(batch, next); r.Buffered() == 0 {
+		batch = append(batch, next)
+		if r.Buffered() == 0 {
 			c.batches <- batch
 			batch = nil
 		}
@@ -187,7 +188,8 @@ func (c *session) run() {
 		}
 		c.server.awaitRelease(c.client.RemoteAddr())
 		replies, ok := c.execute(batch)
-		if open = open && ok; len(replies) > 0 {
+		open = open && ok
+		if len(replies) > 0 {
 			_, _ = c.client.Write(replies) // read notices a broken connection
 		}
 	}

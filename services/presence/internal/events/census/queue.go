@@ -162,7 +162,8 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		s.batch, q.streak, q.slow = min(2*s.batch, maxBatch), 0, now.Sub(r.began) >= slowTime
 		return
 	}
-	if s.batch = max(len(r.Events)/4, 1); r.stage == fresh {
+	s.batch = max(len(r.Events)/4, 1)
+	if r.stage == fresh {
 		s.batch = max(len(r.Events)/2, minFreshBatch)
 	}
 	if next := &q.stages[suspect]; next.keys.Len() == 0 {
@@ -190,7 +191,8 @@ func (s *stage) pause(until time.Time) {
 
 // reject moves a key after a request with its event has failed.
 func (q *queue) reject(k *entry, r Request, now time.Time) {
-	if k.limit = 0; len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
+	k.limit = 0
+	if len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
 		k.limit = int16(max(len(r.Events)/16, 1)) //nolint:gosec // less than maxBatch
 	}
 	switch {

@@ -28,7 +28,8 @@ func ParseSecrets(texts []string) (Secrets, error) {
 	for _, text := range texts {
 		for encoded := range strings.SplitSeq(strings.TrimPrefix(strings.TrimSpace(text), prefix), prefix) {
 			found := readings(strings.TrimRight(encoded, ", \t\r\n"))
-			if number++; found == nil {
+			number++
+			if found == nil {
 				return nil, fmt.Errorf("secret %d is not whsec_ and at least %d bytes in base64; create one with: echo whsec_$(openssl rand -base64 32)", number, minSecret)
 			}
 			keys = append(keys, found...)
