@@ -3,7 +3,7 @@
 #   docker compose -f deploy/compose/sites.yaml up --build
 #
 # Clients connect to http://127.0.0.1:4100 (site eu) and http://127.0.0.1:4200 (site us). They
-# share all topics and presence lists. See docs/deploy.md.
+# share all topics and presence lists. See docs/sites.md.
 
 x-program: &program
   restart: unless-stopped

@@ -44,12 +44,16 @@ func pageText(t *testing.T, page string) string {
 	return regexp.MustCompile("(?s)```.*?```").ReplaceAllString(string(text), "")
 }
 
-// anchors returns the names that GitHub gives to the headings of a text.
+// anchors returns the names that GitHub gives to the headings of a text, and the names that
+// a page keeps for headings that have moved.
 func anchors(text string) []string {
 	var names []string
 	punctuation := regexp.MustCompile(`[^\w -]`)
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(strings.ToLower(text), -1) {
 		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(heading[1], ""), " ", "-"))
+	}
+	for _, kept := range regexp.MustCompile(`<a id="([^"]+)">`).FindAllStringSubmatch(text, -1) {
+		names = append(names, kept[1])
 	}
 	return names
 }
@@ -73,11 +77,32 @@ func TestLinkedFilesExist(t *testing.T) {
 	}
 }
 
-func TestReadmeListsEveryPage(t *testing.T) {
-	readme := pageText(t, "README.md")
+func TestIndexListsEveryPage(t *testing.T) {
+	const index = "docs/README.md"
+	rows := pageText(t, index)
 	for _, page := range files(t, ".md") {
-		if slices.Contains([]string{"docs", "docs/reference"}, path.Dir(page)) && !strings.Contains(readme, "]("+page+") |") {
-			t.Errorf("the table in README.md lacks %s", page)
+		if page == index || !slices.Contains([]string{"docs", "docs/reference"}, path.Dir(page)) {
+			continue
+		}
+		moved := strings.Contains(pageText(t, page), "\nThis page has moved to ")
+		if !moved && !strings.Contains(rows, "]("+strings.TrimPrefix(page, "docs/")+") |") {
+			t.Errorf("the tables in %s lack %s", index, page)
+		}
+	}
+}
+
+// Released programs and packages link to these places, and cannot be changed any more. The tests
+// of the alerts and of the doctor check the headings of the runbook.
+func TestReleasedLinksWork(t *testing.T) {
+	for _, target := range []string{
+		"backends.md#calls", "concepts.md", "configuration.md", "dashboard.md", "deploy.md", "events.md", "kubernetes.md", "limits.md#json",
+		"never-miss-a-message.md#sending", "never-miss-a-message.md#start-from-a-snapshot", "outbox.md", "react.md", "rebalancing.md",
+		"redis.md", "reference/client-messages.md#error-reasons", "reload.md", "runbook.md", "tokens.md#renewal", "upgrading.md",
+	} {
+		page, anchor, _ := strings.Cut(target, "#")
+		text := pageText(t, "docs/"+page)
+		if anchor != "" && !slices.Contains(anchors(text), anchor) {
+			t.Errorf("docs/%s is gone: keep <a id=%q></a> beside a link to its new place", target, anchor)
 		}
 	}
 }

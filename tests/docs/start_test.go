@@ -9,17 +9,17 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// gettingStarted returns refs to blocks of docs/getting-started.md.
-func gettingStarted(begins ...string) []ref {
+// blocksOf returns refs to blocks of one page.
+func blocksOf(page string, begins ...string) []ref {
 	refs := make([]ref, 0, len(begins))
 	for _, begin := range begins {
-		refs = append(refs, ref{"docs/getting-started.md", begin})
+		refs = append(refs, ref{page, begin})
 	}
 	return refs
 }
 
-// startedFleet runs all commands of docs/getting-started.md in their order, and opens the
-// web page that they create in a browser.
+// startedFleet runs all commands of docs/getting-started.md and docs/try-a-fleet.md in their
+// order, and opens the web page that they create in a browser.
 func startedFleet(r *reader) {
 	first, second, third := r.open("first"), r.open("second"), r.open("third")
 	r.next(first)

@@ -13,6 +13,11 @@ func TestGuideQuotesTheExample(t *testing.T) {
 	if len(blocks) == 0 {
 		t.Fatal("the guide has no code")
 	}
+	worker := regexp.MustCompile("(?s)```python\n(# inbox/.*?)\n(.*?)```").FindStringSubmatch(read(t, "docs/outbox.md"))
+	if worker == nil {
+		t.Fatal("docs/outbox.md does not quote the example")
+	}
+	blocks = append(blocks, worker)
 	indentation := regexp.MustCompile(`(?m)^ +`)
 	for _, block := range blocks {
 		file, code := "examples/python-inbox/"+strings.TrimLeft(block[1], "#/ "), block[2]

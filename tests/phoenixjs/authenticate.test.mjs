@@ -1,4 +1,4 @@
-// Tokens that expire, with authenticate of clients/js and with the lines of docs/tokens.md.
+// Tokens that expire, with authenticate of clients/js and with the lines of the manual.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -73,7 +73,7 @@ async function interrupt(member, offline) {
   await eventually("the next join", () => member.joins > joins);
 }
 
-const guide = readFileSync(new URL("../../docs/tokens.md", import.meta.url), "utf8");
+const guide = ["tokens.md", "reference/token-details.md"].map((page) => readFileSync(new URL(`../../docs/${page}`, import.meta.url), "utf8")).join("");
 const block = (text) => [...guide.matchAll(/```js\n([^]*?)```/g)].map((match) => match[1]).find((code) => code.includes(text));
 const lines = block("skein:token_expired");
 const ways = {

@@ -89,7 +89,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
 
   test(`resuming without the package: ${version}`, async (t) => {
     const reload = t.mock.fn();
-    const { room } = run("docs/never-miss-a-message.md", "let cursor", { socket: sockets(t)(), reload }, "room");
+    const { room } = run("docs/reference/resume-protocol.md", "let cursor", { socket: sockets(t)(), reload }, "room");
     const { seen } = new Member(room, ["message"]);
     await resumes(room, reload, () => seen.map(([, { id }]) => id));
   });
@@ -121,7 +121,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
     const ids = new Set();
     for (const count of [1, 2]) {
       await eventually("the status", () => !presence.inPendingSyncState() && presence.state[version]?.metas.every(({ status }) => status === "busy"));
-      run("docs/rules.md", "skein:connection", { channel, remember: (id) => ids.add(id) });
+      run("docs/backends.md", "skein:connection", { channel, remember: (id) => ids.add(id) });
       await eventually("a new id", () => ids.size === count);
       await offline(channel);
     }
@@ -175,7 +175,7 @@ test("Supabase: a public channel, and a private one with the login of another cl
   t.mock.method(supabase.auth, "getSession", async () => ({ data: { session } }));
   const { live } = run("docs/supabase.md", "accessToken", { createClient: create, supabase, key: "key" }, "live");
   await fleet.publish("realtime:room:1@private", "message", { id: 1 });
-  run("docs/never-miss-a-message.md", "supabase.channel", { supabase: live, show });
+  run("docs/supabase.md", "replay:", { supabase: live, show });
   await eventually("the replay", () => seen.length);
   assert.deepEqual(seen.splice(0), [[{ id: 1 }, true]]);
   await edge.offline(() => fleet.publish("realtime:room:1@private", "message", { id: 2 }));

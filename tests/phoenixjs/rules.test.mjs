@@ -9,7 +9,7 @@ import { Fleet, addresses } from "./fleet.mjs";
 import { keyFile, sign } from "./signed.mjs";
 import { eventually } from "./wait.mjs";
 
-const [, documented] = readFileSync(new URL("../../docs/rules.md", import.meta.url), "utf8").match(/```yaml\n(.*?)```/s);
+const [, documented] = readFileSync(new URL("../../docs/rules.md", import.meta.url), "utf8").match(/```yaml\n(connect: token.*?)```/s);
 const [http] = await addresses(1);
 const fleet = new Fleet({ routers: 1, config: `${documented.replace("secret.key", keyFile)}http: ${http}\n` });
 const clients = [];

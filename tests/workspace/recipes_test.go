@@ -17,8 +17,9 @@ func TestRecipesQuoteTheExample(t *testing.T) {
 		}
 		return indentation.ReplaceAllString(string(text), "")
 	}
-	for _, page := range []string{"docs/chat.md", "docs/streamed-answers.md"} {
-		text := read(page)
+	_, chat, _ := strings.Cut(read("docs/never-miss-a-message.md"), "## Store each message once\n")
+	chat, _, _ = strings.Cut(chat, "\n## ")
+	for page, text := range map[string]string{"docs/never-miss-a-message.md": chat, "docs/streamed-answers.md": read("docs/streamed-answers.md")} {
 		quotes := block.FindAllStringSubmatch(text, -1)
 		if len(quotes) == 0 || 2*len(quotes) != strings.Count(text, "```") {
 			t.Errorf("%s: only %d blocks name their file", page, len(quotes))

@@ -71,6 +71,8 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	if err != nil || len(pages) == 0 {
 		t.Fatal(pages, err)
 	}
+	reference, _ := filepath.Glob("../../../docs/reference/*.md") // Only a malformed pattern is an error.
+	pages = append(pages, reference...)
 	root := newRoot(&app{common: defaults()})
 	named := regexp.MustCompile("(?:`|^|bin/)skein ([a-z][a-z-]*)(?: ([a-z][a-z-]*))?(?:[^/a-z]|$)")
 	for _, page := range append(pages, "../../../README.md") {
