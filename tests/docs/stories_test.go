@@ -27,6 +27,7 @@ var stories = []story{
 		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/observability.md", "skein trace room:lobby"}},
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},
+	{"the backend of the README", []ref{{readme, "flask run"}}, readmeBackend},
 	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{

@@ -90,6 +90,7 @@ var endless = []struct{ command, sign string }{
 	{"bin/skein tail ", "Listening"},
 	{"bin/skein top ", "elected"},
 	{"skein dev ", "is up"},
+	{"flask run ", "Running on"},
 	{"npx vite ", "8080"},
 }
 

@@ -47,11 +47,11 @@ async function picture(scheme, actors) {
   await grace.say("I only saw my socket stay open.");
   await ada.say("All three routers restarted, one after another. Nobody dropped.");
   await linus.say("My phone did not even blink 📱");
-  await jun.say("<b>Bold</b> claims & <script>alert(1)</script> stay text");
+  await jun.say("I was in a tunnel, and got all your messages afterwards.");
   await ada.page.click("#probe");
   await ada.page.locator("#trip-summary", { hasText: "last 101" }).waitFor();
-  await ada.say("The owner of this room is another router now, and the messages kept their order: every publish waited until the old owner had let go.");
-  await eventually("Grace received the message", () => grace.member.seen.at(-1)[1].text.startsWith("The owner"));
+  await ada.say("Good. I will deploy the backend next, and you can keep chatting.");
+  await eventually("Grace received the message", () => grace.member.seen.at(-1)[1].text.startsWith("Good."));
   await grace.say("Neat.");
   const said = (start) => grace.member.seen.findLast(([, { text }]) => text.startsWith(start))[1].id;
   for (const [actor, start, emoji] of [[grace, "All three", "🎉"], [jun, "All three", "🎉"], [linus, "Neat", "👍"]]) {

@@ -1,0 +1,55 @@
+//go:build e2e
+
+package docs
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/skein-mesh/skein/tests/process"
+	"github.com/skein-mesh/skein/tests/wsclient"
+)
+
+// readmeBackend saves the Python of the README as it is printed, and uses both of its routes.
+func readmeBackend(r *reader) {
+	page, err := os.ReadFile(filepath.Join(process.Root(), readme))
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	code := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
+	if code == nil {
+		r.t.Fatal("the README has no backend")
+	}
+	if err := os.WriteFile(filepath.Join(r.dir, "app.py"), code[1], 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	shell := r.open("shell")
+	r.next(shell)
+
+	conn, err := wsclient.Open(r.t.Context(), "127.0.0.1:4000")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	defer conn.Close()
+	send := func(frame string) {
+		r.t.Helper()
+		if err := conn.Text(frame); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	receive := func(wanted ...string) {
+		r.t.Helper()
+		if _, frame, err := conn.Read(); err != nil || !contains(string(frame), wanted...) {
+			r.t.Fatalf("received %s (%v), want %q", frame, err, wanted)
+		}
+	}
+	send(`["1","1","room:1","phx_join",{}]`)
+	receive(`"phx_reply"`, `"ok"`)
+	// The backend removes the spaces, so a push that Skein only relays would fail the test.
+	send(`["1","2","room:1","message",{"text":" hello "}]`)
+	receive(`"message"`, `"hello"`)
+	receive(`"phx_reply"`, `"ok"`)
+	shell.paste(r.t, "curl --fail --request POST http://127.0.0.1:8000/orders\n")
+	receive(`"message"`, `"A new order"`)
+}
