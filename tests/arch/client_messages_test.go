@@ -54,7 +54,7 @@ func TestManualListsEveryEventOfSkein(t *testing.T) {
 
 func TestManualListsEveryErrorReason(t *testing.T) {
 	edge := productCode(t, "services/edge")
-	reasons := captured(t, edge, `(?:\b(?:rights\.|crash)Error(?: = |\((?:fmt\.Sprintf\()?)|\bErr\w+ +Error = |\breason[A-Z]\w* = )"([^"]+)"`, 30)
+	reasons := captured(t, edge, `(?:(?:\b(?:rights\.|crash)| )Error(?: = |\((?:fmt\.Sprintf\()?)|\bErr\w+ +Error = |\breason[A-Z]\w* = )"([^"]+)"`, 30)
 	// protocol.Reason also passes the texts of some errors of other packages to clients.
 	passed := captured(t, edge, `(?s)\nfunc Reason\(err error\) string \{(.*?)\n\}`, 1)[0]
 	for _, name := range captured(t, passed, `\b(\w+\.Err[A-Z]\w*)`, 8) {
