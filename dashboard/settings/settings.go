@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -49,7 +48,7 @@ func (o Dashboard) Validate(p Protection) error {
 	if o.Address == "" {
 		return nil
 	}
-	var problems validate.Problems
+	var problems conf.Problems
 	check := problems.Check
 	_, _, err := cluster.SplitHostPort(o.Address)
 	check(err == nil, "dashboard: %w", err)

@@ -5,12 +5,10 @@ package namespace
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
@@ -125,8 +123,10 @@ func (n *Namespace) OnlyLatest(event string) bool { return matchesAny(n.LatestEv
 
 // Validate returns all errors in n.
 func (n *Namespace) Validate() error {
-	problems := validate.Problems{Prefix: fmt.Sprintf("namespace %q: ", n.Topics)}
-	check := problems.Check
+	var problems conf.Problems
+	check := func(ok bool, format string, args ...any) {
+		problems.Check(ok, "namespace %q: "+format, append([]any{n.Topics}, args...)...)
+	}
 	validateTopics(n.Topics, check)
 	check(slices.Contains([]Join{JoinOpen, JoinToken, JoinHandler}, n.Join), "join: %q is none of open, token and handler", n.Join)
 	check(slices.Contains([]Push{PushRelay, PushRelayOthers, PushDeny, PushHandler}, n.Push),

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -144,7 +143,7 @@ func Default() Config {
 
 // Validate reports all errors in c.
 func (c Config) Validate() error {
-	var problems validate.Problems
+	var problems conf.Problems
 	check := problems.Check
 	if c.ID != "" {
 		check(cluster.CheckID(c.ID) == nil, "id: %v", cluster.CheckID(c.ID))

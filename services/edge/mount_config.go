@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/internal/supabase"
@@ -69,8 +68,8 @@ const minWindow = time.Second
 
 // validate reports all errors in a mount, each with the prefix.
 func (m Mount) validate(prefix string) error {
-	problems := validate.Problems{Prefix: prefix}
-	check := problems.Check
+	var problems conf.Problems
+	check := func(ok bool, format string, args ...any) { problems.Check(ok, prefix+format, args...) }
 	if err := socket.CheckPath(m.Path); err != nil {
 		check(false, "%v", err)
 	}

@@ -46,8 +46,8 @@ var layers = []struct {
 	{"services/router/history/redisstore/", []string{"services/router/history/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/router/history/", []string{"pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
 	{"services/router/", []string{"pkg/", "proto/gen/"}},
-	{"services/presence/balance/simulate/", []string{"services/presence/balance/", "services/presence/load/", "proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
-	{"services/presence/balance/", []string{"proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
+	{"services/presence/balance/simulate/", []string{"services/presence/balance/", "services/presence/load/", "pkg/conf/", "proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
+	{"services/presence/balance/", []string{"pkg/conf/", "proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
 	{"services/presence/elect/", []string{"pkg/cluster/"}},
 	{"services/presence/overrides/", []string{"pkg/cluster/", "proto/gen/skein/fleet/"}},
 	{"services/presence/", []string{"dashboard/settings/", "pkg/", "proto/gen/"}},
@@ -117,7 +117,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // pure lists the packages that make decisions. They do no I/O, so that a whole fleet runs
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
-	"cmd/skein/sequence/", "internal/follow/", "internal/validate/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/live"
-	"github.com/skein-mesh/skein/internal/validate"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -77,13 +76,12 @@ type Deps struct {
 
 // validate returns an error for each missing dependency that a namespace needs.
 func (d *Deps) validate(names *namespace.Set) error {
-	var problems validate.Problems
+	var problems conf.Problems
 	for _, ns := range names.All() {
-		problems.Prefix = fmt.Sprintf("namespace %q needs ", ns.Topics)
-		problems.Check(d.Backend != nil || !ns.CallsHandler(), "a connection to its handler")
-		problems.Check(d.Tokens != nil || ns.Join != namespace.JoinToken, "keys to verify tokens")
-		problems.Check(d.Histories != nil || !ns.History.Enabled(), "a reader for histories")
-		problems.Check(d.Presence != nil || !ns.Presence.Enabled(), "a presence tracker")
+		problems.Check(d.Backend != nil || !ns.CallsHandler(), "namespace %q needs a connection to its handler", ns.Topics)
+		problems.Check(d.Tokens != nil || ns.Join != namespace.JoinToken, "namespace %q needs keys to verify tokens", ns.Topics)
+		problems.Check(d.Histories != nil || !ns.History.Enabled(), "namespace %q needs a reader for histories", ns.Topics)
+		problems.Check(d.Presence != nil || !ns.Presence.Enabled(), "namespace %q needs a presence tracker", ns.Topics)
 	}
 	return problems.Err()
 }

@@ -3,7 +3,7 @@ package balance
 import (
 	"time"
 
-	"github.com/skein-mesh/skein/internal/validate"
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // Settings control when connections move, and how fast.
@@ -32,7 +32,7 @@ func Default() Settings {
 
 // Validate reports all errors in s.
 func (s Settings) Validate() error {
-	var problems validate.Problems
+	var problems conf.Problems
 	check := problems.Check
 	check(s.MinMoves >= 1, "min-moves: must be at least 1, got %d", s.MinMoves)
 	check(s.MinMoveShare > 0 && s.MinMoveShare < 1, "min-move-share: must be between 0 and 1, got %v", s.MinMoveShare)

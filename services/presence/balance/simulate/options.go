@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/validate"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/presence/balance"
 )
 
@@ -83,7 +83,7 @@ const (
 
 // Validate reports all errors in o.
 func (o *Options) Validate() error {
-	var problems validate.Problems
+	var problems conf.Problems
 	check := problems.Check
 	choose := func(what, given string, names []string) {
 		check(slices.Contains(names, given), "%s: %q is none of %s", what, given, strings.Join(names, ", "))
