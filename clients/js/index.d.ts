@@ -26,7 +26,10 @@ export interface ResumeOptions {
 }
 
 export interface Resumption {
-  /** The position of the last message. It is null before the first join, and if the topic has no history. */
+  /**
+   * The position up to which the page has all messages. It does not pass a gap until `onLoad` and `onGap`
+   * have succeeded. It is null before the first load, and if the topic has no history.
+   */
   readonly cursor: string | null;
 }
 
@@ -47,8 +50,8 @@ export interface SendOptions {
 }
 
 /**
- * Pushes an event, and returns the response of the reply. It repeats the push after reconnects,
- * timeouts and temporary errors, and keeps the order of its calls for each channel. In a topic with
+ * Pushes an event, and returns the response of the reply. It repeats the push after reconnects
+ * and temporary errors, and keeps the order of its calls for each channel. In a topic with
  * a history, subscribers receive the message once. The payload is JSON, an ArrayBuffer or a view of one.
  */
 export function send<Response = any>(channel: ResumableChannel, event: string, payload?: object, options?: SendOptions): Promise<Response>;
@@ -56,13 +59,46 @@ export function send<Response = any>(channel: ResumableChannel, event: string, p
 /** The error of `send` after a final error, or if the message cannot be sent. */
 export class SendError extends Error {
   private constructor();
-  /** The `reason` of the reply or else its status, or one of `queue full`, `channel closed` and `message too large`. */
+  /** The `reason` of the reply or else its status, or one of `queue full`, `channel closed`, `user changed` and `message too large`. */
   readonly reason: string;
   /** The status of the reply, if there is one. */
   readonly status?: string;
   /** The response of the reply, if there is one. */
   readonly response?: any;
 }
+
+/** Store keeps strings. `sessionStorage`, `localStorage` and the `AsyncStorage` of React Native are stores. */
+export interface Store {
+  getItem(key: string): string | null | undefined | Promise<string | null | undefined>;
+  setItem(key: string, value: string): unknown;
+  removeItem(key: string): unknown;
+}
+
+/** An unsent message of an earlier page. */
+export interface RestoredMessage {
+  readonly event: string;
+  readonly payload: unknown;
+  readonly key: string;
+  /** Settles like the promise of `send`. */
+  readonly reply: Promise<unknown>;
+}
+
+export interface PersistOptions {
+  /** Set it to false if the page does not keep its own state, and so needs `onLoad` at each start. The default is true. */
+  cursor?: boolean;
+  /** The beginning of the keys in the store. The default is `skein`. */
+  prefix?: string;
+  /** Called for each unsent message of an earlier page, for example to show it. The package sends it again. */
+  onRestore?: (message: RestoredMessage) => void;
+  /** Receives the errors of the store, and without `onRestore` those of restored messages. The default is `console.error`. */
+  onError?: (error: unknown) => void;
+}
+
+/**
+ * Keeps the unsent messages of `send` and the cursor of `resume` in a store, so that they survive
+ * a reload. Call it before `channel.join()`.
+ */
+export function persist(channel: ResumableChannel, store: Store, options?: PersistOptions): void;
 
 /** AuthenticatedSocket is the part of a Socket of phoenix.js that authenticate needs. */
 export interface AuthenticatedSocket {
@@ -90,6 +126,12 @@ export interface Authentication {
  * allow a join, or a backend disconnects the client. Call it before `socket.connect()`.
  */
 export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): Authentication;
+
+/**
+ * Names the user who is logged in, so that unsent messages never go out under another one. It is
+ * needed if the user is not the claim `sub` of a JWT, for example with cookies.
+ */
+export function identify(socket: AuthenticatedSocket, getUser: () => string | number | null | undefined): void;
 
 /** Random times between attempts, as options for Socket: `new Socket(url, { ...backoff })`. */
 export const backoff: {

@@ -1,22 +1,41 @@
-// The parts of phoenix.js 1.7 and 1.8 that index.js uses. Several are private there, so
+// The parts of phoenix.js 1.7 and 1.8 that the package uses. Several are private there, so
 // tests/phoenixjs runs the package with each supported version.
 
 type Params = Record<string, unknown>;
 
-interface JoinReply {
+export interface JoinReply {
   _skein?: { cursor?: string; recovered?: boolean; connection?: string };
 }
 
 export interface Reply {
   status: string;
-  response?: { reason?: unknown } | null;
+  response?: { reason?: unknown; retry_after_ms?: unknown } | null;
 }
 
-export interface Message {
-  topic: string;
-  event: string;
-  payload: Reply & { reason?: string };
-  ref: string | null;
+export interface Closing {
+  code?: number;
+  reason?: string;
+}
+
+export interface PollResponse {
+  status?: number;
+  retry_after_ms?: unknown;
+}
+
+export interface Timer {
+  timerCalc(tries: number): number;
+  reset(): void;
+  scheduleTimeout(): void;
+}
+
+export interface Transport {
+  close(code: number, reason: string): void;
+  /** Only long-poll has it. */
+  ajax?(method: string, headers: unknown, body: unknown, onTimeout: () => void, callback: (response: PollResponse | null) => void): void;
+}
+
+interface Push {
+  receive(status: string, callback: (response: Reply["response"]) => void): Push;
 }
 
 interface Outgoing {
@@ -30,11 +49,10 @@ interface Outgoing {
 export interface Channel {
   topic: string;
   socket: Socket;
-  timeout: number;
+  state: string;
   joinedOnce: boolean;
-  stateChangeRefs: string[];
   joinPush: { payload(): Params; receive(status: "ok", callback: (reply: JoinReply | null) => void): unknown };
-  rejoinTimer: { reset(): void };
+  rejoinTimer: Timer;
   params(): Params;
   joinRef(): string | null;
   canPush(): boolean;
@@ -42,31 +60,36 @@ export interface Channel {
   isErrored(): boolean;
   isJoined(): boolean;
   isLeaving(): boolean;
-  rejoin(): void;
+  rejoin(timeout?: number): void;
   on(event: "phx_reply", callback: (reply: Reply, ref: string | null) => void): unknown;
   off(event: string, binding: number): void;
   onClose(callback: () => void): unknown;
   onError(callback: (reason: unknown) => void): number;
-  push(event: string, payload: unknown, timeout?: number): { receive(status: string, callback: (response: unknown) => void): unknown };
+  push(event: string, payload: unknown, timeout?: number): Push;
   trigger(event: string, payload: unknown, ref?: string | null, joinRef?: string | null): void;
 }
 
 export interface Socket {
-  conn: { close(code: number, reason: string): void } | null;
+  conn: Transport | null;
+  closeWasClean: boolean;
+  establishedConnections: number;
+  fallbackTimer: ReturnType<typeof setTimeout> | undefined;
   timeout: number;
   channels: Channel[];
-  authToken?: () => string;
-  reconnectTimer: { scheduleTimeout(): void };
+  authToken?: string | (() => string);
+  reconnectTimer: Timer;
   params(): Params;
   connect(...args: unknown[]): void;
   disconnect(...args: unknown[]): void;
   channel(...args: unknown[]): Channel;
+  transportConnect(): void;
+  endPointURL(): string;
   isConnected(): boolean;
   makeRef(): string;
   push(message: Outgoing, channel: Channel): void;
+  encode(message: Outgoing, callback: (frame: string | ArrayBuffer) => unknown): unknown;
   defaultEncoder<T>(message: Outgoing, callback: (frame: ArrayBuffer) => T): T;
   onOpen(callback: () => void): string;
-  onClose(callback: (event?: { code?: number }) => void): string;
-  onError(callback: (error: unknown) => void): string;
-  onMessage(callback: (message: Message) => void): string;
+  onClose(callback: (event?: Closing) => void): string;
+  onMessage(callback: () => void): string;
 }

@@ -1,4 +1,4 @@
-import type { SendOptions } from "./index.js";
+import type { RestoredMessage, SendOptions, Store } from "./index.js";
 
 /** ChannelSocket is the part of a Socket of phoenix.js that the hooks need. */
 export interface ChannelSocket {
@@ -27,6 +27,10 @@ export interface ChannelOptions<Incoming = Record<string, unknown>> extends Pres
   onLoad?: (signal: AbortSignal) => unknown;
   /** Called if messages may be missing. It is repeated like `onLoad`. */
   onGap?: (signal: AbortSignal) => unknown;
+  /** Keeps the unsent messages of the topic across a reload, such as `sessionStorage`. It is read when the channel is opened. */
+  store?: Store;
+  /** Called for each unsent message of an earlier page. */
+  onRestore?: (message: RestoredMessage) => void;
   /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `console.error`. */
   onError?: (error: unknown) => void;
 }

@@ -3,7 +3,7 @@
 
 import { Presence } from "phoenix";
 import { useEffect, useMemo, useSyncExternalStore } from "react";
-import { backoff, resume, send } from "./index.js";
+import { backoff, persist, resume, send } from "./index.js";
 
 /**
  * @typedef {import("phoenix").Socket} Socket
@@ -68,6 +68,7 @@ class Member {
     this.placed = false; // its position was compared with that of the channel
     this.due = /** @type {Set<Loader>} */ (new Set(this.position === null ? ["onLoad"] : []));
     this.hasState = this.position !== null;
+    this.loaded = this.position; // it stays before a gap until the state is loaded
     this.running = /** @type {Map<Loader, AbortController>} */ (new Map());
 
     /** @type {(render: () => void) => () => void} */
@@ -134,7 +135,8 @@ class Member {
   /** @type {(name: Loader, signal: AbortSignal, tries: number) => Promise<void>} */
   async attempt(name, signal, tries) {
     try {
-      await this.options[name]?.(signal);
+      const result = this.options[name]?.(signal);
+      if (typeof Object(result).then === "function") await result;
       if (!signal.aborted) this.running.delete(name);
     } catch (error) {
       if (signal.aborted) return;
@@ -147,8 +149,9 @@ class Member {
   /** @type {(event: string, payload: unknown, cursor: string | null) => void} */
   receive(event, payload, cursor) {
     const { on = {} } = this.options;
+    if (this.due.size === 0 && this.running.size === 0) this.loaded = cursor;
     try {
-      if (Object.hasOwn(on, event)) on[event]?.(payload, cursor); // other clients choose the names
+      if (Object.hasOwn(on, event)) on[event]?.(payload, this.loaded); // other clients choose the names
     } catch (error) {
       this.report(error); // the other members still receive the message
     }
@@ -259,6 +262,8 @@ class SharedChannel {
   /** @returns {void} */
   join() {
     const since = [...this.members].find(({ position }) => position !== null)?.position;
+    const keeper = [...this.members, ...this.unreplied.values()].find(({ options }) => options.store);
+    if (keeper?.options.store) persist(this.channel, keeper.options.store, { cursor: false, onRestore: (message) => this.restored(keeper, message) });
     this.resumption = resume(this.channel, { since, onGap: () => this.members.forEach((member) => member.missed()) });
     this.channel
       .join()
@@ -268,6 +273,13 @@ class SharedChannel {
         this.reconcile();
       })
       .receive("error", (response) => this.state.status === "closed" || this.update({ status: "rejected", error: response ?? {} }));
+  }
+
+  /** @type {(keeper: Member, message: import("./index.js").RestoredMessage) => void} */
+  restored(keeper, message) {
+    const { onRestore } = keeper.options;
+    this.keepOpen(keeper, message.reply).catch((error) => onRestore || keeper.report(error));
+    onRestore?.(message);
   }
 
   /** @type {(state: State) => void} */

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { resume, send } from "../../clients/js/index.js";
+import { authenticate, resume, send } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
 
 const settle = () => new Promise(setImmediate);
@@ -12,23 +12,25 @@ class Edge {
   pushes = [];
   #outcomes = [];
 
-  constructor(t, phoenix) {
-    t.mock.timers.enable({ apis: ["setTimeout"] });
+  constructor(t, phoenix, options = {}, prepare = () => {}) {
+    t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
     this.pass = (milliseconds) => (t.mock.timers.tick(milliseconds), settle());
     const connected = (conn) => (this.conn = conn);
     const received = (frame) => this.#received(frame);
     class Transport {
       readyState = 0;
       send = received;
-      constructor() {
+      constructor(url) {
+        this.url = url;
         connected(this);
       }
       close() {
         this.readyState = 3;
       }
     }
-    this.socket = new phoenix.Socket("ws://edge/socket", { transport: Transport, heartbeatIntervalMs: 1e9, reconnectAfterMs: () => 10, rejoinAfterMs: () => 10 });
+    this.socket = new phoenix.Socket("ws://edge/socket", { transport: Transport, heartbeatIntervalMs: 1e9, reconnectAfterMs: () => 10, rejoinAfterMs: () => 10, ...options });
     this.channel = this.socket.channel("room:1");
+    prepare(this.socket, this.channel);
     this.socket.connect();
   }
 
@@ -42,15 +44,19 @@ class Edge {
   async join(response = {}) {
     await this.pass(10);
     if (!this.channel.joinedOnce) this.channel.join();
-    this.conn.readyState = 1;
-    this.conn.onopen({});
+    this.open();
     await this.reply({ ref: this.joinRef }, "ok", response);
     return this;
   }
 
-  close(code = 1006) {
+  open() {
+    this.conn.readyState = 1;
+    this.conn.onopen({});
+  }
+
+  close(code = 1006, reason = "") {
     this.conn.readyState = 3;
-    this.conn.onclose({ code });
+    this.conn.onclose({ code, reason });
   }
 
   reply({ ref }, status = "ok", response = {}) {
@@ -121,18 +127,71 @@ for (const [version, phoenix] of Object.entries(versions)) {
       await edge.settled("a spam", "b conflict");
     });
 
-    test("a timeout begins a new round, and a late reply counts", async (t) => {
+    test("a push that is under way is not repeated on its join", async (t) => {
       const edge = await new Edge(t, phoenix).join();
       edge.send("ab");
-      const [a, b] = edge.expect("key=a", "next;key=b");
-      await edge.pass(9000);
-      await edge.reply(a);
-      await edge.pass(9000);
-      edge.expect();
-      await edge.pass(1000);
-      edge.expect("key=b");
-      await edge.reply(b);
+      const pushes = edge.expect("key=a", "next;key=b");
+      for (const push of pushes) {
+        await edge.pass(600_000);
+        edge.expect();
+        await edge.reply(push);
+      }
       await edge.settled("a ok", "b ok");
+    });
+
+    test("a refused push waits for its retry time, also across a reconnect", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.send("a");
+      await edge.reply(edge.expect("key=a")[0], "error", { reason: "overloaded", retry_after_ms: 8000 });
+      edge.close();
+      await edge.join();
+      await edge.pass(7980);
+      edge.expect();
+      await edge.pass(2020);
+      edge.expect("key=a");
+    });
+
+    test("a refused join waits for its retry time, up to a limit", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.send("a");
+      edge.channel.trigger("phx_error", {});
+      await edge.pass(10);
+      for (const [asked, least, most] of [[8000, 8000, 10_000], [1e12, 60_000, 75_000], ["soon", 10, 10]]) {
+        const { joinRef } = edge;
+        await edge.reply({ ref: joinRef }, "error", { reason: "overloaded", retry_after_ms: asked });
+        await edge.pass(least - 1);
+        assert.equal(edge.joinRef, joinRef);
+        for (let waited = least; waited <= most && edge.joinRef === joinRef; waited += 1) t.mock.timers.tick(1);
+        assert.notEqual(edge.joinRef, joinRef);
+      }
+    });
+
+    test("a refused connection waits for its retry time, keeps its token, and does not fall back", async (t) => {
+      let requests = 0;
+      const edge = new Edge(t, phoenix, { longPollFallbackMs: 2500 }, (socket) => authenticate(socket, () => `token-${++requests}`));
+      await edge.pass(0);
+      const { conn } = edge;
+      assert.match(conn.url, /&_skein_wait=1$/);
+      edge.open();
+      edge.close(4429, JSON.stringify({ reason: "overloaded", retry_after_ms: 8000 }));
+      await edge.pass(7999);
+      assert.equal(edge.socket.conn, conn);
+      await edge.pass(2001);
+      assert.notEqual(edge.conn, conn);
+      assert.equal(requests, 1);
+    });
+
+    test("a refused poll waits for its retry time", async (t) => {
+      t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+      let polls = 0;
+      t.mock.method(phoenix.LongPoll.prototype, "ajax", (...args) => args.at(-1)({ status: 500, reason: "overloaded", retry_after_ms: ++polls * 8000 }));
+      const socket = new phoenix.Socket("ws://edge/socket", { transport: phoenix.LongPoll, reconnectAfterMs: () => 10 });
+      socket.connect();
+      resume(socket.channel("room:1"));
+      for (const [until, expected] of [[7990, 1], [12_000, 2]]) {
+        while (Date.now() < until) t.mock.timers.tick(10);
+        assert.equal(polls, expected);
+      }
     });
 
     test("a signal and a closed channel reject", async (t) => {

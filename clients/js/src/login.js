@@ -1,0 +1,57 @@
+import { claimsOf } from "./token.js";
+
+/**
+ * Login is the time from a connect of the application to its disconnect, or to a change of the user.
+ * @typedef {object} Login
+ * @property {string} [user] absent until it is known
+ * @property {boolean} [named] the user is a name; otherwise it is a text that a new token can change
+ * @property {boolean} [asking] a request for a token may still reveal the user
+ */
+
+/** Logins decides whether a message belongs to the current user of a socket. */
+export class Logins {
+  constructor() {
+    this.current = /** @type {Login} */ ({});
+    this.connected = this.current; // of the latest connection
+    this.active = false; // between connect and disconnect
+    this.over = false; // the next connect begins a new login
+    this.getUser = /** @type {(() => unknown) | null} */ (null); // with identify
+  }
+
+  /** @returns {void} */
+  begin() {
+    if (this.over) this.current = {};
+    [this.active, this.over] = [true, false];
+  }
+
+  /** @returns {void} */
+  end() {
+    this.over ||= this.active;
+    this.active = false;
+  }
+
+  /** @type {(login: Login, credentials: string | null) => boolean} reports whether there is news about a user */
+  learn(login, credentials) {
+    const found = this.getUser ? { user: String(this.getUser() ?? ""), named: true } : credentials !== null && userOf(credentials);
+    if (!found || (found.user === login.user && found.named === login.named)) return false;
+    if (!login.named) Object.assign(login, found);
+    else if (found.named && login === this.current) this.current = found;
+    return true;
+  }
+
+  /** @type {(login: Login) => "same" | "other" | "undecided"} compares the user of a login with the current one */
+  compare(login) {
+    const { user } = this.current;
+    if (login === this.current) return "same";
+    if (user === undefined || (login.user === undefined && login.asking)) return "undecided";
+    return login.user === user ? "same" : "other";
+  }
+}
+
+/** @type {(credentials: string) => Login} */
+function userOf(credentials) {
+  const claims = claimsOf(credentials);
+  if (claims?.sub !== undefined) return { user: String(claims.sub), named: true };
+  const lasting = claims && JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 });
+  return { user: lasting ?? credentials, named: false };
+}

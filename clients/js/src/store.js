@@ -1,0 +1,187 @@
+import { fromBase64, toBase64 } from "./base64.js";
+import { checkedMessage } from "./message.js";
+
+/** @import { Outgoing } from "./outbox.js" */
+/** @import { Login } from "./login.js" */
+
+/**
+ * @typedef {{ user: string | null, key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
+ * @typedef {{ user: string | null, cursor: string | null, connections: string[] }} StoredCursor
+ */
+
+// A long queue is not written again after each of its replies.
+const longQueue = 100;
+const removalDelay = 200;
+
+/** ChannelStore writes the unsent messages and the cursor of a channel to a store, and reads those of an earlier page. */
+export class ChannelStore {
+  /**
+   * @param {import("./channel.js").ChannelState} owner
+   * @param {import("../index.js").Store} store
+   * @param {import("../index.js").PersistOptions} options
+   */
+  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError = console.error }) {
+    const { topic } = owner.channel;
+    this.owner = owner;
+    this.onRestore = onRestore;
+    this.onError = onError;
+    this.userItem = new Item(store, `${prefix}:user`, onError);
+    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, onError);
+    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, onError) : null;
+    this.ready = false; // the items were read
+    this.lastUser = /** @type {string | null} */ (null); // stands in until the user is known, as after a start without a network
+    this.cursor = /** @type {StoredCursor | null} */ (null); // until the first join
+    this.written = /** @type {Set<string>} */ (new Set()); // the keys of this page; other tabs can have further ones
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+    void this.load();
+  }
+
+  /** @returns {Promise<void>} */
+  async load() {
+    const [user, messages, cursor] = await Promise.all([this.userItem.read(), this.messagesItem.read(), this.cursorItem?.read()]);
+    if (this.owner.ended) return;
+    this.lastUser = typeof user === "string" ? user : null;
+    this.cursor = Array.isArray(Object(cursor).connections) ? /** @type {StoredCursor} */ (cursor) : null;
+    const restored = listOf(messages).flatMap((stored) => this.restore(stored));
+    this.owner.outbox.prepend(restored.map(({ message }) => message));
+    this.ready = true;
+    this.owner.restored();
+    for (const { message: { event, payload, key }, reply } of restored) {
+      try {
+        if (this.onRestore) this.onRestore({ event, payload, key, reply });
+        else reply.catch(this.onError);
+      } catch (error) {
+        this.onError(error);
+      }
+    }
+  }
+
+  /** @type {(stored: StoredMessage) => { message: Outgoing, reply: Promise<unknown> }[]} */
+  restore({ user, key, event, payload, bytes }) {
+    this.written.add(key);
+    try {
+      const content = checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
+      /** @type {Outgoing} */
+      const message = { ...content, login: this.loginOf(user), resolve() {}, reject() {}, refs: [], suspicion: 0 };
+      const reply = new Promise((resolve, reject) => Object.assign(message, { resolve, reject }));
+      reply.catch(() => {}); // onRestore need not wait for it
+      return [{ message, reply }];
+    } catch (error) {
+      this.onError(error);
+      return [];
+    }
+  }
+
+  /** @type {(user: string | null) => Login} */
+  loginOf(user) {
+    return typeof user === "string" ? { user, named: true } : this.owner.socket.logins.current;
+  }
+
+  /** @type {(login: Login) => string | null} never returns credentials */
+  nameOf({ user, named }) {
+    if (user === undefined) return this.lastUser;
+    return named ? user : null;
+  }
+
+  /** @returns {boolean} whether the channel can join, after it has given the stored cursor to resume */
+  restoreCursor() {
+    const { owner, cursor: stored } = this;
+    if (!this.ready || (stored && !owner.channel.socket.isConnected())) return false;
+    if (stored && owner.socket.logins.compare(this.loginOf(stored.user)) === "same") owner.cursor?.restore(stored.cursor, stored.connections);
+    this.cursor = null;
+    return true;
+  }
+
+  /** @returns {void} */
+  identified() {
+    if (!this.ready) return;
+    const user = this.nameOf(this.owner.socket.logins.current);
+    if (user !== this.lastUser) this.userItem.write(() => user);
+    this.lastUser = user;
+    this.saveMessages();
+  }
+
+  /** @returns {void} writes in a later microtask, so after the application has received the message */
+  saveCursor() {
+    const { owner } = this;
+    this.cursorItem?.write(() => ({ user: this.nameOf(owner.login), cursor: owner.cursor?.loaded, connections: owner.cursor?.connections }));
+  }
+
+  /** @type {(options?: { removal?: boolean }) => void} */
+  saveMessages({ removal = false } = {}) {
+    if (!this.ready) return;
+    if (removal && this.owner.outbox.queue.size > longQueue) {
+      this.timer ??= setTimeout(() => this.saveMessages(), removalDelay);
+      return;
+    }
+    clearTimeout(this.timer);
+    this.timer = undefined;
+    this.messagesItem.write(() => this.messages());
+  }
+
+  /** @returns {Promise<StoredMessage[] | null>} */
+  async messages() {
+    const stored = listOf(await this.messagesItem.read());
+    const own = Array.from(this.owner.outbox.queue, ({ login, key, event, payload }) => ({
+      user: this.nameOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }),
+    }));
+    const keys = own.map(({ key }) => key);
+    const known = new Set([...this.written, ...keys]);
+    // A key stays known until the store has lost it, because a write can fail.
+    this.written = new Set([...keys, ...stored.map(({ key }) => key).filter((key) => known.has(key))]);
+    const all = [...stored.filter(({ key }) => !known.has(key)), ...own];
+    return all.length > 0 ? all : null;
+  }
+}
+
+/** @type {(value: unknown) => StoredMessage[]} */
+const listOf = (value) => (Array.isArray(value) ? value.filter(Boolean) : []);
+
+/** Item is one JSON value of a store. Its writes never overlap, and those that wait become one. */
+class Item {
+  /**
+   * @param {import("../index.js").Store} store
+   * @param {string} key
+   * @param {(error: unknown) => void} onError
+   */
+  constructor(store, key, onError) {
+    this.store = store;
+    this.key = key;
+    this.onError = onError;
+    this.next = /** @type {(() => unknown) | null} */ (null);
+    this.writing = false;
+  }
+
+  /** @returns {Promise<unknown>} null if the item is missing or cannot be read */
+  async read() {
+    try {
+      return JSON.parse((await this.store.getItem(this.key)) ?? "null");
+    } catch (error) {
+      this.onError(error);
+      return null;
+    }
+  }
+
+  /** @type {(value: () => unknown) => void} a value of null removes the item */
+  write(value) {
+    this.next = value;
+    if (this.writing) return;
+    this.writing = true;
+    void Promise.resolve().then(() => this.drain());
+  }
+
+  /** @returns {Promise<void>} */
+  async drain() {
+    while (this.next) {
+      const { next, store, key } = this;
+      this.next = null;
+      try {
+        const value = await next();
+        await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
+      } catch (error) {
+        this.onError(error);
+      }
+    }
+    this.writing = false;
+  }
+}

@@ -1,0 +1,60 @@
+import { fromBase64 } from "./base64.js";
+
+/** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
+export function claimsOf(token) {
+  try {
+    const escaped = Array.from(fromBase64(token.split(".")[1]), (byte) => `%${byte.toString(16).padStart(2, "0")}`);
+    const claims = JSON.parse(decodeURIComponent(escaped.join("")));
+    return typeof claims === "object" ? claims : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Token is the latest token of a socket. */
+export class Token {
+  /** @param {() => Promise<string>} request returns an empty string after an error */
+  constructor(request) {
+    this.request = request;
+    this.text = "";
+    this.expires = 0; // by the clock of this device
+    this.renewal = /** @type {Promise<boolean> | null} */ (null);
+  }
+
+  /** @returns {boolean} whether there is no token, or one that has expired */
+  get expired() {
+    return this.expires <= Date.now();
+  }
+
+  /** @returns {void} notes that the edge, whose clock counts, has called the token expired */
+  expire() {
+    this.expires = 0;
+  }
+
+  /** @returns {void} */
+  forget() {
+    [this.text, this.expires, this.renewal] = ["", 0, null];
+  }
+
+  /** @returns {Promise<boolean>} whether there is a new token; concurrent calls share one request */
+  renew() {
+    /** @type {Promise<boolean>} */
+    const renewal = (this.renewal ??= this.request().then((text) => {
+      if (this.renewal !== renewal) return false;
+      this.renewal = null;
+      if (text !== "") [this.text, this.expires] = [text, expiryOf(text)];
+      return text !== "";
+    }));
+    return renewal;
+  }
+}
+
+/**
+ * expiryOf returns when a new token expires. The clock of the device may be behind, so its lifetime
+ * counts too. Only the server can judge a token that is not a JWT.
+ * @type {(token: string) => number}
+ */
+function expiryOf(token) {
+  const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
+  return Math.min(1000 * Number(exp), Date.now() + 1000 * (Number(exp) - Number(iat)));
+}
