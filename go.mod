@@ -15,7 +15,7 @@ require (
 	github.com/fasthttp/websocket v1.5.12
 	github.com/fsnotify/fsnotify v1.10.1
 	github.com/gofiber/contrib/websocket v1.3.4
-	github.com/gofiber/fiber/v2 v2.52.16
+	github.com/gofiber/fiber/v2 v2.52.16 // deprecated, but the required gofiber/contrib/websocket takes only Fiber 2
 	github.com/golang-jwt/jwt/v5 v5.4.0
 	github.com/google/uuid v1.6.0
 	github.com/grpc-ecosystem/grpc-gateway/v2 v2.34.0
@@ -23,7 +23,7 @@ require (
 	github.com/hashicorp/serf v0.11.0
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jedib0t/go-pretty/v6 v6.9.6
-	github.com/klauspost/compress v1.21.0
+	github.com/klauspost/compress v1.20.5 // 1.21 inflates 64 KiB ahead, which doubles the CPU time that a hostile frame can waste
 	github.com/miekg/dns v1.1.74
 	github.com/pires/go-proxyproto v0.15.0
 	github.com/prometheus/client_golang v1.25.0
