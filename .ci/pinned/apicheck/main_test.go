@@ -1,0 +1,90 @@
+package main
+
+import (
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	point = "type Point struct{ X, Y int }\nfunc (p Point) Sum() int { return p.X + p.Y }\n"
+	rest  = "func Origin() Point { return Point{} }\nfunc Follow(v live.Value[Point]) {}\n"
+	head  = "package geo\nimport \"m/internal/live\"\n"
+	moved = head + "type Point = live.Place\n" + rest
+	live  = "package live\ntype Value[T any] func() T\n"
+)
+
+var release = map[string]string{
+	"go.mod":                "module m\ngo 1.26\n",
+	"client/client.go":      "package client\nfunc Dial() {}\n",
+	"internal/live/live.go": live,
+	"geo/geo.go":            head + point + rest,
+	"geo/geo_test.go":       "package geo_test\nimport \"m/geo\"\nvar _ = geo.Hook\nvar _ = geo.Origin().Sum()\n",
+	"geo/export_test.go":    "package geo\nvar Hook int\n",
+	"line/line.go":          "package line\nimport \"m/geo\"\ntype Line struct{ From geo.Point }\n",
+}
+
+func write(t *testing.T, versions ...map[string]string) string {
+	t.Helper()
+	folder, files := t.TempDir(), map[string]string{}
+	for _, v := range versions {
+		maps.Copy(files, v)
+	}
+	for name, text := range files {
+		if text == "" {
+			continue
+		}
+		path := filepath.Join(folder, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return folder
+}
+
+func TestChanges(t *testing.T) {
+	place := strings.ReplaceAll(point, "Point", "Place")
+	behindAlias := func(declaration string) map[string]string {
+		return map[string]string{"geo/geo.go": moved, "internal/live/live.go": live + declaration}
+	}
+	withField := func(field string) map[string]string {
+		return map[string]string{"line/line.go": strings.Replace(release["line/line.go"], "}", "; "+field+" }", 1)}
+	}
+	old := write(t, release)
+	for name, c := range map[string]struct {
+		change map[string]string
+		want   string
+	}{
+		"nothing":                  {},
+		"a new name in the API":    {change: map[string]string{"client/new.go": "package client\nfunc New() {}"}},
+		"a new internal name":      {change: map[string]string{"internal/live/new.go": "package live\nfunc New() {}"}},
+		"a new option":             {change: withField("Width int `conf:\"width\"`")},
+		"a type behind an alias":   {change: behindAlias(place)},
+		"it gets a method":         {change: behindAlias(place + "func (Place) Len() {}")},
+		"a renamed internal type":  {change: map[string]string{"internal/live/live.go": "package live\ntype Ref[T any] func() T", "geo/geo.go": strings.ReplaceAll(release["geo/geo.go"], "Value", "Ref")}},
+		"it loses a method":        {behindAlias("type Place struct{ X, Y int }"), "Point.Sum: removed"},
+		"which a test had called":  {behindAlias("type Place struct{ X, Y int }"), "geo/geo_test.go:4"},
+		"a field changes its type": {behindAlias("type Place struct{ X, Y uint }\nfunc (Place) Sum() int { return 0 }"), "Point.X: changed from int to uint"},
+		"a changed internal type":  {map[string]string{"internal/live/live.go": "package live\ntype Value[T any] []T"}, "internalValue: changed from func()"},
+		"a removed function":       {map[string]string{"client/client.go": "package client"}, "client: Dial: removed"},
+		"a removed package":        {map[string]string{"line/line.go": ""}, "line: removed"},
+		"a new function":           {map[string]string{"geo/new.go": "package geo\nfunc New() {}"}, "geo.New"},
+		"a new method":             {map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}, "geo.Point.Len"},
+		"a new field":              {withField("To geo.Point"), "line.Line.To"},
+		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "clients.N"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			err := check(io.Discard, []string{"client"}, write(t, release, c.change), []string{old})
+			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
+	}
+}
