@@ -133,7 +133,7 @@ func TestKubernetesDocsFleets(t *testing.T) {
 		t.Errorf("Helm and Kustomize create different objects: %q", names)
 	}
 	for _, name := range []string{"skein-edge", "skein-router", "skein-presence"} {
-		if !strings.Contains(manifests, "image: registry.example/"+name+":0.3.0\n") {
+		if !strings.Contains(manifests, "image: registry.example/"+name+":"+number(t)+"\n") {
 			t.Errorf("%s does not use the image of the documentation", name)
 		}
 	}
