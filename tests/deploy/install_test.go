@@ -3,8 +3,10 @@
 package deploy
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,6 +29,25 @@ func TestGoInstall(t *testing.T) {
 	}
 	reportsVersion(t, programs)
 	servesPages(t, filepath.Join(programs, "skein"))
+}
+
+// TestGoClientInheritsNoDependencyOfTheServices follows the manual in a new module.
+func TestGoClientInheritsNoDependencyOfTheServices(t *testing.T) {
+	t.Parallel()
+	projects := t.TempDir()
+	if err := os.Symlink(process.Root(), filepath.Join(projects, "skein")); err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(read(t, filepath.Join(root, "docs/install.md")), "## Go client")
+	_, section, _ = strings.Cut(section, "```sh\n")
+	commands, _, _ := strings.Cut(section, "```")
+	modules := printed(t, "sh", "-ec", `mkdir "$0/my app" && cd "$0/my app" && go mod init app
+		echo 'package main; import "`+module+`/client"; var _ client.Client; func main() {}' >main.go
+		{ `+commands+commands+` } >&2
+		go mod tidy && go build && cat go.mod third_party/skein/go.mod && go mod graph | grep ^`+module, projects)
+	if !strings.Contains(modules, "google.golang.org/grpc") || regexp.MustCompile(`k8s\.io|envoyproxy|hashicorp|gofiber`).MatchString(modules) {
+		t.Errorf("the backend requires:\n%s", modules)
+	}
 }
 
 // number returns the number of the release.

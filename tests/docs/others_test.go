@@ -19,6 +19,7 @@ var elsewhere = []struct {
 }{
 	{ref{readme, "make dev        #"}, "tests/e2e/cli_test.go", "TestDev"},
 	{ref{readme, "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
+	{ref{"docs/install.md", "make -C ../skein go-client"}, "tests/deploy/install_test.go", "TestGoClientInheritsNoDependencyOfTheServices"},
 	{ref{"docs/install.md", "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/publish -d"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
 	{ref{"docs/backends.md", "curl http://127.0.0.1:5002/v1/publish/batch"}, "services/router/http_test.go", "TestCurlCommandsOfTheDocumentation"},
