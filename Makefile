@@ -1,7 +1,7 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test check chaos faults kube build bench bench-fleet gen lint fuzz race clean e2e web release images
+.PHONY: help dev test check chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web release images go-client
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
@@ -40,8 +40,14 @@ release: ## build reproducible archives, Debian packages, images and checksums f
 images: ## build the Docker images of all four programs for amd64 and arm64: make images, or make images TAG=test
 	@.ci/images $(TAG)
 
+go-client: ## copy the Go client into a module without the dependencies of the services: make go-client TO=FOLDER
+	@.ci/go-client "$(TO)"
+
 lint: ## check formatting, linters, protos, generated code and generated docs
 	@.ci/lint
+
+vuln: ## search the Go modules for known vulnerabilities; downloads their database
+	@.ci/tool govulncheck $(ARGS) ./...
 
 race: ## run only the Go tests, with the race detector: make race PKG=./services/...
 	source .ci/lib.sh && CGO_ENABLED=1 go test -race $(or $(PKG),./...)
