@@ -40,7 +40,8 @@ func (p goPackage) path() string {
 // list returns the packages that match the patterns.
 func list(t *testing.T, patterns ...string) []goPackage {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-json", "-tags=e2e"}, patterns...)...)
+	const fields = "-json=ImportPath,Dir,Name,Doc,Imports,TestImports,XTestImports" // others make Go hash all sources
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", fields, "-tags=e2e"}, patterns...)...)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
