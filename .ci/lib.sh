@@ -66,11 +66,13 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
-# declared check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
+# declared test|check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
 declared() {
   local part program packages
   while read -r part program packages; do
-    if [[ $1 = "$part" || $part != \#* && $1 = "$program" ]]; then echo "$program $packages"; fi
+    case $part:$1 in
+      test:test | test:check | check:check | test:"$program" | check:"$program") echo "$program $packages" ;;
+    esac
   done <.ci/programs
 }
 

@@ -5,12 +5,19 @@
 //
 //	7;key=5f1c       the push has the key 5f1c
 //	8;next;key=9ab0  it is also refused if the previous push with a key has to be repeated
+//
+// Most libraries choose the ref themselves, so the payload can have the key instead:
+//
+//	{"text": "Hello", "_skein": {"key": "9ab0", "next": true}}
 package pushkey
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"strings"
+
+	"github.com/skein-mesh/skein/pkg/phx"
 )
 
 // MaxLen is the maximum size of a key in bytes. A ref in a binary frame has at most 255.
@@ -21,6 +28,23 @@ const MaxLen = 128
 func Parse(ref string) (key string, next, ok bool) {
 	before, key, ok := strings.Cut(ref, ";key=")
 	return key, ok && strings.HasSuffix(before, ";next"), ok
+}
+
+// member of a payload that can have the key.
+const member = "_skein"
+
+// Take is [Parse] for the JSON payload of a push. rest is the payload without the key, and payload
+// itself if ok is false. A key that is no string is returned as the invalid key "".
+func Take(payload []byte) (rest []byte, key string, next, ok bool) {
+	if !bytes.Contains(payload, []byte(`"`+member+`"`)) { // most pushes need no parsing
+		return payload, "", false, false
+	}
+	values := phx.Members(phx.Members(payload, member)[0], "key", "next")
+	if values[0] == nil {
+		return payload, "", false, false
+	}
+	key, _ = phx.Term(values[0]).Text()
+	return phx.WithMember(payload, member, nil), key, string(values[1]) == "true", true
 }
 
 // Push is a push with a key.

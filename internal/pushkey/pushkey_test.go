@@ -27,6 +27,31 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestTake(t *testing.T) {
+	type result struct {
+		rest, key string
+		next, ok  bool
+	}
+	for payload, want := range map[string]result{
+		`{"n": 1.0, "_skein": {"key": "a"}, "list": [1, 2]}`: {`{"n":1.0,"list":[1, 2]}`, "a", false, true},
+		`{"_skein": {"next": true, "key": "\u00e9"}}`:        {`{}`, "é", true, true},
+		`{"_skein": {"key": null}}`:                          {`{}`, "", false, true},
+		`{"_skein": {"since": "a"}}`:                         {},
+		`{"_skein": "a"}`:                                    {},
+		`{"inner": {"_skein": {"key": "a"}}}`:                {},
+		`["_skein", {"key": "a"}]`:                           {},
+		`{"key": "a"}`:                                       {},
+	} {
+		if !want.ok {
+			want.rest = payload
+		}
+		rest, key, next, ok := pushkey.Take([]byte(payload))
+		if got := (result{string(rest), key, next, ok}); got != want {
+			t.Errorf("%s: got %+v, want %+v", payload, got, want)
+		}
+	}
+}
+
 func TestOnlyRepetitionsHaveTheSameKey(t *testing.T) {
 	ada := pushkey.Push{User: "ada", Topic: "t", Key: "k", Event: "e", Payload: []byte("1")}
 	changed := ada

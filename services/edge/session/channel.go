@@ -1,7 +1,10 @@
 package session
 
 import (
+	"path"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -26,7 +29,8 @@ type Channel struct {
 
 // filter is the state of a channel that is joining, follows a history, or has its own user.
 type filter struct {
-	user *string // nil for that of the socket; changed only between deliveries
+	user    *string              // nil for that of the socket; changed only between deliveries
+	earlier []channel.Connection // of the same client; static
 
 	mu       sync.Mutex // guards the fields below; broadcasts without a position come from several goroutines
 	gate     gate.Gate
@@ -43,7 +47,7 @@ func channelOf(c *protocol.Channel) *Channel { return c.Host.(*Channel) } //noli
 func (s *Session) subscribe(e *protocol.Subscribe) {
 	c := &Channel{
 		Subscription: hub.Subscription{Connection: s.conn.ID(), Resumes: e.Resumes, AwaitsHistory: e.AwaitsHistory},
-		session:      s, core: e.Channel, format: e.Format, filter: new(filter),
+		session:      s, core: e.Channel, format: e.Format, filter: &filter{earlier: parseConnections(e.Earlier)},
 	}
 	if e.User != s.socketUser() {
 		c.filter.user = optional(e.User)
@@ -126,9 +130,13 @@ func (c *Channel) postLater(e protocol.Input) {
 }
 
 // Excludes implements [hub.Excluder]. The publisher of b can exclude the socket or the user of c.
+// A push of an earlier socket of the client can be published after the client has joined again.
 func (c *Channel) Excludes(b *channel.Broadcast) bool {
 	edge := c.session.shared
 	if x := b.Except; x.ID == c.Connection && x.Incarnation == edge.Incarnation && (x.Edge == edge.Edge || x.Edge == edge.OpaqueEdge) {
+		return true
+	}
+	if c.filter != nil && edge.isAmong(b.Except, c.filter.earlier) {
 		return true
 	}
 	if c.filter != nil && c.filter.user != nil {
@@ -231,23 +239,33 @@ func (c *Channel) missed(e protocol.CatchUp) gate.Missed {
 	for i := range list {
 		b := &p.Broadcasts[i]
 		list[i].At = b.Position
-		if !c.Excludes(b) && !c.session.shared.isAmong(b.Except, e.Earlier) {
+		if !c.Excludes(b) {
 			list[i].Frame = frames[i]
 		}
 	}
 	return gate.Missed{Head: p.Last, Deliveries: list}
 }
 
-// isAmong reports whether a connection has one of the ids that clients receive.
-func (s *Shared) isAmong(c channel.Connection, ids []string) bool {
-	if c.ID == 0 || len(ids) == 0 {
-		return false
+// isAmong reports whether c is in a list of a client, which may know only the opaque ids of edges.
+func (s *Shared) isAmong(c channel.Connection, list []channel.Connection) bool {
+	return slices.ContainsFunc(list, func(other channel.Connection) bool {
+		return other.ID == c.ID && other.Incarnation == c.Incarnation && (other.Edge == c.Edge || s.Opaque != nil && other.Edge == s.Opaque(c.Edge))
+	})
+}
+
+// parseConnections reads the results of [channel.Connection.Text], and skips other texts.
+func parseConnections(ids []string) []channel.Connection {
+	var list []channel.Connection
+	for _, text := range ids {
+		rest, number := path.Split(text)
+		edge, started := path.Split(strings.TrimSuffix(rest, "/"))
+		id, err1 := strconv.ParseUint(number, 10, 64)
+		incarnation, err2 := strconv.ParseUint(started, 36, 64)
+		if err1 == nil && err2 == nil && id != 0 {
+			list = append(list, channel.Connection{Edge: strings.TrimSuffix(edge, "/"), ID: id, Incarnation: incarnation})
+		}
 	}
-	hidden := c
-	if s.Opaque != nil {
-		hidden.Edge = s.Opaque(c.Edge)
-	}
-	return slices.Contains(ids, c.Text()) || slices.Contains(ids, hidden.Text())
+	return list
 }
 
 // outbox is a channel as a [gate.Outbox].

@@ -42,6 +42,25 @@ func TestNoPushOvertakesAFailedOne(t *testing.T) {
 	}
 }
 
+func TestKeyInThePayloadActsLikeOneInTheRef(t *testing.T) {
+	m, _ := recorded(t, namespace.Namespace{})
+	a := m.client(1)
+	m.joinedRoom(t, a)
+	a.text(`["1","2","room:lobby","e",{"_skein":{"key":"a"}}]`)
+	a.text(`["1","3","room:lobby","e",{"_skein":{"key":"b","next":true}}]`)
+	a.text(`["1","4","room:lobby","e",{"_skein":{"key":7}}]`)
+	a.pump()
+	first, _ := m.nextPublish()
+	first.done(channel.ErrOverloaded)
+	a.keyed("5;key=a")
+	a.got(t, refusal("1", "2", "room:lobby", "overloaded"), refusal("1", "3", "room:lobby", "earlier push failed"),
+		refusal("1", "4", "room:lobby", "key must be 1 to 128 bytes"))
+	again, _ := m.nextPublish()
+	if b := first.broadcast; b.Key == "" || b.Key != again.broadcast.Key || string(b.Payload) != "{}" {
+		t.Errorf("published %+v and %+v", b, again.broadcast)
+	}
+}
+
 func TestKeysBelongToTheirUser(t *testing.T) {
 	m, _ := recorded(t, namespace.Namespace{})
 	keyOf := func(id uint64, user string) string {

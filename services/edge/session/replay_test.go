@@ -151,7 +151,7 @@ func TestCursorFollowsABinaryReplay(t *testing.T) {
 	})
 }
 
-func TestReplayLeavesOutWhatExcludedTheClient(t *testing.T) {
+func TestExcludedClientStaysExcludedAfterAReconnect(t *testing.T) {
 	m, l := recorded(t, namespace.Namespace{})
 	m.shared.Opaque, m.shared.OpaqueEdge = strings.ToUpper, "EDGE-1"
 	l.all[0].Except = channel.Connection{Edge: "edge-2", Incarnation: 5, ID: 7}
@@ -161,6 +161,13 @@ func TestReplayLeavesOutWhatExcludedTheClient(t *testing.T) {
 	m.resume(l, a, `{"_skein":{"since":"s:1:0","connections":["EDGE-2/5/7"]}}`)
 	reply := strings.Replace(joinedAt("s:1:0", true), "true", `true,"connection":"EDGE-1/0/1"`, 1)
 	a.got(t, reply, cursorInRef("s:1:1"), at("s:1:2", "old2"), cursorInRef("s:1:3"))
+
+	// The push of the earlier connection was still under way.
+	own, other := l.next("own"), l.next("other")
+	own.Except, other.Except = l.all[0].Except, l.all[1].Except
+	m.hub.Deliver(own)
+	m.hub.Deliver(other)
+	a.got(t, cursorInRef("s:1:4"), at("s:1:5", "other"))
 }
 
 // The first position that the edge receives can be later than the one that a join has read.

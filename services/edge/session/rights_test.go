@@ -81,7 +81,7 @@ func TestRejoinAfterExpiry(t *testing.T) {
 }
 
 // If every client may join, an expired token identifies the user only during the grace time.
-func TestExpiredTokenIdentifiesNoUser(t *testing.T) {
+func TestHandlerReceivesNoPushWithoutItsUser(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := &backend{}
 		m := newMeshOf(t, session.DefaultLimits(), session.Deps{Backend: b, Tokens: tokens{}},
@@ -90,16 +90,31 @@ func TestExpiredTokenIdentifiesNoUser(t *testing.T) {
 		a.text(fmt.Sprintf(`["1","1","t","phx_join",{"token":%q}]`, fmt.Sprintf(`{'sub':'ann','exp':%d}`, time.Now().Add(time.Minute).Unix())))
 		m.settle(a)
 		a.got(t, ok("1", "1", "t"))
-		for _, user := range []string{"ann", "ann", ""} {
+		called := func() {
+			t.Helper()
 			a.text(`["1","2","t","e",{}]`)
 			a.pump()
 			c, _ := b.next()
-			if c.caller.User != user || (c.caller.Claims != nil) != (user != "") {
-				t.Errorf("the handler is called with %+v, want user %q", c.caller, user)
+			if c.caller.User != "ann" || c.caller.Claims == nil {
+				t.Errorf("the handler is called with %+v, want the user and the claims", c.caller)
 			}
 			c.push(session.PushResponse{}, nil)
+		}
+		for range 2 {
+			called()
 			pass(time.Minute)
 		}
+		a.text(`["1","3","t","e",{}]`)
+		a.text(`["1","4","t","skein:token",{"token":"{'sub':'ann'}"}]`)
+		m.settle(a)
+		a.got(t, `["1",null,"t","skein:token_expired",{"grace_ms":30000}]`, refusal("1", "3", "t", "token expired"), ok("1", "4", "t"))
+		called()
+
+		late := m.client(2)
+		late.text(`["1","1","t","phx_join",{"token":"expired"}]`)
+		m.settle(late)
+		pass(time.Minute)
+		late.got(t, refusal("1", "1", "t", "token expired"))
 	})
 }
 

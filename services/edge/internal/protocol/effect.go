@@ -55,6 +55,7 @@ type (
 		AwaitsHistory     bool
 		Latest            bool // the namespace has latest events
 		User              string
+		Earlier           []string // see [Resume]
 	}
 	// GoLive sends Frames and opens the gate, in one step between two broadcasts.
 	GoLive struct {
@@ -69,7 +70,6 @@ type (
 		Channel *Channel
 		Page    *hub.Page
 		Marked  []wsframe.Frame // in place of the first frames of the page
-		Earlier []string        // ids of earlier connections; broadcasts that excluded them are left out
 		Shed    bool            // the gate must not keep what the client does not take now
 	}
 	// Announce lets the gate send the client's cursor.

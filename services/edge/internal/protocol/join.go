@@ -175,6 +175,7 @@ func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.stage, j.subscribed = at, true
 	j.subscription = Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)}
 	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.c.ns.LatestEvents) > 0, j.awaitsHistory
+	j.subscription.Earlier = j.Resume.Earlier
 	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
 		j.deadline = s.after(j.OwnerWait)

@@ -45,8 +45,11 @@ func (p *Push) Span() *Span {
 // startPush handles a message that is neither a join nor a leave. It returns false if the message
 // has to wait.
 func startPush(s *step, c *Channel, event string, m phx.Message) bool {
-	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
 	key, follows, keyed := pushkey.Parse(plain(m.Ref))
+	if !keyed && !m.Binary {
+		m.Payload, key, follows, keyed = pushkey.Take(m.Payload)
+	}
+	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
 	p := &Push{c: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
 	switch w := c.work; {
 	case w != nil && !s.closed && !w.replaceBy.IsZero() && !s.Now.Before(w.replaceBy):
@@ -86,6 +89,8 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
 		change, err = tracked(s, c, r)
 	case !c.ns.AllowsEvent(s.dialect(c.ns).EventName(b)):
 		err = errEventDenied
+	case handled && c.lostUser(s):
+		err = grant.ErrExpired
 	case !handled && (!m.Object && !m.Binary || b.Validate() != nil):
 		return p.crash(s, ErrNoFields)
 	}
@@ -181,12 +186,12 @@ func classify(s *step, ns *namespace.Namespace, b *channel.Broadcast, latestKey 
 
 // withSender returns the payload with the verified sender.
 func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
-	sender := phx.Null
-	switch user := c.caller(s).User; {
-	case user != "":
-		sender = phx.Text(user)
-	case c.token().User() != "":
+	if c.lostUser(s) {
 		return nil, grant.ErrExpired
+	}
+	sender := phx.Null
+	if user := c.caller(s).User; user != "" {
+		sender = phx.Text(user)
 	}
 	return s.dialect(c.ns).WithField(m, c.ns.Sender, sender)
 }

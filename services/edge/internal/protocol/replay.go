@@ -59,7 +59,7 @@ func (j *join) startReplay(s *step) GoLive {
 		}
 		start.Offset = min(start.Offset, present.Offset)
 	}
-	r := &replay{earlier: j.Resume.Earlier, last: start, progress: s.Now}
+	r := &replay{last: start, progress: s.Now}
 	if j.Resume.Marked {
 		r.markUntil, r.markFrom = present.Offset, j.Resume.From
 	}
@@ -92,8 +92,7 @@ func (j *join) withCursor(s *step, response Payload, start channel.Position) (Pa
 
 // replay is the state of a channel that is behind its topic. Its gate has the broadcasts.
 type replay struct {
-	earlier             []string // see [Resume]
-	markUntil, markFrom uint64   // offset and time of the broadcasts that are marked as replayed
+	markUntil, markFrom uint64 // offset and time of the broadcasts that are marked as replayed
 
 	last     channel.Position // of the client
 	head     uint64           // highest offset that was known when the read began
@@ -116,7 +115,7 @@ func (r *replay) crowded(s *step) bool {
 
 // catchUp returns the effect for a page, which may be nil.
 func (r *replay) catchUp(s *step, c *Channel, page *hub.Page) CatchUp {
-	do := CatchUp{Channel: c, Earlier: r.earlier, Shed: r.crowded(s)}
+	do := CatchUp{Channel: c, Shed: r.crowded(s)}
 	if page == nil || page.Last == r.last {
 		return do
 	}

@@ -31,6 +31,12 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return nil
 }
 
+// lostUser reports whether only a token that is no longer trusted has named the user. A push would
+// then look like that of an anonymous client, so it has to wait for a new token.
+func (c *Channel) lostUser(s *step) bool {
+	return c.token().User() != "" && c.trustedToken(s) == nil && c.extra.user == "" && s.who().user == ""
+}
+
 // overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) overdue(s *step) error {

@@ -54,8 +54,8 @@ func (r Rules) UsesClaims() bool {
 // that of the socket. invalid is the reason why the token in the join was not verified.
 func (r Rules) MayJoin(t *Token, invalid error, now time.Time) error {
 	switch listed := r.Namespace.Presence.UsesClaims(); {
-	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && (listed || r.Namespace.Sender != ""):
-		return grant.ErrExpired // other clients would silently stop seeing the user
+	case t.Expired(now) && listed, errors.Is(invalid, grant.ErrExpired) && (listed || r.Namespace.Sender != "" || r.Namespace.Push == namespace.PushHandler):
+		return grant.ErrExpired // other clients or the handler would silently stop seeing the user
 	case r.Open():
 		return nil
 	case invalid != nil && !r.HandlerChecks(invalid):
