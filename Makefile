@@ -13,10 +13,10 @@ dev: ## build, and run a complete fleet in one process on http://127.0.0.1:4000
 	@.ci/build skein
 	@exec bin/skein dev $(ARGS)
 
-test: ## install missing tools, and run the tests: Go with -race, real processes, phoenix.js, a browser
+test: ## test every service, a fleet in virtual time, and real processes with phoenix.js; needs only Go and Node
 	@.ci/test test
 
-check: ## run the linters, and test load balancers, containers, documentation, metrics and manifests
+check: ## install missing programs, and run all tests and linters: -race, Redis, a browser, proxies, containers, the manual
 	@.ci/test check
 
 chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1 -run TestFaults"

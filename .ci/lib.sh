@@ -66,13 +66,11 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
-# declared test|check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
+# declared check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
 declared() {
   local part program packages
   while read -r part program packages; do
-    case $part:$1 in
-      test:test | test:check | check:check | test:"$program" | check:"$program") echo "$program $packages" ;;
-    esac
+    if [[ $1 = "$part" || $part != \#* && $1 = "$program" ]]; then echo "$program $packages"; fi
   done <.ci/programs
 }
 

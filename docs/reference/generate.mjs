@@ -74,27 +74,36 @@ class Page {
     const { paths, components } = this.#description;
     const all = [];
     if (components.parameters) all.push("## Headers", ...this.#parameters(Object.values(components.parameters)));
+    const [first] = Object.values(paths).flatMap((operations) => Object.values(operations));
+    const usual = this.#statuses(first);
+    all.push("## Statuses", "A response has these statuses, unless its route lists others.", usual);
     for (const [path, operations] of Object.entries(paths)) {
-      for (const [method, operation] of Object.entries(operations)) all.push(`## ${method.toUpperCase()} ${path}`, ...this.#route(operation));
+      for (const [method, operation] of Object.entries(operations)) all.push(`## ${method.toUpperCase()} ${path}`, ...this.#route(operation, usual));
     }
     all.push("## Types");
     for (const name of this.#linked) all.push(`### ${name}`, ...this.#object(components.schemas[name])); // also visits the types that this adds
     return all;
   }
 
-  /** @type {(operation: Operation) => string[]} */
-  #route({ summary, parameters = [], requestBody, responses }) {
-    const query = parameters.filter((parameter) => parameter.in === "query");
-    const [request, response] = [schemaOf(requestBody), schemaOf(responses[200])];
-    const statuses = Object.entries(responses).map(([status, body]) => {
+  /** @type {(operation: Operation) => string} */
+  #statuses({ responses }) {
+    return table(["Status", "Meaning"], Object.entries(responses).map(([status, body]) => {
       const schema = status === "200" ? undefined : schemaOf(body);
       return [status === "default" ? "any other" : status, escape(body.description ?? "") + (schema ? ` The body is an ${this.#type(schema)}.` : "")];
-    });
+    }));
+  }
+
+  /** @type {(operation: Operation, usual: string) => string[]} */
+  #route(operation, usual) {
+    const { summary, parameters = [], requestBody, responses } = operation;
+    const query = parameters.filter((parameter) => parameter.in === "query");
+    const [request, response] = [schemaOf(requestBody), schemaOf(responses[200])];
+    const statuses = this.#statuses(operation);
     return [
       escape(summary),
       ...(query.length > 0 ? ["**Parameters of the URL**", ...this.#parameters(query)] : []),
       ...(request ? ["**Request**", ...this.#body(request)] : []),
-      "**Response**", table(["Status", "Meaning"], statuses), ...(response ? this.#body(response) : []),
+      "**Response**", ...(statuses === usual ? [] : [statuses]), ...(response ? this.#body(response) : []),
     ];
   }
 

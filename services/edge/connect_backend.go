@@ -7,8 +7,8 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/admit"
-	"github.com/skein-mesh/skein/services/edge/callout"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/callout"
 )
 
 // connectBackend calls the connect handler. It implements [admit.Backend].

@@ -158,8 +158,11 @@ func curls(t *testing.T, page, address string) []string {
 // The commands in docs/backends.md must work with a real router, and the subscriber must
 // receive the published messages.
 func TestCurlCommandsOfTheDocumentation(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it needs curl; make check runs it")
+	}
 	if _, err := exec.LookPath("curl"); err != nil {
-		t.Fatalf("%v: make test installs it", err)
+		t.Fatalf("%v: make check installs it", err)
 	}
 	address, stop := serveHTTP(t, rpc.Security{})
 	defer stop()

@@ -1,15 +1,18 @@
 package router
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/handlers"
+	"github.com/skein-mesh/skein/services/router/admin"
+	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
 // proxy returns the configuration of the calls to backends.
@@ -61,4 +64,20 @@ func (r *Router) registerProxy() {
 	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
 	handlerv1.RegisterEventServiceServer(r.server, r.handlers)
 	meshv1.RegisterEdgeListServiceServer(r.server, edgeList{router: r})
+}
+
+// adminService adds the state of the handlers to the description of this router.
+type adminService struct {
+	*admin.Server
+
+	handlers *handlers.Proxy
+}
+
+// GetNode implements skein.admin.v1.
+func (s adminService) GetNode(ctx context.Context, req *adminv1.GetNodeRequest) (*adminv1.GetNodeResponse, error) {
+	resp, err := s.Server.GetNode(ctx, req)
+	if activity := resp.GetNode().GetActivity(); activity != nil { // edges have none
+		activity.Handlers = s.handlers.States()
+	}
+	return resp, err
 }

@@ -31,9 +31,9 @@ import (
 	"github.com/skein-mesh/skein/services/router/api"
 	"github.com/skein-mesh/skein/services/router/attach"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/handlers"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/httpapi"
+	"github.com/skein-mesh/skein/services/router/internal/handlers"
 	"github.com/skein-mesh/skein/services/router/mesh"
 	"github.com/skein-mesh/skein/services/router/presence"
 )
@@ -128,7 +128,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
 	r.node = r.newNode(cfg)
 	operators := admin.New(r.node, x, edges, m)
-	adminv1.RegisterAdminServiceServer(r.server, operators)
+	adminv1.RegisterAdminServiceServer(r.server, adminService{operators, r.handlers})
 	adminv1.RegisterConfigServiceServer(r.server, operators)
 	r.registerProxy()
 	meshv1.RegisterMeshServiceServer(r.server, &meshService{id: self.ID, edges: edges, peers: m, history: histories})

@@ -5,7 +5,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
-	"github.com/skein-mesh/skein/services/router/handlers"
+	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
 // settings is what follows from the reloadable options. It is immutable, and a reload replaces it.

@@ -32,7 +32,8 @@ var layers = []struct {
 	{"services/edge/socket/", []string{"services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/edge/admit/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/"}},
-	{"services/edge/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},
+	{"services/edge/callout/", []string{"services/edge/internal/callout/"}},
+	{"services/edge/internal/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},
 	{"services/edge/presence/", []string{"services/edge/session/", "pkg/", "proto/gen/skein/mesh/", "proto/gen/skein/presence/"}},
 	{"services/edge/hints/", []string{"proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
 	{"services/edge/drain/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/metrics/"}},
@@ -40,6 +41,7 @@ var layers = []struct {
 	{"services/edge/report/", []string{"pkg/", "proto/gen/"}},
 	{"services/edge/", []string{"pkg/", "proto/gen/", "web/"}},
 
+	{"services/router/internal/handlers/", []string{"services/router/internal/schedule/", "pkg/", "proto/gen/"}},
 	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},
 	{"services/router/internal/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}}, // not the exchange
 	{"services/router/exchange/", []string{"services/router/internal/", "services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},

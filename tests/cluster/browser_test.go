@@ -31,7 +31,7 @@ func startScript(t *testing.T) script {
 	const path = "../phoenixjs/virtual-browser.mjs"
 	for _, file := range []string{path, "../../clients/js/index.js", "../phoenixjs/node_modules/phoenix"} {
 		if _, err := os.Stat(file); err != nil { // this also makes go test notice changes
-			t.Fatalf("%v: run .ci/install test first", err)
+			t.Fatalf("%v: run npm ci in tests/phoenixjs first", err)
 		}
 	}
 	node := exec.Command("node", path)

@@ -2,5 +2,5 @@
 
 package cluster
 
-// The race detector makes a seed eight times slower, so make test runs the others without it.
+// The race detector makes a seed eight times slower, so make check runs the others without it.
 const usualSeeds = 1

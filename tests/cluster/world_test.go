@@ -42,10 +42,11 @@ type programs struct {
 
 func startPrograms(t *testing.T) programs {
 	t.Helper()
-	p := programs{script: startScript(t), redis: map[string]string{}}
+	p := programs{redis: map[string]string{}}
 	for _, host := range []string{firstRedis, secondRedis} {
 		p.redis[host] = redistest.Start(t).Host + ":6379"
 	}
+	p.script = startScript(t)
 	return p
 }
 

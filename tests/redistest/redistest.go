@@ -30,9 +30,12 @@ type Server struct {
 
 var hosts atomic.Int64 //nolint:gochecknoglobals // all tests of a process share its addresses
 
-// Start starts a server with these arguments.
+// Start starts a server with these arguments. With -short, it skips the test.
 func Start(tb testing.TB, args ...string) *Server {
 	tb.Helper()
+	if testing.Short() {
+		tb.Skip("it needs Redis; make check runs it")
+	}
 	pid := os.Getpid()
 	s := &Server{Host: fmt.Sprintf("127.%d.%d.%d", 128+pid>>8&63, pid&255, 1+hosts.Add(1)%250), folder: tb.TempDir(), Args: args}
 	s.Run(tb)
@@ -44,7 +47,7 @@ func (s *Server) Run(tb testing.TB) {
 	tb.Helper()
 	path, err := exec.LookPath("redis-server")
 	if err != nil {
-		tb.Fatalf("%v: run .ci/install test first", err)
+		tb.Fatalf("%v: run .ci/install check first", err)
 	}
 	config := filepath.Join(s.folder, "redis.conf") // sentinels need a file; keep what they wrote
 	if _, err := os.Stat(config); err != nil {

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net"
+	"os"
 	"os/signal"
 	"slices"
 	"syscall"
@@ -13,7 +15,10 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/version"
 )
 
 func (a *app) outboxCommand() *cobra.Command {
@@ -65,7 +70,13 @@ func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
 	}
 	a.serve()
 	signal.Ignore(syscall.SIGHUP) // it has no file to reload
-	deps := outbox.Deps{Timeout: a.common.Timeout, Stderr: a.Stderr}
+	host, _ := os.Hostname()      // only a label
+	tel, err := telemetry.New(ctx, telemetry.Config{LogLevel: cfg.LogLevel, AllowedHosts: cfg.AllowedHosts},
+		telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, a.Stderr)
+	if err != nil {
+		return err
+	}
+	deps := outbox.Deps{Timeout: a.common.Timeout, Telemetry: tel}
 	defer func() {
 		for _, conn := range deps.Routers {
 			_ = conn.Close() // the calls are complete
@@ -78,5 +89,16 @@ func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
 		}
 		deps.Routers = append(deps.Routers, conn)
 	}
-	return outbox.Run(ctx, cfg, deps)
+	reader, err := outbox.New(cfg.Options, deps)
+	if err != nil {
+		return err
+	}
+	if cfg.Admin == "" {
+		return lifecycle.Run(ctx, tel, reader)
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Admin)
+	if err != nil {
+		return fmt.Errorf("admin: %w", err)
+	}
+	return lifecycle.Run(ctx, tel, tel.Admin(listener, func() error { return reader.Ready(ctx) }), reader)
 }

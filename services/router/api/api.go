@@ -117,7 +117,7 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	}
 	defer s.leave()
 	done := make(result, 1)
-	s.publish(ctx, done, p)
+	s.publish(traceOf(ctx, req), done, p)
 	select {
 	case o := <-done:
 		if err := explain(o).Err(); err != nil {
@@ -173,7 +173,7 @@ func (s *Server) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 		}
 		waiting++
 		p.Seq = uint64(i)
-		s.publish(ctx, done, p)
+		s.publish(traceOf(ctx, m), done, p)
 	}
 	errs := map[exchange.Outcome]*routerv1.PublishError{} // shared, so that a rejection costs less than a publish
 	for ; waiting > 0; waiting-- {

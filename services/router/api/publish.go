@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"go.opentelemetry.io/otel/codes"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
@@ -23,6 +25,14 @@ func (s *Server) publish(ctx context.Context, origin exchange.Origin, m *meshv1.
 	b.Trace = telemetry.Bytes(ctx)
 	b.PublishedUs = uint64(max(time.Now().UnixMicro(), 0))
 	s.exchange.Publish(exchange.FromBackend, origin, m)
+}
+
+// traceOf returns ctx with the trace context of a message, if it has a valid one.
+func traceOf(ctx context.Context, m *routerv1.PublishRequest) context.Context {
+	if m.GetTraceparent() == "" {
+		return ctx
+	}
+	return telemetry.FromHeader(ctx, http.Header{"Traceparent": {m.GetTraceparent()}, "Tracestate": {m.GetTracestate()}})
 }
 
 // traced ends the span of a publish when its outcome arrives. It implements

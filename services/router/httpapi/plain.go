@@ -73,6 +73,10 @@ func plainField(r *routerv1.PublishRequest, name []byte) any {
 		return &r.SkipHistory
 	case "latest_key", "latestKey":
 		return &r.LatestKey
+	case "traceparent":
+		return &r.Traceparent
+	case "tracestate":
+		return &r.Tracestate
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ const pingAfter = 15 * time.Second
 var errPooler = errors.New("the connection leads to a pooler")
 
 // listen wakes the worker for fresh rows at each notification, until ctx ends.
-func (r *reader) listen(ctx context.Context) error {
+func (r *Reader) listen(ctx context.Context) error {
 	for {
 		err := r.listenOnce(ctx)
 		var again <-chan time.Time
@@ -32,7 +32,7 @@ func (r *reader) listen(ctx context.Context) error {
 	}
 }
 
-func (r *reader) listenOnce(ctx context.Context) error {
+func (r *Reader) listenOnce(ctx context.Context) error {
 	conn, err := pgx.ConnectConfig(ctx, r.notify)
 	if err != nil {
 		return err

@@ -9,11 +9,7 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"log/slog"
-	"net"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -26,7 +22,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/telemetry"
-	"github.com/skein-mesh/skein/pkg/version"
 )
 
 const (
@@ -36,15 +31,15 @@ const (
 
 // Deps are the connections of a reader.
 type Deps struct {
-	Routers []*grpc.ClientConn // at least one
-	Timeout time.Duration      // of a call of a router
-	Stderr  io.Writer
+	Routers   []*grpc.ClientConn // at least one
+	Timeout   time.Duration      // of a call of a router
+	Telemetry *telemetry.Telemetry
 }
 
-// reader contains what the workers of a process share.
-type reader struct {
+// Reader publishes the rows of one table.
+type Reader struct {
 	// Static after construction.
-	config       Config
+	config       Options
 	log          *slog.Logger
 	pool         *pgxpool.Pool
 	notify       *pgx.ConnConfig
@@ -54,45 +49,34 @@ type reader struct {
 	failures atomic.Int64
 }
 
-// Run publishes rows until ctx ends. It waits for a database or a router that is unreachable.
-func Run(ctx context.Context, c Config, d Deps) error {
-	database, err := parseURL(c.Database)
+// New returns a reader. It does not connect yet.
+func New(o Options, d Deps) (*Reader, error) {
+	database, err := parseURL(o.Database)
 	if err != nil {
-		return &conf.Error{Problems: []string{"database: " + err.Error()}}
+		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
-	notify, err := parseURL(cmp.Or(c.NotifyDatabase, c.Database))
+	notify, err := parseURL(cmp.Or(o.NotifyDatabase, o.Database))
 	if err != nil {
-		return &conf.Error{Problems: []string{"notify-database: " + err.Error()}}
+		return nil, &conf.Error{Problems: []string{"notify-database: " + err.Error()}}
 	}
-	host, _ := os.Hostname() // only a label
-	tel, err := telemetry.New(ctx, telemetry.Config{LogLevel: c.LogLevel, AllowedHosts: c.AllowedHosts},
-		telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, d.Stderr)
-	if err != nil {
-		return err
-	}
-	r := &reader{config: c, log: tel.Log, notify: notify.ConnConfig, routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log}}
+	tel, ctx := d.Telemetry, context.Background()
+	r := &Reader{config: o, log: tel.Log, notify: notify.ConnConfig, routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log}}
 	if r.pool, err = pgxpool.NewWithConfig(ctx, database); err != nil {
-		return explain(err)
+		return nil, explain(err)
 	}
-	defer r.pool.Close()
 	r.fresh, r.retry = newWorker(r, freshLock, inTurns(), r.routers.together), newWorker(r, retryLock, readRetries, r.routers.separately)
 	r.fresh.other, r.retry.other = r.retry, r.fresh
-	if err := r.observe(ctx, tel.Meter); err != nil {
-		return err
-	}
-	components := []lifecycle.Component{tel}
-	if c.Admin != "" {
-		listener, err := new(net.ListenConfig).Listen(ctx, "tcp", c.Admin)
-		if err != nil {
-			return fmt.Errorf("admin: %w", err)
-		}
-		components = append(components, tel.Admin(listener, func() error { return r.ready(ctx) }))
-	}
-	return lifecycle.Run(ctx, append(components, lifecycle.Func(r.listen), r.retry, r.fresh)...)
+	return r, r.observe(ctx, tel.Meter)
 }
 
-// ready returns the reason why rows cannot be published now, or nil.
-func (r *reader) ready(ctx context.Context) error {
+// Run publishes rows until ctx ends. It waits for a database or a router that is unreachable.
+func (r *Reader) Run(ctx context.Context) error {
+	defer r.pool.Close()
+	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.retry, r.fresh)
+}
+
+// Ready returns the reason why rows cannot be published now, or nil.
+func (r *Reader) Ready(ctx context.Context) error {
 	if problem := cmp.Or(r.fresh.problem.Load(), r.retry.problem.Load()); problem != nil {
 		return *problem
 	}
@@ -102,7 +86,7 @@ func (r *reader) ready(ctx context.Context) error {
 }
 
 // observe registers the metrics. Those of the table are absent while it cannot be read.
-func (r *reader) observe(ctx context.Context, meter metric.Meter) error {
+func (r *Reader) observe(ctx context.Context, meter metric.Meter) error {
 	set := metrics.New(meter)
 	var (
 		sent     = set.Counter("skein.outbox.published", "", "Rows that routers accepted from this process.")

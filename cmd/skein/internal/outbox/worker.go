@@ -25,7 +25,7 @@ const lockMargin = 5 * time.Second
 // reads rows, publishes them and records the outcomes.
 type worker struct {
 	// Static after construction.
-	*reader
+	*Reader
 	lock    int32
 	read    func(context.Context, pgx.Tx) ([]*row, error)
 	publish func(context.Context, []*row)
@@ -38,8 +38,8 @@ type worker struct {
 	undeleted []*row // published in a round that could not commit
 }
 
-func newWorker(r *reader, lock int32, read func(context.Context, pgx.Tx) ([]*row, error), publish func(context.Context, []*row)) *worker {
-	w := &worker{reader: r, lock: lock, read: read, publish: publish, wakeup: make(chan struct{}, 1)}
+func newWorker(r *Reader, lock int32, read func(context.Context, pgx.Tx) ([]*row, error), publish func(context.Context, []*row)) *worker {
+	w := &worker{Reader: r, lock: lock, read: read, publish: publish, wakeup: make(chan struct{}, 1)}
 	w.problem.Store(new(errors.New("database: not read yet")))
 	return w
 }

@@ -21,6 +21,63 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// HandlerCondition is the condition of a handler.
+type HandlerCondition int32
+
+const (
+	// Unspecified is never sent.
+	HandlerCondition_HANDLER_CONDITION_UNSPECIFIED HandlerCondition = 0
+	// Ok: the handler keeps up with its calls.
+	HandlerCondition_HANDLER_CONDITION_OK HandlerCondition = 1
+	// Saturated: the handler responds, but more calls arrive than it can serve.
+	HandlerCondition_HANDLER_CONDITION_SATURATED HandlerCondition = 2
+	// Broken: at least half of the calls that the handler receives fail, or it is unreachable.
+	HandlerCondition_HANDLER_CONDITION_BROKEN HandlerCondition = 3
+)
+
+// Enum value maps for HandlerCondition.
+var (
+	HandlerCondition_name = map[int32]string{
+		0: "HANDLER_CONDITION_UNSPECIFIED",
+		1: "HANDLER_CONDITION_OK",
+		2: "HANDLER_CONDITION_SATURATED",
+		3: "HANDLER_CONDITION_BROKEN",
+	}
+	HandlerCondition_value = map[string]int32{
+		"HANDLER_CONDITION_UNSPECIFIED": 0,
+		"HANDLER_CONDITION_OK":          1,
+		"HANDLER_CONDITION_SATURATED":   2,
+		"HANDLER_CONDITION_BROKEN":      3,
+	}
+)
+
+func (x HandlerCondition) Enum() *HandlerCondition {
+	p := new(HandlerCondition)
+	*p = x
+	return p
+}
+
+func (x HandlerCondition) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HandlerCondition) Descriptor() protoreflect.EnumDescriptor {
+	return file_skein_fleet_v1_activity_proto_enumTypes[0].Descriptor()
+}
+
+func (HandlerCondition) Type() protoreflect.EnumType {
+	return &file_skein_fleet_v1_activity_proto_enumTypes[0]
+}
+
+func (x HandlerCondition) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HandlerCondition.Descriptor instead.
+func (HandlerCondition) EnumDescriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{0}
+}
+
 // Activity is what an edge did for its clients. Its size does not depend on the number of
 // clients.
 type Activity struct {
@@ -343,6 +400,8 @@ type RouterActivity struct {
 	// BusiestTopics are the topics with the most deliveries in the last 10 seconds, at most
 	// 20.
 	BusiestTopics []*BusyTopic `protobuf:"bytes,3,rep,name=busiest_topics,json=busiestTopics,proto3" json:"busiest_topics,omitempty"`
+	// Handlers are the configured handlers, sorted by target. Routers before 0.4.0 report none.
+	Handlers      []*HandlerState `protobuf:"bytes,4,rep,name=handlers,proto3" json:"handlers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -398,6 +457,279 @@ func (x *RouterActivity) GetBusiestTopics() []*BusyTopic {
 	return nil
 }
 
+func (x *RouterActivity) GetHandlers() []*HandlerState {
+	if x != nil {
+		return x.Handlers
+	}
+	return nil
+}
+
+// HandlerState describes the calls of one router to one handler. Add the numbers of all routers
+// to get those of the fleet.
+type HandlerState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Target is the URL or gRPC target of the handler, without passwords.
+	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
+	// Uses lists what the handler decides about: namespaces, "new sockets" and "events".
+	Uses []string `protobuf:"bytes,2,rep,name=uses,proto3" json:"uses,omitempty"`
+	// Condition tells a saturated handler from a broken one.
+	Condition HandlerCondition `protobuf:"varint,3,opt,name=condition,proto3,enum=skein.fleet.v1.HandlerCondition" json:"condition,omitempty"`
+	// Capacity is the number of concurrent calls that the router allows now. Below 1, it pauses
+	// between two calls.
+	Capacity float64 `protobuf:"fixed64,4,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// Ceiling is the option handler_calls, which the capacity never exceeds.
+	Ceiling uint32 `protobuf:"varint,5,opt,name=ceiling,proto3" json:"ceiling,omitempty"`
+	// InFlight is the number of calls that the handler probably works on.
+	InFlight uint32 `protobuf:"varint,6,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// Rate is the number of calls per second that the capacity allows; 0 before the first response.
+	Rate float64 `protobuf:"fixed64,7,opt,name=rate,proto3" json:"rate,omitempty"`
+	// LatencyMs is the mean duration of the latest calls without their wait, in milliseconds.
+	LatencyMs float64 `protobuf:"fixed64,8,opt,name=latency_ms,json=latencyMs,proto3" json:"latency_ms,omitempty"`
+	// WaitingPushes is the number of pushes in the queue.
+	WaitingPushes uint32 `protobuf:"varint,9,opt,name=waiting_pushes,json=waitingPushes,proto3" json:"waiting_pushes,omitempty"`
+	// WaitingJoins is the number of joins in the queue.
+	WaitingJoins uint32 `protobuf:"varint,10,opt,name=waiting_joins,json=waitingJoins,proto3" json:"waiting_joins,omitempty"`
+	// WaitingConnects is the number of connects and origin checks in the queue.
+	WaitingConnects uint32 `protobuf:"varint,11,opt,name=waiting_connects,json=waitingConnects,proto3" json:"waiting_connects,omitempty"`
+	// WaitingBackground is the number of leave calls and batches of events in the queue.
+	WaitingBackground uint32 `protobuf:"varint,12,opt,name=waiting_background,json=waitingBackground,proto3" json:"waiting_background,omitempty"`
+	// WaitingBytes is the size of all calls in the queue.
+	WaitingBytes uint64 `protobuf:"varint,13,opt,name=waiting_bytes,json=waitingBytes,proto3" json:"waiting_bytes,omitempty"`
+	// OldestWaitMs is the longest time for which a push, join or connect has been in the queue, in
+	// milliseconds.
+	OldestWaitMs float64 `protobuf:"fixed64,14,opt,name=oldest_wait_ms,json=oldestWaitMs,proto3" json:"oldest_wait_ms,omitempty"`
+	// Deferred is the number of refused callers whose time to try again has not come yet.
+	Deferred uint32 `protobuf:"varint,15,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	// Refused is the number of calls that the router has refused without sending them.
+	Refused uint64 `protobuf:"varint,16,opt,name=refused,proto3" json:"refused,omitempty"`
+	// BusiestTenants made the most calls in the last seconds, the busiest first, at most 5.
+	BusiestTenants []*BusyTenant `protobuf:"bytes,17,rep,name=busiest_tenants,json=busiestTenants,proto3" json:"busiest_tenants,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *HandlerState) Reset() {
+	*x = HandlerState{}
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandlerState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandlerState) ProtoMessage() {}
+
+func (x *HandlerState) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandlerState.ProtoReflect.Descriptor instead.
+func (*HandlerState) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *HandlerState) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *HandlerState) GetUses() []string {
+	if x != nil {
+		return x.Uses
+	}
+	return nil
+}
+
+func (x *HandlerState) GetCondition() HandlerCondition {
+	if x != nil {
+		return x.Condition
+	}
+	return HandlerCondition_HANDLER_CONDITION_UNSPECIFIED
+}
+
+func (x *HandlerState) GetCapacity() float64 {
+	if x != nil {
+		return x.Capacity
+	}
+	return 0
+}
+
+func (x *HandlerState) GetCeiling() uint32 {
+	if x != nil {
+		return x.Ceiling
+	}
+	return 0
+}
+
+func (x *HandlerState) GetInFlight() uint32 {
+	if x != nil {
+		return x.InFlight
+	}
+	return 0
+}
+
+func (x *HandlerState) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *HandlerState) GetLatencyMs() float64 {
+	if x != nil {
+		return x.LatencyMs
+	}
+	return 0
+}
+
+func (x *HandlerState) GetWaitingPushes() uint32 {
+	if x != nil {
+		return x.WaitingPushes
+	}
+	return 0
+}
+
+func (x *HandlerState) GetWaitingJoins() uint32 {
+	if x != nil {
+		return x.WaitingJoins
+	}
+	return 0
+}
+
+func (x *HandlerState) GetWaitingConnects() uint32 {
+	if x != nil {
+		return x.WaitingConnects
+	}
+	return 0
+}
+
+func (x *HandlerState) GetWaitingBackground() uint32 {
+	if x != nil {
+		return x.WaitingBackground
+	}
+	return 0
+}
+
+func (x *HandlerState) GetWaitingBytes() uint64 {
+	if x != nil {
+		return x.WaitingBytes
+	}
+	return 0
+}
+
+func (x *HandlerState) GetOldestWaitMs() float64 {
+	if x != nil {
+		return x.OldestWaitMs
+	}
+	return 0
+}
+
+func (x *HandlerState) GetDeferred() uint32 {
+	if x != nil {
+		return x.Deferred
+	}
+	return 0
+}
+
+func (x *HandlerState) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *HandlerState) GetBusiestTenants() []*BusyTenant {
+	if x != nil {
+		return x.BusiestTenants
+	}
+	return nil
+}
+
+// BusyTenant is a tenant with many calls, or such a user if the caller has no tenant.
+type BusyTenant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Tenant is the value that tenant_claim names; empty if the caller has none.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// User is set for a caller without a tenant. Without a user, it is the id of the connection.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	// CallsPerSecond includes the calls that were refused.
+	CallsPerSecond float64 `protobuf:"fixed64,3,opt,name=calls_per_second,json=callsPerSecond,proto3" json:"calls_per_second,omitempty"`
+	// Waiting is the number of its calls in the queue.
+	Waiting       uint32 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BusyTenant) Reset() {
+	*x = BusyTenant{}
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BusyTenant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BusyTenant) ProtoMessage() {}
+
+func (x *BusyTenant) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BusyTenant.ProtoReflect.Descriptor instead.
+func (*BusyTenant) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *BusyTenant) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *BusyTenant) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *BusyTenant) GetCallsPerSecond() float64 {
+	if x != nil {
+		return x.CallsPerSecond
+	}
+	return 0
+}
+
+func (x *BusyTenant) GetWaiting() uint32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
 // ReceiverQueue are the messages that wait for an edge or another router.
 type ReceiverQueue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -411,7 +743,7 @@ type ReceiverQueue struct {
 
 func (x *ReceiverQueue) Reset() {
 	*x = ReceiverQueue{}
-	mi := &file_skein_fleet_v1_activity_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +755,7 @@ func (x *ReceiverQueue) String() string {
 func (*ReceiverQueue) ProtoMessage() {}
 
 func (x *ReceiverQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_activity_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +768,7 @@ func (x *ReceiverQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiverQueue.ProtoReflect.Descriptor instead.
 func (*ReceiverQueue) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{5}
+	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReceiverQueue) GetReceiver() string {
@@ -468,7 +800,7 @@ type BusyTopic struct {
 
 func (x *BusyTopic) Reset() {
 	*x = BusyTopic{}
-	mi := &file_skein_fleet_v1_activity_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +812,7 @@ func (x *BusyTopic) String() string {
 func (*BusyTopic) ProtoMessage() {}
 
 func (x *BusyTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_activity_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_activity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,7 +825,7 @@ func (x *BusyTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BusyTopic.ProtoReflect.Descriptor instead.
 func (*BusyTopic) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{6}
+	return file_skein_fleet_v1_activity_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BusyTopic) GetTopic() string {
@@ -544,11 +876,38 @@ const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05calls\x18\x02 \x01(\x04R\x05calls\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x04R\x06failed\x12\x15\n" +
-	"\x06p99_ms\x18\x04 \x01(\x01R\x05p99Ms\"\xa1\x01\n" +
+	"\x06p99_ms\x18\x04 \x01(\x01R\x05p99Ms\"\xdb\x01\n" +
 	"\x0eRouterActivity\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x04R\x06topics\x125\n" +
 	"\x06queues\x18\x02 \x03(\v2\x1d.skein.fleet.v1.ReceiverQueueR\x06queues\x12@\n" +
-	"\x0ebusiest_topics\x18\x03 \x03(\v2\x19.skein.fleet.v1.BusyTopicR\rbusiestTopics\"A\n" +
+	"\x0ebusiest_topics\x18\x03 \x03(\v2\x19.skein.fleet.v1.BusyTopicR\rbusiestTopics\x128\n" +
+	"\bhandlers\x18\x04 \x03(\v2\x1c.skein.fleet.v1.HandlerStateR\bhandlers\"\xec\x04\n" +
+	"\fHandlerState\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\tR\x06target\x12\x12\n" +
+	"\x04uses\x18\x02 \x03(\tR\x04uses\x12>\n" +
+	"\tcondition\x18\x03 \x01(\x0e2 .skein.fleet.v1.HandlerConditionR\tcondition\x12\x1a\n" +
+	"\bcapacity\x18\x04 \x01(\x01R\bcapacity\x12\x18\n" +
+	"\aceiling\x18\x05 \x01(\rR\aceiling\x12\x1b\n" +
+	"\tin_flight\x18\x06 \x01(\rR\binFlight\x12\x12\n" +
+	"\x04rate\x18\a \x01(\x01R\x04rate\x12\x1d\n" +
+	"\n" +
+	"latency_ms\x18\b \x01(\x01R\tlatencyMs\x12%\n" +
+	"\x0ewaiting_pushes\x18\t \x01(\rR\rwaitingPushes\x12#\n" +
+	"\rwaiting_joins\x18\n" +
+	" \x01(\rR\fwaitingJoins\x12)\n" +
+	"\x10waiting_connects\x18\v \x01(\rR\x0fwaitingConnects\x12-\n" +
+	"\x12waiting_background\x18\f \x01(\rR\x11waitingBackground\x12#\n" +
+	"\rwaiting_bytes\x18\r \x01(\x04R\fwaitingBytes\x12$\n" +
+	"\x0eoldest_wait_ms\x18\x0e \x01(\x01R\foldestWaitMs\x12\x1a\n" +
+	"\bdeferred\x18\x0f \x01(\rR\bdeferred\x12\x18\n" +
+	"\arefused\x18\x10 \x01(\x04R\arefused\x12C\n" +
+	"\x0fbusiest_tenants\x18\x11 \x03(\v2\x1a.skein.fleet.v1.BusyTenantR\x0ebusiestTenants\"|\n" +
+	"\n" +
+	"BusyTenant\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12(\n" +
+	"\x10calls_per_second\x18\x03 \x01(\x01R\x0ecallsPerSecond\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\rR\awaiting\"A\n" +
 	"\rReceiverQueue\x12\x1a\n" +
 	"\breceiver\x18\x01 \x01(\tR\breceiver\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"]\n" +
@@ -557,7 +916,12 @@ const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\bmessages\x18\x02 \x01(\x01R\bmessages\x12\x1e\n" +
 	"\n" +
 	"deliveries\x18\x03 \x01(\x01R\n" +
-	"deliveriesB>Z<github.com/skein-mesh/skein/proto/gen/skein/fleet/v1;fleetv1b\x06proto3"
+	"deliveries*\x8e\x01\n" +
+	"\x10HandlerCondition\x12!\n" +
+	"\x1dHANDLER_CONDITION_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14HANDLER_CONDITION_OK\x10\x01\x12\x1f\n" +
+	"\x1bHANDLER_CONDITION_SATURATED\x10\x02\x12\x1c\n" +
+	"\x18HANDLER_CONDITION_BROKEN\x10\x03B>Z<github.com/skein-mesh/skein/proto/gen/skein/fleet/v1;fleetv1b\x06proto3"
 
 var (
 	file_skein_fleet_v1_activity_proto_rawDescOnce sync.Once
@@ -571,30 +935,37 @@ func file_skein_fleet_v1_activity_proto_rawDescGZIP() []byte {
 	return file_skein_fleet_v1_activity_proto_rawDescData
 }
 
-var file_skein_fleet_v1_activity_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_skein_fleet_v1_activity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_skein_fleet_v1_activity_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_skein_fleet_v1_activity_proto_goTypes = []any{
-	(*Activity)(nil),       // 0: skein.fleet.v1.Activity
-	(*ReasonCount)(nil),    // 1: skein.fleet.v1.ReasonCount
-	(*SlowClient)(nil),     // 2: skein.fleet.v1.SlowClient
-	(*HandlerCalls)(nil),   // 3: skein.fleet.v1.HandlerCalls
-	(*RouterActivity)(nil), // 4: skein.fleet.v1.RouterActivity
-	(*ReceiverQueue)(nil),  // 5: skein.fleet.v1.ReceiverQueue
-	(*BusyTopic)(nil),      // 6: skein.fleet.v1.BusyTopic
+	(HandlerCondition)(0),  // 0: skein.fleet.v1.HandlerCondition
+	(*Activity)(nil),       // 1: skein.fleet.v1.Activity
+	(*ReasonCount)(nil),    // 2: skein.fleet.v1.ReasonCount
+	(*SlowClient)(nil),     // 3: skein.fleet.v1.SlowClient
+	(*HandlerCalls)(nil),   // 4: skein.fleet.v1.HandlerCalls
+	(*RouterActivity)(nil), // 5: skein.fleet.v1.RouterActivity
+	(*HandlerState)(nil),   // 6: skein.fleet.v1.HandlerState
+	(*BusyTenant)(nil),     // 7: skein.fleet.v1.BusyTenant
+	(*ReceiverQueue)(nil),  // 8: skein.fleet.v1.ReceiverQueue
+	(*BusyTopic)(nil),      // 9: skein.fleet.v1.BusyTopic
 }
 var file_skein_fleet_v1_activity_proto_depIdxs = []int32{
-	1, // 0: skein.fleet.v1.Activity.closed:type_name -> skein.fleet.v1.ReasonCount
-	1, // 1: skein.fleet.v1.Activity.rejected_joins:type_name -> skein.fleet.v1.ReasonCount
-	2, // 2: skein.fleet.v1.Activity.slow_clients:type_name -> skein.fleet.v1.SlowClient
-	3, // 3: skein.fleet.v1.Activity.handlers:type_name -> skein.fleet.v1.HandlerCalls
-	1, // 4: skein.fleet.v1.Activity.rejected_sockets:type_name -> skein.fleet.v1.ReasonCount
-	1, // 5: skein.fleet.v1.Activity.join_rejections:type_name -> skein.fleet.v1.ReasonCount
-	5, // 6: skein.fleet.v1.RouterActivity.queues:type_name -> skein.fleet.v1.ReceiverQueue
-	6, // 7: skein.fleet.v1.RouterActivity.busiest_topics:type_name -> skein.fleet.v1.BusyTopic
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2,  // 0: skein.fleet.v1.Activity.closed:type_name -> skein.fleet.v1.ReasonCount
+	2,  // 1: skein.fleet.v1.Activity.rejected_joins:type_name -> skein.fleet.v1.ReasonCount
+	3,  // 2: skein.fleet.v1.Activity.slow_clients:type_name -> skein.fleet.v1.SlowClient
+	4,  // 3: skein.fleet.v1.Activity.handlers:type_name -> skein.fleet.v1.HandlerCalls
+	2,  // 4: skein.fleet.v1.Activity.rejected_sockets:type_name -> skein.fleet.v1.ReasonCount
+	2,  // 5: skein.fleet.v1.Activity.join_rejections:type_name -> skein.fleet.v1.ReasonCount
+	8,  // 6: skein.fleet.v1.RouterActivity.queues:type_name -> skein.fleet.v1.ReceiverQueue
+	9,  // 7: skein.fleet.v1.RouterActivity.busiest_topics:type_name -> skein.fleet.v1.BusyTopic
+	6,  // 8: skein.fleet.v1.RouterActivity.handlers:type_name -> skein.fleet.v1.HandlerState
+	0,  // 9: skein.fleet.v1.HandlerState.condition:type_name -> skein.fleet.v1.HandlerCondition
+	7,  // 10: skein.fleet.v1.HandlerState.busiest_tenants:type_name -> skein.fleet.v1.BusyTenant
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_activity_proto_init() }
@@ -607,13 +978,14 @@ func file_skein_fleet_v1_activity_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_activity_proto_rawDesc), len(file_skein_fleet_v1_activity_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   7,
+			NumEnums:      1,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_skein_fleet_v1_activity_proto_goTypes,
 		DependencyIndexes: file_skein_fleet_v1_activity_proto_depIdxs,
+		EnumInfos:         file_skein_fleet_v1_activity_proto_enumTypes,
 		MessageInfos:      file_skein_fleet_v1_activity_proto_msgTypes,
 	}.Build()
 	File_skein_fleet_v1_activity_proto = out.File

@@ -53,7 +53,12 @@ type PublishRequest struct {
 	// falls behind, the message replaces a waiting one with the same topic, event and key. It skips
 	// the history. Without a key, this applies only to the latest_events of the namespace, and all
 	// backends count as one sender.
-	LatestKey     string `protobuf:"bytes,8,opt,name=latest_key,json=latestKey,proto3" json:"latest_key,omitempty"`
+	LatestKey string `protobuf:"bytes,8,opt,name=latest_key,json=latestKey,proto3" json:"latest_key,omitempty"`
+	// Traceparent is the W3C trace context of this message. It replaces that of the call, so each
+	// message of a batch can continue its own trace. A malformed value is ignored.
+	Traceparent string `protobuf:"bytes,9,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// Tracestate is the W3C trace state that belongs to traceparent.
+	Tracestate    string `protobuf:"bytes,10,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,6 +145,20 @@ func (x *PublishRequest) GetSkipHistory() bool {
 func (x *PublishRequest) GetLatestKey() string {
 	if x != nil {
 		return x.LatestKey
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
 	}
 	return ""
 }
@@ -1326,7 +1345,7 @@ var File_skein_router_v1_router_proto protoreflect.FileDescriptor
 
 const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\xb3\x02\n" +
+	"\x1cskein/router/v1/router.proto\x12\x0fskein.router.v1\x1a\x19google/protobuf/any.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1eskein/payload/v1/payload.proto\"\xf5\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
@@ -1336,7 +1355,12 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\fexclude_user\x18\x06 \x01(\tR\vexcludeUser\x12!\n" +
 	"\fskip_history\x18\a \x01(\bR\vskipHistory\x12\x1d\n" +
 	"\n" +
-	"latest_key\x18\b \x01(\tR\tlatestKey\"j\n" +
+	"latest_key\x18\b \x01(\tR\tlatestKey\x12 \n" +
+	"\vtraceparent\x18\t \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\n" +
+	" \x01(\tR\n" +
+	"tracestate\"j\n" +
 	"\x0fPublishResponse\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x1d\n" +

@@ -9,7 +9,7 @@ import (
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/namespace"
-	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 )
 
 // backends has the connections and the health of the targets. They outlive a change of the routes.

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 )
 
 // Pauses between the attempts of a push.

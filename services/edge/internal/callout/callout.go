@@ -1,0 +1,294 @@
+// Package callout calls handlers for an edge. It implements [session.Backend], and
+// decides about connections and origins for package admit. It calls skein.handler.v1 at
+// the router that owns the topic, or else at any router. The router calls the backend.
+//
+// Worker goroutines make the calls, and exist only while there are calls. Each namespace
+// has its own workers and its own queue, so that a slow backend does not delay other
+// namespaces. Leave events have separate workers, because no client waits for them.
+package callout
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+// Config configures a callout.
+type Config struct {
+	Edge           string        // edge id
+	Incarnation    uint64        // incarnation of the edge
+	ConnectInfo    []string      // parts of an HTTP request that handlers receive; see [Parts]
+	ConnectTimeout time.Duration // timeout of calls about connections and origins
+	Calls          int           // maximum number of concurrent calls for each namespace
+	WaitBytes      int           // maximum size of the queue for each namespace, in bytes
+}
+
+// Default limits.
+const (
+	DefaultCalls     = 512
+	DefaultWaitBytes = 16 << 20
+)
+
+// Validate reports all errors in c.
+func (c Config) Validate() error {
+	var p conf.Problems
+	for _, name := range c.ConnectInfo {
+		p.Check(slices.Contains(Parts(), name), "connect-info: %q is none of %s", name, strings.Join(Parts(), ", "))
+	}
+	p.Check(c.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", c.ConnectTimeout)
+	p.Check(c.Calls > 0, "handler-calls: must be positive, got %d", c.Calls)
+	p.Check(c.WaitBytes > 0, "handler-wait-bytes: must be positive, got %d", c.WaitBytes)
+	return p.Err()
+}
+
+// Routers lists the routers. Its methods must not block.
+type Routers interface {
+	// Routers returns the known routers. The caller may change the slice.
+	Routers() []cluster.Member
+	// Owner returns the id of the router that owns a topic, or "".
+	Owner(topic string) string
+}
+
+// Deps are the dependencies of a callout.
+type Deps struct {
+	Routers Routers
+	Dial    func(address string) (*grpc.ClientConn, error) // connects to a router; must not block
+	Log     *slog.Logger
+	Meter   metric.Meter
+	// Flush calls done when the hub has the deliveries that some routers have queued. Without it,
+	// routers leave the broadcasts of handlers in their responses.
+	Flush func(routers []string, done func())
+}
+
+// Callout calls handlers. All methods may be called concurrently. Run must be called only
+// once.
+type Callout struct {
+	// Static after construction.
+	cfg       live.Value[Config]
+	routers   *routers
+	flush     func(routers []string, done func())
+	metrics   *instruments
+	log       *slog.Logger
+	workers   sync.WaitGroup
+	runCtx    context.Context // for calls without a context of their caller
+	end       context.CancelFunc
+	connect   *workerPool // for connections and origins
+	histories *workerPool
+
+	warned atomic.Pointer[time.Time] // time of the last warning, or nil
+	lost   losses
+
+	mu     sync.Mutex // guards the fields below
+	pools  map[string]*namespacePools
+	closed bool
+}
+
+// namespacePools contains the workers of one namespace.
+type namespacePools struct{ calls, leaves *workerPool }
+
+// New returns a callout. cfg must be valid. Calls are possible before Run.
+func New(cfg Config, deps Deps) (*Callout, error) {
+	m, err := newInstruments(deps.Meter)
+	if err != nil {
+		return nil, err
+	}
+	c := &Callout{cfg: live.Fixed(cfg), flush: deps.Flush, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
+	c.routers = newRouters(deps.Routers, deps.Dial)
+	c.runCtx, c.end = context.WithCancel(context.Background()) //nolint:forbidigo // Run ends it
+	c.connect = &workerPool{limits: c.callLimits, workers: &c.workers}
+	c.histories = &workerPool{limits: func() (int, int) { return historyCalls, c.cfg().WaitBytes }, workers: &c.workers}
+	return c, nil
+}
+
+// Follow makes c read its configuration from a value that can be replaced. Call it before the first call.
+func (c *Callout) Follow(cfg live.Value[Config]) { c.cfg = cfg }
+
+func (c *Callout) callLimits() (workers, room int) {
+	cfg := c.cfg()
+	return cfg.Calls, cfg.WaitBytes
+}
+
+// Intervals and timeouts of Run.
+const (
+	sweepInterval = time.Second // time between two checks for removed routers
+	flushTime     = time.Second // maximum time for pending calls at a stop
+)
+
+// Run closes connections to removed routers. When ctx ends, it rejects new calls, and
+// waits up to a second for pending ones. Calls that take longer fail with
+// [channel.ErrUnavailable].
+func (c *Callout) Run(ctx context.Context) error {
+	tick := time.NewTicker(sweepInterval)
+	defer tick.Stop()
+	for logged := (time.Time{}); ctx.Err() == nil; {
+		select {
+		case <-ctx.Done():
+		case now := <-tick.C:
+			c.routers.sweep()
+			if now.Sub(logged) >= warnInterval && c.logLosses() {
+				logged = now
+			}
+		}
+	}
+	c.close()
+	late := time.AfterFunc(flushTime, c.end)
+	c.workers.Wait()
+	late.Stop()
+	c.end()
+	c.routers.close()
+	c.logLosses()
+	return nil
+}
+
+// Pending returns the number of joins, pushes and leave events that are queued or in progress.
+// A planned stop waits for them before it ends Run.
+func (c *Callout) Pending() (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.pools {
+		n += s.calls.jobs() + s.leaves.jobs()
+	}
+	return n
+}
+
+// close rejects new calls.
+func (c *Callout) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	c.connect.close()
+	c.histories.close()
+	for _, s := range c.pools {
+		s.calls.close()
+		s.leaves.close()
+	}
+}
+
+func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.pools[ns.Topics]
+	if s == nil {
+		s = &namespacePools{
+			calls:  &workerPool{limits: c.callLimits, workers: &c.workers, closed: c.closed},
+			leaves: c.newLeavePool(),
+		}
+		c.pools[ns.Topics] = s
+	}
+	return s
+}
+
+// Join implements [session.Backend].
+func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
+	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
+	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) {
+		return to.Join(meshcall.InNamespace(ctx, ns.Topics, ns.Handler), req, opts...)
+	}
+	send(c, c.spec("join", ns, who, params), req, join, converted(joinResponse, done))
+}
+
+// converted returns a callback that converts the response for sessions.
+func converted[Resp, Result any](convert func(*Resp) Result, done func(Result, error)) func(*Resp, error) {
+	return func(resp *Resp, err error) {
+		if err != nil {
+			var none Result
+			done(none, err)
+			return
+		}
+		done(convert(resp), nil)
+	}
+}
+
+// callSpec describes a call without its content.
+type callSpec struct {
+	method    string
+	namespace string // for metrics; empty for connections
+	topic     string // empty for connections
+	pool      *workerPool
+	ctx       context.Context // of the waiting caller; nil if the call must complete without it
+	deadline  time.Time
+	timeout   time.Duration // of the call without its time in the queue; 0 for none
+	cost      int           // in bytes
+	trace     []byte        // trace context; may be nil
+}
+
+// overhead is the approximate size of a queued call without its payload, in bytes.
+const overhead = 512
+
+func (c *Callout) spec(method string, ns *namespace.Namespace, who session.Caller, p session.Payload) callSpec {
+	return callSpec{
+		method: method, namespace: ns.Topics, topic: who.Topic, pool: c.poolsOf(ns).calls,
+		deadline: time.Now().Add(ns.Timeout), trace: who.Trace, cost: overhead + len(p.Data) + len(who.Assigns) + len(who.Claims),
+	}
+}
+
+// send queues a call. done receives the response, or one of the errors of
+// [session.Backend].
+func send[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp], done func(*Resp, error)) {
+	watch := c.metrics.begin(c.runCtx, o)
+	err := o.pool.run(o.cost, func() {
+		watch.starts()
+		ctx, cancel := c.within(o)
+		defer cancel()
+		resp, err := callRouter(ctx, c.routers, o.topic, req, call)
+		outcome := outcomeOf(err)
+		watch.ends(outcome)
+		if outcome == unconfigured {
+			c.warnMisconfigured(ctx, o, err)
+		}
+		if outcome == unconfigured && o.method == historyMethod {
+			done(resp, channel.ErrNoHistory)
+			return
+		}
+		done(resp, outcome.err())
+	})
+	if err != nil {
+		watch.refused(outcomeOf(err))
+		done(nil, err)
+	}
+}
+
+// warnInterval is the minimum time between two warnings.
+const warnInterval = 10 * time.Second
+
+// warnMisconfigured warns that the configuration of this edge and its routers does not
+// match.
+func (c *Callout) warnMisconfigured(ctx context.Context, o callSpec, err error) {
+	now, last := time.Now(), c.warned.Load()
+	if (last == nil || now.Sub(*last) >= warnInterval) && c.warned.CompareAndSwap(last, &now) {
+		c.log.WarnContext(ctx, "no router can call the handler, check that edges and routers have the same namespaces", "method", o.method, "namespace", o.namespace, "error", err)
+	}
+}
+
+// within returns the context of a call. It ends at the deadline, with the context of the
+// caller, or when the callout stops.
+func (c *Callout) within(o callSpec) (context.Context, context.CancelFunc) {
+	if o.timeout > 0 && time.Until(o.deadline) > o.timeout {
+		o.deadline = time.Now().Add(o.timeout)
+	}
+	if o.ctx == nil {
+		return context.WithDeadline(telemetry.Context(c.runCtx, o.trace), o.deadline)
+	}
+	ctx, cancel := context.WithDeadline(o.ctx, o.deadline)
+	stop := context.AfterFunc(c.runCtx, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+var _ session.Backend = (*Callout)(nil)

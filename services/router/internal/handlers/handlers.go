@@ -1,0 +1,238 @@
+// Package handlers forwards calls of edges to backends. Edges call skein.handler.v1 on
+// a router. The router calls the handler of the topic's namespace, or the connect
+// handler for new sockets. A handler is a gRPC target or an HTTP URL.
+//
+// Edges do not call backends directly for two reasons: a backend has connections only
+// from the routers, which are fewer than the edges, and timeouts, retries, the circuit
+// breaker and the validation of responses are in one place.
+//
+// Each backend has its own connection and its own limit of concurrent calls, so that a
+// slow backend does not delay calls to other backends.
+//
+// The router publishes the broadcasts of a response, so that they survive the sender's edge.
+package handlers
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+
+	"go.opentelemetry.io/otel/metric"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/pkg/descriptors"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// DefaultCalls is the default of [Config.Calls].
+const DefaultCalls = 1024
+
+// Config of a proxy.
+type Config struct {
+	namespace.Settings
+
+	Calls      int      // maximum number of concurrent calls to one target; further calls are rejected
+	Secrets    []string // sign the requests to HTTP handlers
+	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith] or [Config.DialOptions]
+	FinalSlash bool     // the paths of HTTP handlers end with a slash
+	SecretFile string   // has further secrets; empty for none
+}
+
+// Deps are the dependencies of a proxy.
+type Deps struct {
+	Dial    func(target string) (*grpc.ClientConn, error) // see [Dial]
+	TLS     func() *tls.Config                            // for https:// handlers; nil trusts the authorities of the system
+	Limiter *descriptors.Limiter                          // counts the connections to HTTP handlers; nil for no limit
+	Meter   metric.Meter
+	Log     *slog.Logger
+	// Certificates describes the files behind TLS and Dial; nil for none.
+	Certificates func() []tlsfiles.Expiry
+	// Publish publishes a broadcast of a handler with its keys. It calls done once,
+	// with the owner of the topic or an error of package channel. Without it, edges publish.
+	Publish func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
+	// DialWith takes the place of Dial. The option sends the current headers.
+	DialWith func(target string, headers grpc.DialOption) (*grpc.ClientConn, error)
+	// Routes returns the current routes. Calls in flight finish with their backend, and a connection
+	// stays while its target has calls or is configured.
+	Routes func() *Routes
+}
+
+// Proxy implements skein.handler.v1 by calling backends. All methods may be called
+// concurrently; Run may be called once.
+//
+// After DEADLINE_EXCEEDED, UNAVAILABLE and RESOURCE_EXHAUSTED the client can try again.
+// INTERNAL means that the backend failed or sent an invalid response,
+// FAILED_PRECONDITION that no backend is configured, and CANCELLED that the edge
+// cancelled the call.
+type Proxy struct {
+	handlerv1.UnimplementedChannelHandlerServer
+	handlerv1.UnimplementedEventServiceServer
+
+	// Static after construction.
+	routes       func() *Routes
+	backends     *backends
+	metrics      *metrics
+	publish      func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
+	log          *slog.Logger
+	certificates func() []tlsfiles.Expiry // nil for none
+
+	calls gate
+}
+
+// New returns a proxy. It connects to a backend at the first call or health check. cfg
+// must be valid, unless [Deps.Routes] takes its place.
+func New(cfg Config, deps Deps) (*Proxy, error) {
+	if deps.Routes == nil {
+		topics, err := namespace.NewSet(cfg.Effective())
+		if err != nil {
+			return nil, err
+		}
+		fixed, err := NewRoutes(cfg, topics, nil)
+		if err != nil {
+			return nil, err
+		}
+		deps.Routes = func() *Routes { return fixed }
+	}
+	m, err := newMetrics(deps.Meter)
+	if err != nil {
+		return nil, err
+	}
+	return &Proxy{
+		routes: deps.Routes, backends: &backends{deps: deps, byTarget: map[string]*held{}}, metrics: m,
+		publish: deps.Publish, log: deps.Log, certificates: deps.Certificates,
+	}, nil
+}
+
+// Run checks the health of the backends until ctx ends, and then closes the connections
+// to them. Call [Proxy.Finish] first: calls in flight fail, and later calls return
+// UNAVAILABLE.
+func (p *Proxy) Run(ctx context.Context) error {
+	p.backends.run(ctx)
+	return nil
+}
+
+// Findings returns the backends that fail, for operators.
+func (p *Proxy) Findings() []*adminv1.Finding { return p.backends.findings() }
+
+// Connect implements skein.handler.v1.
+func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
+	return forward(ctx, call{p, p.routes().connect("connect")}, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+		check: checkConnect,
+		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
+			return &handlerv1.ConnectResponse{Rejection: r}
+		},
+	})
+}
+
+// Join implements skein.handler.v1.
+func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
+	var to route
+	if atEdge, sent := meshcall.NamespaceOf(ctx); sent {
+		to = p.routes().join(req.GetCaller().GetTopic(), atEdge)
+	} else {
+		to = p.routes().topic("join", req.GetCaller().GetTopic())
+	}
+	resp, err := forward(ctx, call{p, to}, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+		check:  checkJoin,
+		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
+	})
+	if r := resp.GetRejection(); r != nil && resp.GetReply() == nil {
+		resp.Reply = reasonPayload(r)
+	}
+	return resp, err
+}
+
+// Leave implements skein.handler.v1.
+func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
+	return forward(ctx, call{p, p.routes().topic("leave", req.GetCaller().GetTopic())}, req, optionalLeave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+}
+
+// optionalLeave accepts a backend that has no use for the call.
+func optionalLeave(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) { //nolint:revive // the order of a method expression
+	resp, err := c.Leave(ctx, req, opts...)
+	if status.Code(err) == codes.Unimplemented {
+		return &handlerv1.LeaveResponse{}, nil
+	}
+	return resp, err
+}
+
+// CheckOrigin implements skein.handler.v1.
+func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
+	return forward(ctx, call{p, p.routes().connect("check_origin")}, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+		reject: func(r *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
+			return &handlerv1.CheckOriginResponse{Rejection: r}
+		},
+	})
+}
+
+// HandleEvents implements skein.handler.v1. Presence instances call it.
+func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
+	return forward(ctx, call{p, p.routes().events()}, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+}
+
+// call is one call of a proxy.
+type call struct {
+	*Proxy
+	route
+}
+
+// response defines how to handle the response of a method. Both fields may be nil.
+type response[Req, Resp any] struct {
+	check  func(*Req, *Resp) error          // reports why a response is invalid
+	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
+}
+
+// forward calls the backend of a route. The call ends at the timeout of the route or at
+// the deadline of ctx, whichever is earlier.
+func forward[Req, Resp any](
+	ctx context.Context, r call, req *Req,
+	invoke func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
+	handle response[Req, Resp],
+) (*Resp, error) {
+	if r.target == "" {
+		r.metrics.count(ctx, r.method, "", unconfigured)
+		return nil, status.Errorf(codes.FailedPrecondition,
+			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
+	}
+	if !r.calls.enter() {
+		return nil, errStopping
+	}
+	defer r.calls.leave()
+	b, release := r.backends.hold(r.target)
+	defer release()
+	conn, err := b.enter()
+	if err != nil {
+		outcome := outcomeOf(ctx, err)
+		r.metrics.count(ctx, r.method, b.target, outcome)
+		b.health.called(ctx, outcome, err)
+		return nil, err
+	}
+	defer b.leave()
+	done := r.metrics.begin(ctx, r.method, b.target)
+	within, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	resp, err := invoke(client{handlerv1.NewChannelHandlerClient(resending{conn, r.timeout}), handlerv1.NewEventServiceClient(conn)}, within, req)
+	if r := rejectionOf(err); r != nil && handle.reject != nil {
+		resp, err = handle.reject(r), nil
+	}
+	if err == nil && handle.check != nil {
+		err = handle.check(req, resp)
+	}
+	outcome := outcomeOf(ctx, err)
+	done(outcome)
+	b.health.called(ctx, outcome, err)
+	if (outcome == crashed || outcome == invalidResponse) && handle.reject != nil { // no client waits for the other methods
+		b.health.crashed(err)
+	}
+	if err != nil {
+		return nil, outcome.explain(b.target, err)
+	}
+	return resp, nil
+}
