@@ -47,6 +47,15 @@ func Take(payload []byte) (rest []byte, key string, next, ok bool) {
 	return phx.WithMember(payload, member, nil), key, string(values[1]) == "true", true
 }
 
+// Only returns a JSON payload without anything but the part that [Take] reads, or nil if it has none.
+func Only(payload []byte) []byte {
+	value := phx.Members(payload, member)[0]
+	if value == nil {
+		return nil
+	}
+	return phx.WithMember(nil, member, value)
+}
+
 // Push is a push with a key.
 type Push struct {
 	User    string // empty if the edge does not know it

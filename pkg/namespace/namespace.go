@@ -59,6 +59,8 @@ type Namespace struct {
 	Sender       string   `conf:"sender" usage:"field of each relayed payload that the edge sets to the user who pushed it, such as from; empty relays payloads unchanged"`
 	SkipHistory  []string `conf:"skip-history" usage:"events that the history does not store, such as typing: names, or prefixes with *"`
 	LatestEvents []string `conf:"latest-events" usage:"events of which only the latest counts, such as cursor: names, or prefixes with *. They skip the history, and for a client that falls behind, a newer one of the same sender replaces the waiting one"`
+
+	PushOnlyClients bool `conf:"push-only-clients" usage:"let a client join a topic that its token has in the claim push, but not in the claim topics. It can push and is listed in presence, but receives no broadcasts, history or presence list"`
 }
 
 // History configures how many messages of each topic routers keep, for clients that
@@ -136,6 +138,8 @@ func (n *Namespace) Validate() error {
 	check(!needs || n.Handler != "", "handler: a gRPC target or a URL is required, because join, push or presence uses it")
 	check(needs || n.Handler == "", "handler: it is not used; set join or push to handler, or omit it")
 	check(n.Timeout > 0, "timeout: must be positive, got %s", n.Timeout)
+	check(!n.PushOnlyClients || n.Join != JoinOpen || n.Bound() || n.Dialect == DialectSupabase,
+		"push_only_clients: every client may read, because join is open; set join to token")
 	n.validateEvents(check)
 	n.Presence.validate(check)
 	check(len(n.Presence.Update) == 0 || n.Dialect == DialectPhoenix, "presence.update: Supabase clients call track instead; omit it")

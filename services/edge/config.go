@@ -64,6 +64,8 @@ type Sockets struct {
 	Writer           string        `conf:"writer" usage:"system calls of the epoll engine: auto uses io_uring if the kernel and the container allow it, and one call for each socket otherwise; uring does the same, but logs a warning when it falls back; write never uses io_uring"`
 	Loops            int           `conf:"loops" usage:"number of epoll loops; 0 starts one for every two CPUs"`
 
+	MaxConnectionsPerUser int `conf:"max-connections-per-user" reload:"true" usage:"maximum number of connections of one user at each edge, over all mounts and transports; the token or the connect handler names the user. Further connections get status 429, unless an earlier one does not answer. 0 turns the limit off"`
+
 	ProxyProtocol
 	admit.RefusalThrottle `reload:"true"`
 	HandlerCalls          int           `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
@@ -233,6 +235,7 @@ func (s Sockets) validate(check func(ok bool, format string, args ...any)) {
 	s.Check(check)
 	check(s.MaxPendingPushes >= 1, "max-pending-pushes: must be at least 1, got %d", s.MaxPendingPushes)
 	check(s.MaxConnections >= 0, "max-connections: must not be negative, got %d", s.MaxConnections)
+	check(s.MaxConnectionsPerUser >= 0, "max-connections-per-user: must not be negative, got %d", s.MaxConnectionsPerUser)
 	check(s.SocketsPerIP >= 0, "sockets-per-ip: must not be negative, got %d", s.SocketsPerIP)
 	check(s.JoinRejection >= 0, "join-rejection-delay: must not be negative, got %s", s.JoinRejection)
 	check(s.TokenGrace >= 0, "token-grace: must not be negative, got %s", s.TokenGrace)

@@ -2,12 +2,14 @@ package edge
 
 import (
 	"context"
+	"fmt"
 
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/callout"
 )
 
@@ -15,6 +17,7 @@ import (
 type connectBackend struct {
 	*callout.Callout
 	tracer telemetry.Tracer
+	routed func() bool // reports whether the edge reaches a router
 }
 
 // Connect implements [admit.Backend].
@@ -27,5 +30,19 @@ func (a connectBackend) Connect(ctx context.Context, r *handshake.Request, claim
 	telemetry.Fail(span, err)
 	return admit.ConnectResponse{
 		User: resp.User, Assigns: resp.Assigns, Refused: resp.Refused, Status: resp.Status, Reason: resp.Reason,
-	}, err
+	}, a.blame(err)
+}
+
+// CheckOrigin implements [admit.Backend].
+func (a connectBackend) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, error) {
+	allowed, err := a.Callout.CheckOrigin(ctx, r)
+	return allowed, a.blame(err)
+}
+
+// blame marks the error of a call as one of the handler, unless this edge has no router.
+func (a connectBackend) blame(err error) error {
+	if err == nil || !a.routed() {
+		return err
+	}
+	return fmt.Errorf("%w: %w", backoff.ErrHandler, err)
 }

@@ -31,8 +31,10 @@ import (
 	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/hints"
 	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/callout"
 	"github.com/skein-mesh/skein/services/edge/internal/endings"
+	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/replay"
 	"github.com/skein-mesh/skein/services/edge/report"
@@ -77,6 +79,8 @@ type Edge struct {
 	addresses   *socket.Addresses
 	refusals    *admit.Refusals
 	disconnects admit.Disconnects
+	lobby       *backoff.Lobby
+	users       userlimit.Table
 	rejected    *refusal.Recent // rejected connections and joins, for operators
 	slow        *slowClients
 	seeds       *seeds.Watcher
@@ -128,6 +132,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.node.Warn(conf.Warnings(&cfg))
 	e.address = cfg.address(deps.Clients.Addr())
 	e.overload = e.newOverload()
+	e.lobby = e.newLobby()
 	e.hints = hints.New(cfg.ID, e.incarnation, e.startTime)
 	if deps.Agent != nil {
 		e.agent = &Agent{listener: deps.Agent, status: e.agentStatus}

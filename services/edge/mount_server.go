@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
@@ -65,7 +66,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p := &mountServer{path: m.Path, index: len(e.mounts), edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
-		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
+		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer, e.uplink.Ready}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
 		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
@@ -73,7 +74,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	}
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: e.occupants, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users}, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings,
@@ -91,15 +92,6 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		p.transports[kind.suffix] = kind.create(p, m)
 	}
 	return p, nil
-}
-
-// authorize decides about a request, within its trace.
-func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
-	ctx = p.edge.within(ctx, r)
-	client, refusal := p.authorizer.Admit(ctx, r)
-	r.AllHeaders = nil
-	client.Trace = telemetry.Bytes(ctx)
-	return client, refusal
 }
 
 // admit implements [transport.Admit].
@@ -123,6 +115,11 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 // user is reported as online. The same holds for a reload since the settings of the admission.
 func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.Mark, admitted *settings) transport.Handler {
 	if p.closeIfDisconnected(c, client, mark) {
+		return transport.NoHandler{}
+	}
+	if !p.edge.users.Enter(userOf(client), c) { // another handshake has taken the last place
+		p.recordTooMany(context.Background(), userOf(client)) //nolint:forbidigo // the request has ended
+		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
 		return transport.NoHandler{}
 	}
 	s := session.New(c, p.sessions, client)

@@ -54,5 +54,6 @@ func (e *Edge) use(s *settings) {
 			}
 		}
 	})
+	e.users.SetLimit(s.MaxConnectionsPerUser, e.connsByUser)
 	e.reporter.Changed()
 }

@@ -50,7 +50,7 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 		if derived.admission, err = p.authorizer.NewRules(m.Config, cfg.supabaseKeys(m)); err != nil {
 			return nil, err
 		}
-		if derived.sessions, err = p.sessions.NewRules(cfg.sessionOptions(m, names)); err != nil {
+		if derived.sessions, err = p.sessions.NewRules(e.sessionOptions(cfg, m, names)); err != nil {
 			return nil, err
 		}
 		if p.longPoll != nil {
@@ -86,6 +86,8 @@ func (e *Edge) followSettings() {
 }
 
 // sessionOptions returns the options for the sessions of a mount.
-func (c Config) sessionOptions(m Mount, names *namespace.Set) session.Options {
-	return session.Options{Namespaces: names, Limits: c.sessionLimits(m), CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent}
+func (e *Edge) sessionOptions(c Config, m Mount, names *namespace.Set) session.Options {
+	limits := c.sessionLimits(m)
+	limits.AllWaiting = e.waitingBytes()
+	return session.Options{Namespaces: names, Limits: limits, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent}
 }

@@ -62,6 +62,6 @@ func (p *mountServer) serveRequests(path string, s *settings) (err error) {
 		p.requests.Follow(func() *session.Rules { return p.current().requests })
 	}
 	s.sessions = append(s.sessions, p.requests)
-	m.requests, err = p.requests.NewRules(s.sessionOptions(m.Mount, s.names))
+	m.requests, err = p.requests.NewRules(p.edge.sessionOptions(s.Config, m.Mount, s.names))
 	return err
 }

@@ -20,18 +20,20 @@ var layers = []struct {
 
 	// The packages of an edge import only those that they pass a broadcast to.
 	{"services/edge/hub/", []string{"pkg/channel/", "pkg/metrics/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/handshake/", []string{"pkg/phx/"}},
+	{"services/edge/internal/backoff/", []string{"pkg/phx/", "pkg/wsframe/"}},
+	{"services/edge/internal/userlimit/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/wsframe/"}},
+	{"services/edge/handshake/", []string{"services/edge/internal/backoff/", "pkg/phx/"}},
 	{"services/edge/internal/rights/", []string{"pkg/grant/", "pkg/namespace/", "pkg/phx/"}},
 	{"services/edge/internal/latest/", []string{"pkg/backlog/", "pkg/wsframe/"}},
 	{"services/edge/internal/gate/", []string{"services/edge/internal/latest/", "pkg/channel/", "pkg/wsframe/"}},
-	{"services/edge/internal/protocol/", []string{"services/edge/internal/gate/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
+	{"services/edge/internal/protocol/", []string{"services/edge/internal/backoff/", "services/edge/internal/gate/", "services/edge/internal/rights/", "services/edge/hub/", "pkg/"}}, // no dialect
 	{"services/edge/session/", []string{"services/edge/internal/", "services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/internal/duplex/", []string{"services/edge/internal/latest/", "services/edge/transport/", "pkg/backlog/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/internal/sse/", []string{"services/edge/internal/latest/", "services/edge/handshake/", "services/edge/transport/", "pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/socket/", []string{"services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
-	{"services/edge/longpoll/", []string{"services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
-	{"services/edge/admit/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/"}},
+	{"services/edge/internal/sse/", []string{"services/edge/internal/backoff/", "services/edge/internal/userlimit/", "services/edge/internal/latest/", "services/edge/handshake/", "services/edge/transport/", "pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/wsframe/"}},
+	{"services/edge/socket/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
+	{"services/edge/longpoll/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
+	{"services/edge/admit/", []string{"services/edge/internal/backoff/", "services/edge/handshake/", "services/edge/session/", "pkg/"}},
 	{"services/edge/callout/", []string{"services/edge/internal/callout/"}},
 	{"services/edge/internal/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},
 	{"services/edge/presence/", []string{"services/edge/session/", "pkg/", "proto/gen/skein/mesh/", "proto/gen/skein/presence/"}},

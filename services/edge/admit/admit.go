@@ -17,10 +17,13 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	refusals "github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -100,7 +103,7 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", userOf(client)))
 		}
 		return client, handshake.Refusal{}
-	case ctx.Err() == nil:
+	case ctx.Err() == nil && v.refusal.RetryAfter == 0: // a busy handler is not the fault of this address
 		v.refusal.After = g.deps.Refusals.refused(r.Remote.Addr(), time.Now())
 		if v.refusal.After > 0 {
 			g.counts.slowed.Add(1)
@@ -146,6 +149,19 @@ func (v decision) because(reason error) decision {
 
 func unavailable(o outcome, detail error) decision {
 	return decision{o, handshake.Refusal{Status: http.StatusServiceUnavailable}, detail}
+}
+
+// unanswered returns the decision after a call of the handler has failed. Load balancers repeat
+// status 503 at other edges, which would call the same handler. So only a fault of this edge has it.
+func unanswered(ctx context.Context, err error) decision {
+	wait := cmp.Or(congestion.RetryAfter(err), backoff.Soon())
+	switch {
+	case errors.Is(err, channel.ErrOverloaded):
+		return decision{handlerOverloaded, handshake.Refusal{Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: wait}, nil}
+	case errors.Is(err, backoff.ErrHandler) && !errors.Is(ctx.Err(), context.Canceled): // a stop of the edge cancels
+		return decision{handlerUnavailable, handshake.Refusal{Status: http.StatusBadGateway, Body: channel.ErrUnavailable.Error(), RetryAfter: wait}, err}
+	}
+	return unavailable(handlerUnavailable, err)
 }
 
 func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client, decision) {
@@ -199,7 +215,7 @@ func (g judge) checkOrigin(ctx context.Context, r *handshake.Request) decision {
 	case g.origins.byHandler:
 		var err error
 		if allowed, err = g.deps.Backend.CheckOrigin(ctx, r); err != nil {
-			return unavailable(handlerUnavailable, err)
+			return unanswered(ctx, err)
 		}
 	default:
 		allowed = g.origins.allow(r.Origin, r.URL)
@@ -253,11 +269,14 @@ func (g judge) connect(ctx context.Context, r *handshake.Request, client session
 	a, err := g.deps.Backend.Connect(ctx, g.config.forwarded(r), claims)
 	switch {
 	case err != nil:
-		return client, unavailable(handlerUnavailable, err)
+		return client, unanswered(ctx, err)
 	case a.Refused:
 		status := a.Status
 		if status < http.StatusBadRequest || status > 599 {
 			status = http.StatusForbidden
+		}
+		if status == http.StatusServiceUnavailable { // see unanswered
+			status = http.StatusBadGateway
 		}
 		return client, decision{handlerRefused, handshake.Refusal{Status: status, Body: a.Reason}, fmt.Errorf("reason %.200q", a.Reason)}
 	}

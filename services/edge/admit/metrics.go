@@ -22,6 +22,7 @@ const (
 	handlerRefused             // the handler rejected the client
 	handlerUnavailable         // the handler did not respond
 	keyInvalid                 // the API key of a Supabase client is not listed
+	handlerOverloaded          // the handler had no room for the call
 	outcomes                   // number of outcomes
 )
 
@@ -29,7 +30,7 @@ const (
 func (o outcome) String() string {
 	return [outcomes]string{
 		"admitted", "origin_refused", "token_missing", "token_invalid", "token_expired", "token_unavailable",
-		"handler_refused", "handler_unavailable", "api_key_invalid",
+		"handler_refused", "handler_unavailable", "api_key_invalid", "handler_overloaded",
 	}[o]
 }
 

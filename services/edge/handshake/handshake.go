@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"time"
 
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 )
 
 // Transport is the protocol of a connection.
@@ -41,11 +41,7 @@ type Request struct {
 }
 
 // Refusal is a response that rejects the connection.
-type Refusal struct {
-	Status int           // HTTP status; 0 accepts the connection
-	Body   string        // usually empty
-	After  time.Duration // delay of the response
-}
+type Refusal = backoff.Refusal
 
 // ReasonOrigin is the body of the refusal of a stream for a web page whose origin is not allowed.
 const ReasonOrigin = "origin not allowed"

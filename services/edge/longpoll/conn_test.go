@@ -293,3 +293,21 @@ func TestAll(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitingPostsShareABudget(t *testing.T) {
+	inBubble(t, nil, func(t *testing.T, e *edge) {
+		token, c := e.open()
+		c.does(func(c *client, _ wsframe.Opcode, _ []byte) { c.conn.Pause() })
+		all := &c.conn.(*Conn).server.postBytes
+		all.Add(waitingPostBytes) // of other sessions
+		large := `["` + strings.Repeat("x", smallPost) + `"]`
+		e.post(token, large).want(t, 0, `{"status":200}`) // the handler has it, so it need not wait
+		e.post(token, large).want(t, 0, `{"status":429}`)
+		time.AfterFunc(time.Second, c.conn.Resume)
+		c.does(nil)
+		e.post(token, "[1]").want(t, time.Second, `{"status":200}`)
+		if got := c.received(); len(got) != 2 || all.Load() != waitingPostBytes {
+			t.Errorf("the handler has %d messages, and %d bytes are in use", len(got), all.Load())
+		}
+	})
+}

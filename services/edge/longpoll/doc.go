@@ -6,6 +6,7 @@
 // As in Phoenix, most responses have HTTP status 200 and the real status in the JSON body.
 // The exceptions are 400 for other HTTP methods and incomplete bodies, 415 for compressed
 // bodies, and 503 from an edge that drains, is full or cannot serve the client.
+// A client that should return later gets 429 or 502, with status 500 in the body.
 // Load balancers understand 503, and
 // phoenix.js tries again after it. A GET without a valid session token opens a session and
 // returns 410 with the new token. Any other GET waits for messages, for at most the window.

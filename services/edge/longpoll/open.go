@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -30,9 +32,12 @@ func (q request) open() {
 	open, refusal := s.opts.Admit(q.r.Context(), hello)
 	if refusal.Status != 0 {
 		s.delay(q.r.Context(), refusal.After)
-		if refusal.Status >= http.StatusInternalServerError {
+		switch {
+		case refusal.RetryAfter > 0:
+			q.postpone(refusal)
+		case refusal.Status >= http.StatusInternalServerError:
 			q.refuse(refusal.Status)
-		} else {
+		default:
 			q.forbid()
 		}
 		return
@@ -77,6 +82,18 @@ func (s *Server) begin(c *Conn, open func(transport.Conn) transport.Handler) boo
 func (q request) forbid() {
 	q.count(outcomeRefused)
 	q.writeStatus(http.StatusForbidden)
+}
+
+// postpone tells the client when to try again. phoenix.js reads only the status in the body, and
+// reconnects after 500.
+func (q request) postpone(r handshake.Refusal) {
+	q.count(outcomeRefused)
+	h := q.w.Header()
+	h.Set("Retry-After", backoff.Seconds(r.RetryAfter))
+	h.Set("Access-Control-Expose-Headers", "Retry-After")
+	h.Set("Content-Type", "application/json; charset=utf-8")
+	q.w.WriteHeader(r.Status)
+	q.write(phx.WithMember(backoff.Reason(r.Body, r.RetryAfter), "status", []byte("500")))
 }
 
 // delay waits before a rejection is sent.

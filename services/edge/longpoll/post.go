@@ -3,6 +3,7 @@ package longpoll
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -13,9 +14,16 @@ import (
 // one at a time.
 const maxPosts = 4
 
+// The body of a POST stays in memory while it waits. Bodies above smallPost share a budget.
+const (
+	smallPost        = 16 << 10
+	waitingPostBytes = 16 << 20
+)
+
 // publish passes messages to the handler, in order. It waits while the handler has paused,
 // for at most the window. After the window, or if the client has disconnected, the handler
-// receives the remaining messages in spite of its pause.
+// receives the remaining messages in spite of its pause. A POST for whose wait the server has no
+// memory ends at once, with status 429 if messages remain.
 func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *meshv1.PollResponse {
 	if s := c.beginPost(); s != http.StatusOK {
 		return status(s)
@@ -23,21 +31,65 @@ func (c *Conn) publish(ctx context.Context, messages []*meshv1.PollMessage) *mes
 	defer c.endPost()
 	ctx, cancel := context.WithTimeout(ctx, c.server.opts.Limits.Window)
 	defer cancel()
+	room := postRoom{all: &c.server.postBytes, bytes: sizeOfPost(messages)}
+	defer room.release()
+	if len(c.turn) > 0 && !room.take() {
+		return status(http.StatusTooManyRequests)
+	}
 	c.turn <- struct{}{} // the windows of earlier POSTs end before this one
 	defer func() { <-c.turn }()
-	s := c.wait(ctx) // an earlier POST may have timed out during a pause
+	s := c.wait(ctx, &room) // an earlier POST may have timed out during a pause
 	for _, m := range messages {
+		if s == http.StatusTooManyRequests {
+			return status(s)
+		}
 		op := wsframe.Text
 		if m.GetBinary() {
 			op = wsframe.Binary
 		}
 		taken, _ := c.core.Deliver(&c.server.settings().conns, op, m.GetData())
-		s = c.wait(ctx)
+		s = c.wait(ctx, &room)
 		if !taken {
 			return status(max(s, http.StatusRequestTimeout)) // never 200, even if the pause has just ended
 		}
 	}
+	if s == http.StatusTooManyRequests { // the handler has all messages
+		s = http.StatusOK
+	}
 	return status(s)
+}
+
+func sizeOfPost(messages []*meshv1.PollMessage) (bytes int64) {
+	const overhead = 64
+	for _, m := range messages {
+		bytes += overhead + int64(len(m.GetData()))
+	}
+	return bytes
+}
+
+// postRoom is the part of one POST in [waitingPostBytes]. A POST takes it only if it has to wait.
+type postRoom struct {
+	all   *atomic.Int64
+	bytes int64
+	taken bool
+}
+
+// take reports whether the POST may wait.
+func (r *postRoom) take() bool {
+	if r.taken || r.bytes <= smallPost {
+		return true
+	}
+	r.taken = r.all.Add(r.bytes) <= waitingPostBytes
+	if !r.taken {
+		r.all.Add(-r.bytes)
+	}
+	return r.taken
+}
+
+func (r *postRoom) release() {
+	if r.taken {
+		r.all.Add(-r.bytes)
+	}
 }
 
 // beginPost counts a POST and returns 200, or returns the status of its rejection.
@@ -65,7 +117,7 @@ func (c *Conn) endPost() {
 }
 
 // wait waits until the session is not paused. It returns the status of a POST that ends now.
-func (c *Conn) wait(ctx context.Context) int {
+func (c *Conn) wait(ctx context.Context, room *postRoom) int {
 	for {
 		c.core.Mu.Lock()
 		parked, refused := c.core.Park(), c.core.Intake() >= duplex.Refused
@@ -75,6 +127,8 @@ func (c *Conn) wait(ctx context.Context) int {
 			return http.StatusGone
 		case !parked:
 			return http.StatusOK
+		case !room.take():
+			return http.StatusTooManyRequests
 		}
 		select {
 		case <-c.nudged:

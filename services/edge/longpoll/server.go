@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/live"
@@ -27,6 +28,8 @@ type Server struct {
 	draining chan struct{} // closed when the server begins to drain
 
 	count counters
+
+	postBytes atomic.Int64 // of the POSTs that wait, see [postRoom]
 
 	// mu guards the fields below.
 	mu       sync.Mutex

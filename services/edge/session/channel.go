@@ -53,6 +53,10 @@ func (s *Session) subscribe(e *protocol.Subscribe) {
 		c.filter.user = optional(e.User)
 	}
 	e.Channel.Host = c
+	if e.PushOnly {
+		c.Subscribed(nil)
+		return
+	}
 	if conn, ok := s.conn.(latest.Outbox); ok && e.Latest {
 		conn.ExpectLatest()
 	}

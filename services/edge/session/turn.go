@@ -75,7 +75,13 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	t, shared := s.turn, s.shared
 	fx, now := &t.use().Effects, time.Now()
 	before := len(fx.Queue)
-	s.client.Step(protocol.Env{Settings: &shared.rules().settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}, e, fx)
+	env := protocol.Env{Settings: &shared.rules().settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}
+	waiting, all := s.client.Waiting(), &shared.Budget.waiting
+	env.Crowded = env.Limits.AllWaiting > 0 && all.Load() >= int64(env.Limits.AllWaiting)
+	s.client.Step(env, e, fx)
+	if more := s.client.Waiting() - waiting; more != 0 {
+		all.Add(int64(more))
+	}
 	if fx.Pause {
 		s.conn.Pause()
 	} else if fx.Resume {

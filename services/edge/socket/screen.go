@@ -16,7 +16,9 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
 
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -29,6 +31,8 @@ type upgrade struct {
 	open    func(transport.Conn) transport.Handler
 	deflate string       // the response to the offer of compression; empty without compression
 	stream  *sse.Request // nil for a WebSocket
+
+	farewell wsframe.Frame // the only frame for a refused client; zero for an admitted one
 }
 
 // init sets up the connection of an upgrade.
@@ -66,11 +70,23 @@ func (s *Server) screen(m *mount) fiber.Handler {
 		if no != nil {
 			s.record(no.why, c.Context().RemoteAddr(), no.detail)
 			s.delay(no.After)
-			return c.Status(no.Status).SendString(no.Body)
+			if !no.Follows {
+				return no.respond(c)
+			}
+			up.farewell, acceptedConnOf(c).upgrade = backoff.Close(no.Refusal), up
 		}
 		up.normalise(c, protocol)
 		return c.Next()
 	}
+}
+
+func (r *refusal) respond(c *fiber.Ctx) error {
+	if r.RetryAfter == 0 {
+		return c.Status(r.Status).SendString(r.Body)
+	}
+	c.Set(fiber.HeaderRetryAfter, backoff.Seconds(r.RetryAfter))
+	c.Set(fiber.HeaderContentType, fiber.MIMEApplicationJSON)
+	return c.Status(r.Status).Send(backoff.Reason(r.Body, r.RetryAfter))
 }
 
 // maxDelayed is the maximum number of rejections that wait for their delay. Each needs
@@ -96,7 +112,7 @@ func (s *Server) delay(after time.Duration) {
 }
 
 // checkUpgrade returns the upgrade of a request and the selected subprotocol, or a
-// refusal.
+// refusal. A refusal of [Mount.Admit] comes with both.
 func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusal) {
 	if c.Method() != http.MethodGet {
 		return nil, "", &refusal{handshake.Refusal{Status: http.StatusBadRequest}, refusedMalformed, "the method is " + c.Method()}
@@ -130,10 +146,7 @@ func (s *Server) checkUpgrade(c *fiber.Ctx, m *mount) (*upgrade, string, *refusa
 	if m.config().Compress && !handshake.KeepsContext(c.Get(fiber.HeaderUserAgent)) {
 		up.deflate = handshake.AcceptDeflate(lines(c, fiber.HeaderSecWebSocketExtensions))
 	}
-	if no := s.admit(c, up); no != nil {
-		return nil, "", no
-	}
-	return up, protocol, nil
+	return up, protocol, s.admit(c, up)
 }
 
 // checkCapacity returns a refusal if the server takes no new clients.

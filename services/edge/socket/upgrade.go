@@ -34,7 +34,7 @@ func (s *Server) routes() *fasthttp.Server {
 		StreamRequestBody:            true,
 		DisablePreParseMultipartForm: true,
 	})
-	upgrade := upgrader()
+	upgrade := s.upgrader()
 	app.Use(s.handleRequest)
 	for _, m := range s.mounts {
 		app.All(m.Path+suffix, s.screen(m), upgrade)
@@ -90,7 +90,7 @@ func (s *Server) idle(conn net.Conn, state fasthttp.ConnState) {
 
 // upgrader returns the handler that responds to a checked upgrade. It replaces the function with which
 // package websocket would take the connection over, because the engines do not read and write with it.
-func upgrader() fiber.Handler {
+func (s *Server) upgrader() fiber.Handler {
 	respond := websocket.New(nil, websocket.Config{
 		Origins: []string{"*"}, // already checked by [Server.screen], which also negotiates compression
 	})
@@ -103,10 +103,22 @@ func upgrader() fiber.Handler {
 			c.Set(fiber.HeaderSecWebSocketExtensions, g.upgrade.deflate)
 		}
 		c.Context().Hijack(func(conn net.Conn) { // in a new goroutine, after the response was sent
+			if g.upgrade.farewell.Len() > 0 {
+				s.dismiss(g)
+				return
+			}
 			g.unread, g.upgraded = drainEarly(conn), true
 			g.finish()
 		})
 		return nil
+	}
+}
+
+// dismiss closes the socket of a refused client, which gets neither an engine nor a session.
+func (s *Server) dismiss(g *acceptedConn) {
+	g.lingers = true // the client sends its joins as soon as the socket opens
+	if g.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)) == nil {
+		_, _ = g.Write(g.upgrade.farewell.Wire()) // the client may have disconnected
 	}
 }
 

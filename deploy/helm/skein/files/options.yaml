@@ -53,6 +53,7 @@ edge:
   engine: false
   writer: false
   loops: false
+  max_connections_per_user: true
   proxy_protocol: false
   proxy_protocol_from: false
   rejection_limit: true

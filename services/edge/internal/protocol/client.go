@@ -31,6 +31,7 @@ type Settings struct {
 type Env struct {
 	*Settings
 	Now        time.Time
+	Crowded    bool // the edge is above [Limits.AllWaiting]
 	Connection channel.Connection
 	OpaqueEdge string // name of the edge in the connection ids that clients receive
 }
@@ -45,7 +46,7 @@ type Client struct {
 	until time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
 
 	pending int32 // messages that wait, and pushes without a result
-	bytes   int32 // of those that wait, and of the pushes at handlers
+	bytes   int32 // of those that wait, of the joins in progress, and of the pushes at handlers
 
 	version   phx.Version
 	deflate   bool
@@ -144,10 +145,9 @@ func (c *Client) NoPending() bool {
 
 // Backlog returns the approximate memory of the messages that wait, in bytes.
 func (c *Client) Backlog() (bytes int) {
-	const overhead = 256
 	for _, ch := range c.channels {
 		for _, m := range ch.waiting() {
-			bytes += overhead + int(sizeOf(m))
+			bytes += messageOverhead + int(sizeOf(m.Message))
 		}
 	}
 	return bytes

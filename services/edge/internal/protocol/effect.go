@@ -54,6 +54,7 @@ type (
 		Resumes           bool
 		AwaitsHistory     bool
 		Latest            bool // the namespace has latest events
+		PushOnly          bool // the channel stays outside its topic, so that nothing can reach it
 		User              string
 		Earlier           []string // see [Resume]
 	}

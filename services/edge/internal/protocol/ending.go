@@ -229,13 +229,13 @@ func (k Kick) covers(c *Channel) bool {
 func (c *Channel) kick(s *step, reason string) {
 	c.close(s, LeftKicked, reason)
 	for len(c.waiting()) > 0 {
-		switch m := s.dequeue(c); eventOf(m) {
+		switch m := s.dequeue(c); eventOf(m.Message) {
 		case channel.EventJoin:
 			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic), s.version.Close(m.JoinRef, m.Topic, reason))
 		case channel.EventLeave:
 			s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 		default:
-			s.unmatched(m, unmatchedTopic)
+			s.unmatched(m.Message, unmatchedTopic)
 		}
 	}
 }

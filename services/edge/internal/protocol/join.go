@@ -9,6 +9,7 @@ import (
 	"time"
 	"unique"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -48,7 +49,8 @@ type join struct {
 	old        *Channel // that the join has ended; its phx_close follows the reply
 	span       Span
 	stage      stage
-	deadline   time.Time // of the stage; zero for none
+	arrived    time.Duration // since Settings.Start
+	deadline   time.Time     // of the stage; zero for none
 
 	// Memory for the queue and the effects.
 	work         work
@@ -57,6 +59,7 @@ type join struct {
 
 	// Results of the stages.
 	subscribed    bool
+	pushOnly      bool  // the client must receive nothing of the topic
 	invalid       error // why the token in the parameters was not verified
 	head          channel.Position
 	response      JoinResponse
@@ -74,9 +77,15 @@ type join struct {
 }
 
 // startJoin returns the channel of the topic afterwards. old is the current one, or nil.
-func startJoin(s *step, old *Channel, m phx.Message) *Channel {
+func startJoin(s *step, old *Channel, waited message) *Channel {
 	if s.closed && len(old.waiting()) == 0 {
 		return old // nobody needs the channel
+	}
+	m := waited.Message
+	if waited.shed {
+		s.do(JoinFailed)
+		s.report(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
+		return old
 	}
 	name, _ := m.Topic.Text()
 	ns := s.Namespaces.Of(name)
@@ -93,11 +102,12 @@ func startJoin(s *step, old *Channel, m phx.Message) *Channel {
 		return old
 	}
 	c := newChannel(s, ns, r, m)
-	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic}
+	j := &join{JoinRequest: r, c: c, ref: m.Ref, topic: m.Topic, arrived: waited.arrived}
 	c.work = &j.work
 	c.work.join = j
 	if c.extra != nil {
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
+		s.bytes += int32(len(m.Payload)) //nolint:gosec // of one frame
 	}
 	s.beginSpan(&j.span, c.topic, "edge join")
 	if old == nil {
@@ -176,6 +186,7 @@ func (j *join) subscribe(s *step, at stage, replaces *Channel) {
 	j.subscription = Subscribe{Channel: j.c, Replaces: replaces, Format: j.Format, Resumes: j.Resume.resumes(), User: s.userOf(j.c)}
 	j.subscription.Latest, j.subscription.AwaitsHistory = len(j.c.ns.LatestEvents) > 0, j.awaitsHistory
 	j.subscription.Earlier = j.Resume.Earlier
+	j.subscription.PushOnly = j.pushOnly
 	s.do(&j.subscription)
 	if j.OwnerWait > 0 {
 		j.deadline = s.after(j.OwnerWait)
@@ -202,6 +213,8 @@ func (j *join) next(s *step) {
 	case j.stage < readingHead && handled && reads:
 		j.stage = readingHead
 		s.do(Read{Channel: c})
+	case j.stage < calling && handled && j.givenUp(s):
+		j.turnDown(s, "the client has stopped waiting", rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}, 0)
 	case j.stage < calling && handled:
 		j.stage = calling
 		s.do(CallJoin{c, c.ns, c.caller(s), j.params, &j.span})
@@ -255,6 +268,11 @@ func (j *join) authorize(s *step) bool {
 	if err := c.rules(s).MayJoin(c.extra.token, j.invalid, s.Now); err != nil {
 		j.refuse(s, JoinUnauthorized, err)
 		return false
+	}
+	j.pushOnly = c.rules(s).PushOnly(c.extra.token)
+	if j.pushOnly {
+		j.Resume = Resume{}
+		s.do(Unsubscribe{c}) // it may have taken over the subscription of a channel that could read
 	}
 	return true
 }
@@ -366,6 +384,8 @@ func (e JoinReplied) apply(s *step) {
 		j.next(s)
 	case errors.Is(e.Err, channel.ErrCrashed):
 		j.refuse(s, JoinRefused, errJoinCrashed)
+	case errors.Is(e.Err, channel.ErrOverloaded):
+		j.postpone(s, congestion.RetryAfter(e.Err))
 	case e.Err != nil:
 		j.refuse(s, JoinRefused, e.Err)
 	default:

@@ -45,6 +45,9 @@ func (j *join) accept(s *step) {
 		j.fail(s, channel.ErrUnavailable)
 	case s.closed:
 		j.admit(s, detached)
+	case j.pushOnly:
+		s.send(live.Frames...)
+		j.admit(s, joined)
 	default:
 		j.stage, j.live = opening, live
 		s.do(&j.live)
@@ -152,6 +155,7 @@ func (c *Channel) setAdmitted(s *step) {
 
 // finish removes the join from its channel.
 func (j *join) finish(s *step, err error) {
+	j.release(s)
 	j.c.work = nil
 	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
 		j.c.work = &work{queue: rest.queue}
@@ -186,6 +190,16 @@ func (j *join) refuseForHandler(s *step) {
 
 // reject logs the reason, and replies after the delay. The client's other messages wait, too.
 func (j *join) reject(s *step, logged string, r rejection) {
+	delay := s.Limits.RefusalDelay
+	if delay > 0 {
+		s.pauseFor(delay)
+	}
+	j.turnDown(s, logged, r, delay)
+}
+
+// turnDown is reject for any delay, which only the messages for this topic wait for.
+func (j *join) turnDown(s *step, logged string, r rejection, delay time.Duration) {
+	j.release(s)
 	detail := Reason(r.err)
 	if detail == logged {
 		detail = ""
@@ -193,9 +207,8 @@ func (j *join) reject(s *step, logged string, r rejection) {
 	s.do(Rejected{j.c.topic, cmp.Or(s.userOf(j.c), grant.UserOf(j.invalid)), logged, detail})
 	s.do(Unsubscribe{j.c})
 	j.stage, j.rejection, j.deadline, j.page = delaying, r, time.Time{}, nil
-	if delay := s.Limits.RefusalDelay; delay > 0 {
+	if delay > 0 {
 		j.deadline = s.after(delay)
-		s.pauseFor(delay)
 	} else {
 		j.reply(s)
 	}
@@ -210,7 +223,7 @@ func (j *join) fail(s *step, err error) {
 }
 
 func (j *join) refusal(err error) wsframe.Frame {
-	return j.c.version.Refusal(j.c.joinRef(), j.ref, j.topic, Reason(err))
+	return refusalOf(j.c.version, j.c.joinRef(), j.ref, j.topic, err)
 }
 
 // reply sends the rejection, and ends the channel. The handler may have accepted the join.

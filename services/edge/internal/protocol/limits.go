@@ -10,7 +10,8 @@ import (
 type Limits struct {
 	Channels     int           // maximum number of joined channels
 	Unanswered   int           // maximum number of messages that wait or have no reply; above it, the client is not read
-	Waiting      int           // maximum size of the pushes that wait for handlers, and of the messages that wait for joins, in bytes; above it, the client is not read
+	Waiting      int           // maximum size of the joins in progress, the pushes at handlers, and the messages behind them, in bytes; above it, the client is not read
+	AllWaiting   int           // the same for all connections of the edge; above it, large messages are refused. 0 means no limit
 	Rate         int           // maximum number of frames per second, including messages, with bursts of twice that number; faster clients are read more slowly. 0 means no limit
 	RefusalDelay time.Duration // delay of the error after a token or a handler rejected a join; other messages of the client wait, too
 	Grace        time.Duration // time between the expiry of a token and the end of its channels
@@ -39,6 +40,9 @@ func (s *step) throttle() {
 		s.throttled = pending > s.Limits.Unanswered/2 || bytes > s.Limits.Waiting/2
 	} else {
 		s.throttled = pending >= s.Limits.Unanswered || bytes >= s.Limits.Waiting
+	}
+	if s.Crowded && s.Waiting() > crowdedBytes/2 && pending > 1 { // small messages wait in the client instead of being refused
+		s.throttled = true
 	}
 }
 

@@ -44,7 +44,8 @@ func (p *Push) Span() *Span {
 
 // startPush handles a message that is neither a join nor a leave. It returns false if the message
 // has to wait.
-func startPush(s *step, c *Channel, event string, m phx.Message) bool {
+func startPush(s *step, c *Channel, event string, waited message) bool {
+	m := waited.Message
 	key, follows, keyed := pushkey.Parse(plain(m.Ref))
 	if !keyed && !m.Binary {
 		m.Payload, key, follows, keyed = pushkey.Take(m.Payload)
@@ -56,6 +57,8 @@ func startPush(s *step, c *Channel, event string, m phx.Message) bool {
 		p.refuse(s, pushFailed, channel.ErrUnavailable)
 	case keyed && follows && w != nil && w.keyFailed:
 		p.refuse(s, pushFailed, errEarlier)
+	case waited.shed:
+		p.refuse(s, pushFailed, errShed())
 	case keyed && (key == "" || len(key) > pushkey.MaxLen):
 		p.refuse(s, pushDenied, rights.Error(fmt.Sprintf("key must be 1 to %d bytes", pushkey.MaxLen)))
 	case r.Kind == RenewsToken || r.Kind == ReplacesToken:
@@ -225,7 +228,7 @@ func (p *Push) ok() wsframe.Frame { return p.c.version.OK(p.c.ref, p.ref, p.topi
 
 func (p *Push) refuse(s *step, counted Outcome, err error) {
 	s.do(counted)
-	p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, Reason(err)), err)
+	p.reply(s, refusalOf(p.c.version, p.c.ref, p.ref, p.topic, err), err)
 }
 
 // reply sends the result of the push, which reports the failure err unless that is nil.

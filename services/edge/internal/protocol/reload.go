@@ -132,6 +132,8 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 		}
 	}
 	switch {
+	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()):
+		return rights.ErrRulesChanged
 	case !needsJoin(ns, c.ns):
 		c.adopt(s, ns, token, gainsToken)
 	case c.phase != joined:
@@ -187,7 +189,7 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 
 // sameAccess reports whether the edge allows the same clients to join a topic of both namespaces.
 func sameAccess(a, b *namespace.Namespace) bool {
-	return a.Join == b.Join && (a.Topics == b.Topics || !a.Bound() && !b.Bound())
+	return a.Join == b.Join && a.PushOnlyClients == b.PushOnlyClients && (a.Topics == b.Topics || !a.Bound() && !b.Bound())
 }
 
 // needsJoin reports whether a channel that has joined under was must join again to follow is. A

@@ -23,13 +23,21 @@ const replaceWait = 5 * time.Second
 
 const errUnmatched rights.Error = "unmatched topic"
 
+// message is a message of the client that may have to wait.
+type message struct {
+	phx.Message
+
+	arrived time.Duration // since Settings.Start
+	shed    bool          // it has lost its payload, and is refused in its turn
+}
+
 // work is what a channel waits for, and the messages that wait for the channel.
 type work struct {
 	join      *join
-	push      *Push         // that waits for a handler, a token, or the mesh if it has a key
-	queue     []phx.Message // for the topic, so a join passes the rest to the next channel
-	replaceBy time.Time     // when the first join in queue stops waiting; zero for none
-	keyFailed bool          // the client has to repeat the latest push with a key
+	push      *Push     // that waits for a handler, a token, or the mesh if it has a key
+	queue     []message // for the topic, so a join passes the rest to the next channel
+	replaceBy time.Time // when the first join in queue stops waiting; zero for none
+	keyFailed bool      // the client has to repeat the latest push with a key
 }
 
 func (c *Channel) working() *work {
@@ -47,7 +55,7 @@ func (c *Channel) joining() *join {
 }
 
 // waiting returns the queue. c may be nil.
-func (c *Channel) waiting() []phx.Message {
+func (c *Channel) waiting() []message {
 	if c == nil || c.work == nil {
 		return nil
 	}
@@ -65,9 +73,9 @@ func eventOf(m phx.Message) string {
 	return event
 }
 
-func isJoin(m phx.Message) bool { return eventOf(m) == channel.EventJoin }
+func isJoin(m message) bool { return eventOf(m.Message) == channel.EventJoin }
 
-func isPush(m phx.Message) bool { return !isJoin(m) && eventOf(m) != channel.EventLeave }
+func isPush(m message) bool { return !isJoin(m) && eventOf(m.Message) != channel.EventLeave }
 
 func (e Frame) apply(s *step) {
 	if s.gone() || s.broken {
@@ -77,7 +85,7 @@ func (e Frame) apply(s *step) {
 	if topic, _ := e.Topic.Text(); topic == TopicPhoenix && eventOf(e.Message) == EventHeartbeat {
 		s.send(s.version.OK(phx.Null, e.Ref, e.Topic))
 	} else {
-		s.receive(topic, e.Message)
+		s.receive(topic, s.arrival(e.Message))
 	}
 	s.pace()
 }
@@ -94,20 +102,28 @@ func (e Request) apply(s *step) {
 	topic, _ := e.Messages[0].Topic.Text()
 	c := s.placeholder(topic)
 	for _, m := range e.Messages {
-		s.enqueue(c, m)
+		s.enqueue(c, s.arrival(m))
 	}
 	Closed{}.apply(s)
 }
 
+func (s *step) arrival(m phx.Message) message {
+	return message{Message: m, arrived: s.Now.Sub(s.Start)}
+}
+
 // receive handles a message now, or after the earlier ones for its topic.
-func (s *step) receive(topic string, m phx.Message) {
+func (s *step) receive(topic string, m message) {
 	var c *Channel
 	if i := slices.IndexFunc(s.channels, func(c *Channel) bool { return c.Name() == topic }); i >= 0 {
 		c = s.channels[i]
 		c.watchRights(s) // the tick may be late
 	}
 	if c != nil && c.phase > joined && isPush(m) && !slices.ContainsFunc(c.waiting(), isJoin) {
-		s.unmatched(m, unmatchedTopic) // the client could not receive the result
+		s.unmatched(m.Message, unmatchedTopic) // the client could not receive the result
+		s.advance(c)
+		return
+	}
+	if !s.shed(c, topic, &m) {
 		s.advance(c)
 		return
 	}
@@ -131,22 +147,22 @@ func (s *step) placeholder(topic string) *Channel {
 	return c
 }
 
-func (s *step) enqueue(c *Channel, m phx.Message) {
+func (s *step) enqueue(c *Channel, m message) {
 	w := c.working()
 	m.Payload = bytes.Clone(m.Payload)
 	w.queue = append(w.queue, m)
-	s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m)
+	s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m.Message)
 	if w.push != nil && w.replaceBy.IsZero() && isJoin(m) {
 		w.replaceBy = s.Now.Add(replaceWait)
 	}
 }
 
-func (s *step) dequeue(c *Channel) phx.Message {
+func (s *step) dequeue(c *Channel) message {
 	w := c.work
 	m := w.queue[0]
-	w.queue[0] = phx.Message{}
+	w.queue[0] = message{}
 	w.queue = w.queue[1:]
-	s.pending, s.bytes = s.pending-1, s.bytes-sizeOf(m)
+	s.pending, s.bytes = s.pending-1, s.bytes-sizeOf(m.Message)
 	return m
 }
 
@@ -163,7 +179,7 @@ func (s *step) advance(c *Channel) {
 		next, done := s.handle(c, m)
 		if !done {
 			queue[0], c.work.queue = m, queue
-			s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m)
+			s.pending, s.bytes = s.pending+1, s.bytes+sizeOf(m.Message)
 			return
 		}
 		c = next
@@ -185,11 +201,11 @@ func (s *step) advance(c *Channel) {
 
 // handle handles the first message for the topic of c, unless that has to wait. c may be nil. next
 // is the channel of the topic afterwards.
-func (s *step) handle(c *Channel, m phx.Message) (next *Channel, done bool) {
+func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	if c != nil && c.busy() {
 		return c, false
 	}
-	switch event := eventOf(m); {
+	switch event := eventOf(m.Message); {
 	case event == channel.EventJoin:
 		if c.relaying() || s.moving && !s.closed { // a client that moves joins here only for its pushes
 			return c, false
@@ -201,14 +217,14 @@ func (s *step) handle(c *Channel, m phx.Message) (next *Channel, done bool) {
 	case (c == nil || c.phase == ended) && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	case c == nil || c.phase == ended:
-		s.unmatched(m, unmatchedTopic)
+		s.unmatched(m.Message, unmatchedTopic)
 	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
 		s.do(staleRef)
 	case event == channel.EventLeave:
 		if c.relaying() {
 			return c, false
 		}
-		c.leave(s, m)
+		c.leave(s, m.Message)
 	default:
 		return c, startPush(s, c, event, m)
 	}

@@ -63,7 +63,7 @@ func (r Rules) MayJoin(t *Token, invalid error, now time.Time) error {
 	case t.Expired(now):
 		return grant.ErrExpired
 	}
-	return r.mayRead(t)
+	return r.mayEnter(t)
 }
 
 // HandlerChecks reports whether the handler decides about a token that failed with err.
@@ -71,12 +71,12 @@ func (r Rules) HandlerChecks(err error) bool {
 	return r.Namespace.Join == namespace.JoinHandler && errors.Is(err, grant.ErrUnchecked)
 }
 
-func (r Rules) mayRead(t *Token) error {
+func (r Rules) mayEnter(t *Token) error {
 	switch ns := r.Namespace; {
 	case r.Open():
 	case t == nil && ns.Join == namespace.JoinToken:
 		return grant.ErrMissing
-	case t != nil && !t.grant.MayJoin(r.Name):
+	case t != nil && !t.grant.MayJoin(r.Name) && !r.PushOnly(t):
 		return grant.ErrTopic
 	case ns.Bound():
 		if !ns.MatchClaims(r.Name, func(claim, value string) bool { return r.hasClaim(t, claim, value) }) {
@@ -86,6 +86,12 @@ func (r Rules) mayRead(t *Token) error {
 		return ErrPrivate // a public key for all clients is a valid token, too
 	}
 	return nil
+}
+
+// PushOnly reports whether a client with the token may join only to push and to be listed. Its
+// channel receives nothing of the topic.
+func (r Rules) PushOnly(t *Token) bool {
+	return r.Namespace.PushOnlyClients && t != nil && !r.Open() && !t.grant.MayJoin(r.Name) && t.grant.MayPush(r.Name)
 }
 
 // hasClaim lets sub stand for the user, so that it also works for sockets that a handler has
@@ -99,9 +105,9 @@ func (r Rules) hasClaim(t *Token, name, value string) bool {
 
 // MayStay returns the reason if the channel must end when its token old is replaced by t: the
 // new token does not allow the topic, it belongs to another user than the presence list shows,
-// or a handler has decided about other claims.
+// a handler has decided about other claims, or the client gains or loses the right to read.
 func (r Rules) MayStay(old, t *Token) error {
-	if err := r.mayRead(t); err != nil {
+	if err := r.mayEnter(t); err != nil {
 		return err
 	}
 	p, handled := &r.Namespace.Presence, r.Namespace.Join == namespace.JoinHandler
@@ -110,7 +116,7 @@ func (r Rules) MayStay(old, t *Token) error {
 	case old.User() != t.User() && (p.UsesClaims() || r.User == "" && (handled || p.Key == namespace.KeyHandler)),
 		keyIsClaim && ID(old.Claim(key)) != ID(t.Claim(key)):
 		return ErrUserChanged
-	case handled && !sameRights(old, t):
+	case handled && !sameRights(old, t), r.PushOnly(old) != r.PushOnly(t):
 		return ErrDecisionExpired
 	}
 	return nil

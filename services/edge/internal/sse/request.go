@@ -14,6 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 )
 
 // MaxTopics limits the topics of a stream, so that its id fits into the 8 KiB that many proxies
@@ -86,35 +87,45 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 // joins returns the messages that join the open topics at the client's cursors. A token that the
 // connection has already is left out, because each channel would verify and keep it again.
 func (r *Request) joins(hasToken bool) (all [][]byte) {
-	var params []byte
+	params := r.joinParams(hasToken)
+	for i := range r.topics {
+		if !r.topics[i].closed {
+			all = append(all, r.topics[i].join(params))
+		}
+	}
+	return all
+}
+
+// joinParams returns the parameters of all joins, each followed by a comma.
+func (r *Request) joinParams(hasToken bool) (params []byte) {
 	for name, values := range r.params {
 		isToken := name == "token" || name == "access_token"
 		if name != topicParam && name != idParam && name != "_skein" && (!isToken || !hasToken) {
 			params = append(phx.AppendText(append(phx.AppendText(params, name), ':'), values[len(values)-1]), ',')
 		}
 	}
-	for _, t := range r.topics {
-		since := phx.Null
-		if t.at.Epoch != 0 {
-			since = phx.Text(t.at.String())
-		}
-		if !t.closed {
-			all = append(all, fmt.Appendf(nil, `["1","1",%s,"phx_join",{%s"_skein":{"since":%s}}]`, t.name, params, since))
-		}
+	return params
+}
+
+func (t *topic) join(params []byte) []byte {
+	since := phx.Null
+	if t.at.Epoch != 0 {
+		since = phx.Text(t.at.String())
 	}
-	return all
+	return fmt.Appendf(nil, `["1","1",%s,"phx_join",{%s"_skein":{"since":%s}}]`, t.name, params, since)
 }
 
 // Refuse returns the complete HTTP response for a refusal.
 func (r *Request) Refuse(no handshake.Refusal) []byte {
-	return r.refuse(no.Status, phx.Null, no.Body)
+	return r.refuse(no, phx.Null)
 }
 
 // refuse is Refuse for a topic. EventSource never connects again after an error status, so a
 // temporary failure is a short stream for it.
-func (r *Request) refuse(status int, name phx.Term, reason string) []byte {
+func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
+	status, reason := no.Status, no.Body
 	h := r.header(reason != handshake.ReasonOrigin)
-	temporary := status >= http.StatusInternalServerError
+	temporary := status >= http.StatusInternalServerError || no.RetryAfter > 0
 	switch {
 	case status == http.StatusNoContent:
 		h.Set("Access-Control-Allow-Headers", strings.Join(r.headers.Values("Access-Control-Request-Headers"), ", "))
@@ -126,26 +137,30 @@ func (r *Request) refuse(status int, name phx.Term, reason string) []byte {
 	case temporary:
 		reason = cmp.Or(reason, channel.ErrUnavailable.Error())
 		if strings.Contains(strings.Join(r.headers.Values("Accept"), ","), mediaType) {
-			text := notice(name, eventDisconnected, because(reason))
+			text := notice(name, eventDisconnected, backoff.Reason(reason, no.RetryAfter))
 			if r.id != nil { // some clients forget their id after a stream without one
 				text = append(text[:len(text)-1], r.id...)
 			}
-			return append(r.accept(), text...)
+			return append(r.accept(no.RetryAfter), text...)
 		}
-		h.Set("Retry-After", "1")
+		h.Set("Retry-After", backoff.Seconds(no.RetryAfter))
+		h.Set("Access-Control-Expose-Headers", "Retry-After")
 	}
-	body := fmt.Appendf(nil, `{"topic":%s,"reason":%s}`+"\n", name, phx.Text(cmp.Or(reason, "rejected")))
+	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), no.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	return response(status, h, body)
 }
 
 // accept returns the start of a stream. The end of the connection ends the body, so events need no
-// chunks.
-func (r *Request) accept() []byte {
+// chunks. wait is the time until the next request, or 0 for the usual one.
+func (r *Request) accept(wait time.Duration) []byte {
 	h := r.header(true)
 	h.Set("Content-Type", mediaType)
 	h.Set("X-Accel-Buffering", "no") // for nginx
+	if wait > 0 {
+		return response(http.StatusOK, h, fmt.Appendf(nil, "retry: %d\n", wait.Milliseconds()))
+	}
 	return response(http.StatusOK, h, retry(retryOtherwise))
 }
 

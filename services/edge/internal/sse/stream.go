@@ -7,6 +7,7 @@
 package sse
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"sync"
@@ -17,7 +18,10 @@ import (
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
+	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -34,6 +38,8 @@ const (
 const (
 	// joinTimeout limits the time until the response. Proxies wait 60 s.
 	joinTimeout = 45 * time.Second
+	// repeatTime limits the time in which a stream repeats joins for which a handler had no room.
+	repeatTime = 20 * time.Second
 	// maxHeld limits the events of joined topics that wait for the other joins. Their size is
 	// limited to one request of a backend.
 	maxHeld = 4096
@@ -75,6 +81,11 @@ type opening struct {
 	held    []wsframe.Frame
 	bytes   int // of held
 	values  latest.Queue
+
+	began      time.Time
+	hasToken   bool
+	postponed  int           // joins that wait to be repeated
+	retryAfter time.Duration // for the refusal; 0 if it is not known
 }
 
 // New returns the stream of a request that [Request.Parse] has accepted.
@@ -102,7 +113,7 @@ func (s *Stream) begin(expires time.Time, hasToken bool) [][]byte {
 	if s.ended {
 		return nil
 	}
-	s.opening.expires = expires
+	s.opening.expires, s.opening.began, s.opening.hasToken = expires, time.Now(), hasToken
 	s.timer = time.AfterFunc(joinTimeout, s.timeOut)
 	return s.opening.joins(hasToken)
 }
@@ -212,7 +223,11 @@ func (s *Stream) replied(t *topic, payload []byte) {
 		if reason == grant.ErrMissing.Error() && strings.HasPrefix(o.headers.Get("Authorization"), "Bearer ") {
 			reason = "token invalid or expired" // a mount that needs no token has ignored it
 		}
-		s.end(statusOf(reason), t.name, reason)
+		if reason == channel.ErrOverloaded.Error() {
+			s.postpone(t, cmp.Or(backoff.WaitIn(reply[1]), backoff.Soon()))
+		} else {
+			s.end(statusOf(reason), t.name, reason)
+		}
 		return
 	}
 	response, resumed := reply[1], phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered")
@@ -229,11 +244,39 @@ func (s *Stream) replied(t *topic, payload []byte) {
 	}
 }
 
+// postpone handles a join for which the handler had no room. A new request would repeat the connect
+// and the joins that have succeeded, so the stream itself repeats this join while it has others.
+func (s *Stream) postpone(t *topic, wait time.Duration) {
+	o := s.opening
+	o.postponed++
+	if o.postponed >= s.topics.open() || time.Since(o.began)+wait > repeatTime {
+		o.retryAfter = wait
+		s.end(http.StatusTooManyRequests, t.name, channel.ErrOverloaded.Error())
+		return
+	}
+	time.AfterFunc(wait, func() {
+		if join := s.repeat(t); join != nil {
+			s.Handler().Message(wsframe.Text, join)
+		}
+	})
+}
+
+// repeat returns a postponed join, or nil if the stream has ended.
+func (s *Stream) repeat(t *topic) []byte {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended {
+		return nil
+	}
+	s.opening.postponed--
+	return t.join(s.opening.joinParams(s.opening.hasToken))
+}
+
 // respond begins the response.
 func (s *Stream) respond() {
 	o := s.opening
 	s.opening = nil
-	s.write(o.accept())
+	s.write(o.accept(0))
 	for _, f := range o.held {
 		s.Conn.Send(f)
 	}
@@ -310,6 +353,9 @@ func (s *Stream) Close(code wsframe.Code, reason string) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.opening != nil && reason == userlimit.ReasonTooMany {
+		s.opening.retryAfter = backoff.Soon()
+	}
 	s.last(code, status, phx.Null, reason)
 	return s.Conn.Close(code, reason)
 }
@@ -330,7 +376,8 @@ func (s *Stream) last(code wsframe.Code, status int, name phx.Term, reason strin
 	case s.ended:
 	case s.opening != nil:
 		s.opening.held = nil
-		s.Conn.Send(wsframe.Raw(s.opening.refuse(status, name, reason)))
+		no := handshake.Refusal{Status: status, Body: reason, RetryAfter: s.opening.retryAfter}
+		s.Conn.Send(wsframe.Raw(s.opening.refuse(no, name)))
 	case code == wsframe.CodeRestart && name == phx.Null:
 		s.write(append(retry(retryAfterMove), notice(name, eventDisconnected, because(reason))...))
 	default:
@@ -366,8 +413,10 @@ func (s *Stream) Ended(why phx.Ending) {
 // statusOf returns the status for the reason of a rejected join.
 func statusOf(reason string) int {
 	switch reason {
-	case channel.ErrUnavailable.Error(), channel.ErrOverloaded.Error(), channel.ErrTimeout.Error():
+	case channel.ErrUnavailable.Error():
 		return http.StatusServiceUnavailable
+	case channel.ErrTimeout.Error(): // load balancers would repeat 503 at the same handler
+		return http.StatusGatewayTimeout
 	case "join crashed":
 		return http.StatusBadGateway
 	case "unmatched topic":

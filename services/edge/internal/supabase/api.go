@@ -17,11 +17,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/congestion"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -67,7 +69,8 @@ func Refuse(reason string) http.Handler {
 
 // failure is the response to a request that was not executed completely.
 type failure struct {
-	status int
+	status     int
+	retryAfter time.Duration // 0 if it is not known
 
 	Message   string `json:"message"`
 	Published int    `json:"published,omitempty"` // broadcasts of the batch before the one that failed
@@ -98,6 +101,10 @@ func (serve endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.Set("Content-Type", "application/json")
+	if f.retryAfter > 0 || f.status == http.StatusTooManyRequests {
+		h.Set("Retry-After", backoff.Seconds(f.retryAfter))
+		h.Set("Access-Control-Expose-Headers", "Retry-After")
+	}
 	w.WriteHeader(f.status)
 	_ = json.NewEncoder(w).Encode(f) //nolint:errchkjson // fails only if the client has disconnected
 }
@@ -124,7 +131,7 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
 		}
 		if err := b.Sessions.Request(ctx, hello.Connection, client, m.messages(strconv.Itoa(i+1), token)...); err != nil {
-			return &failure{status: statusOf(err), Message: protocol.Reason(err), Published: i}
+			return &failure{status: statusOf(err), retryAfter: congestion.RetryAfter(err), Message: protocol.Reason(err), Published: i}
 		}
 	}
 	return f
@@ -156,5 +163,6 @@ func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.C
 	case <-ctx.Done():
 	}
 	status := cmp.Or(refusal.Status, http.StatusForbidden)
-	return client, fail(status, "%s", cmp.Or(refusal.Body, client.Rejected, http.StatusText(status)+"; the log of the edge has the reason"))
+	reason := cmp.Or(refusal.Body, client.Rejected, http.StatusText(status)+"; the log of the edge has the reason")
+	return client, &failure{status: status, retryAfter: refusal.RetryAfter, Message: reason}
 }

@@ -1,0 +1,126 @@
+package edge
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
+	"github.com/skein-mesh/skein/services/edge/session"
+	"github.com/skein-mesh/skein/services/edge/transport"
+)
+
+// waitingBytes returns the memory for the requests that wait for their admission. The messages that
+// wait for handlers may use as much.
+func (e *Edge) waitingBytes() int {
+	const share, most = 8, 512 << 20
+	return int(min(cmp.Or(e.deps.Memory/share, most), most)) //nolint:gosec // at most 512 MiB
+}
+
+// newLobby returns the lobby of the edge. Held refusals leave a tenth of the connections free, so
+// that they never make the edge full.
+func (e *Edge) newLobby() *backoff.Lobby {
+	return &backoff.Lobby{Bytes: e.waitingBytes(), Spare: func() bool {
+		now, limit := e.sockets.Connections()
+		return now < limit-limit/10
+	}}
+}
+
+// costOf returns the approximate memory of a request while it waits, in bytes.
+func (e *Edge) costOf(r *handshake.Request) int {
+	const (
+		fixed  = 24 << 10 // the stack of its goroutine, and small buffers
+		copies = 4        // of its text: parsed, for the handler, and encoded
+		field  = 64       // of a parameter or a header, in maps
+	)
+	text, fields := len(r.URL.RawQuery), len(r.Params)
+	for name, values := range r.AllHeaders {
+		for _, value := range values {
+			text, fields = text+len(name)+len(value), fields+1
+		}
+	}
+	return fixed + int(e.cfg.MaxHeader) + copies*(text+fields*field)
+}
+
+// authorize decides about a request, within its trace. A request above the memory of the lobby is
+// refused at once.
+func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
+	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param)
+	r.Params.Del(backoff.Param)
+	ctx = e.within(ctx, r)
+	if p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0 { // nothing else makes a request wait
+		cost := e.costOf(r)
+		if !e.lobby.Enter(cost) {
+			e.rejected.Add(ctx, "handshakes_waiting", "socket refused", "mount", p.path, "detail", "too many clients wait for the connect handler")
+			return session.Client{}, handshake.Refusal{
+				Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
+			}
+		}
+		defer e.lobby.Leave(cost)
+	}
+	client, refusal := p.authorizer.Admit(ctx, r)
+	r.AllHeaders = nil
+	client.Trace = telemetry.Bytes(ctx)
+	// The other clients wait by themselves: EventSource follows its field retry, and nothing repeats a broadcast over HTTP.
+	reconnects := r.Transport == handshake.WebSocket || r.Transport == handshake.LongPoll
+	if refusal.Status == 0 && (reconnects || r.Transport == handshake.SSE) && !e.users.MakeRoom(ctx, userOf(client)) {
+		p.recordTooMany(ctx, userOf(client))
+		refusal = handshake.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
+	}
+	if refusal.RetryAfter == 0 {
+		return client, refusal
+	}
+	if reconnects && !follows {
+		return session.Client{}, e.lobby.Hold(ctx, refusal, began)
+	}
+	refusal.Follows = follows
+	return session.Client{}, refusal
+}
+
+// userOf returns the user from the connect handler, or else from the token.
+func userOf(c session.Client) string {
+	if c.User == "" && c.Grant != nil {
+		return c.Grant.User
+	}
+	return c.User
+}
+
+// recordTooMany shows operators that a user has reached max-connections-per-user.
+func (p *mountServer) recordTooMany(ctx context.Context, user string) {
+	const detail = "the user has reached max-connections-per-user"
+	p.edge.rejected.Add(ctx, "user_limit", "socket refused", "mount", p.path, "user", user, "detail", detail)
+	p.edge.endings.Add(user, session.Ending{Kind: session.ConnectionRejected, Reason: userlimit.ReasonTooMany, Detail: detail})
+}
+
+// connsByUser yields the connections with their users, which may be empty.
+func (e *Edge) connsByUser(yield func(string, transport.Conn) bool) {
+	for c := range e.conns {
+		s := c.session()
+		if s == nil {
+			continue
+		}
+		if !yield(s.Info().User, c.Conn) {
+			return
+		}
+	}
+}
+
+// countedOccupants also reports the end of each socket to the limit of its user.
+type countedOccupants struct {
+	session.Occupants
+
+	users *userlimit.Table
+}
+
+// Leave implements [session.Occupants].
+func (o countedOccupants) Leave(who any, returns bool) {
+	if s, ok := who.(*session.Session); ok {
+		o.users.Leave(s.ConnectionID())
+	}
+	o.Occupants.Leave(who, returns)
+}

@@ -1,0 +1,81 @@
+// Package backoff tells refused clients when to try again, in the same way for all transports.
+//
+// Stock clients do not read that time, and use their own timers. So the edge holds their refusal
+// for a part of it, and names only the rest.
+package backoff
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+)
+
+// Param is the parameter of a connection whose client reads [Close] and waits by itself.
+const Param = "_skein_wait"
+
+// CodeRefused closes the socket of a client with [Param]. It stands for the HTTP status 429.
+const CodeRefused wsframe.Code = 4429
+
+const (
+	// Patience is the time after the start of a handshake or a join until which its refusal may
+	// be held. Stock clients give up after 10 s.
+	Patience = 8 * time.Second
+	// MaxHold is the maximum time for which a refusal is held.
+	MaxHold = 4 * time.Second
+	// Least is the time that a client is told to wait after a hold that has covered all of it.
+	// phoenix.js waits as long before it joins again.
+	Least = time.Second
+)
+
+// ErrHandler marks the failure of a connect handler that every other edge would meet, too.
+var ErrHandler = errors.New("the handler failed")
+
+// Refusal is a response that rejects a connection.
+type Refusal struct {
+	Status int           // HTTP status; 0 accepts the connection
+	Body   string        // usually empty; with RetryAfter, the reason
+	After  time.Duration // delay of the response
+
+	RetryAfter time.Duration // the client should try again after this time; 0 if it is not known
+	Follows    bool          // the client has sent [Param]
+}
+
+// Soon returns a time for a refusal whose cause names none. It varies, so that clients that were
+// refused together do not return together.
+func Soon() time.Duration { return Least + rand.N(Least) } //nolint:gosec // only spreads the load
+
+// Hold returns the time for which the edge holds a refusal that asks the client to wait, if the
+// client has the given patience left.
+func Hold(wait, patience time.Duration) time.Duration { return max(min(wait, MaxHold, patience), 0) }
+
+// Reason returns the JSON object with a reason and the time to wait, which is left out if it is 0.
+func Reason(reason string, wait time.Duration) []byte {
+	if wait <= 0 {
+		return fmt.Appendf(nil, `{"reason":%s}`, phx.Text(reason))
+	}
+	return fmt.Appendf(nil, `{"reason":%s,"retry_after_ms":%d}`, phx.Text(reason), roundUp(wait, time.Millisecond))
+}
+
+// WaitIn returns the time in an object of [Reason], or 0.
+func WaitIn(object []byte) time.Duration {
+	ms, _ := strconv.ParseUint(string(phx.Members(object, "retry_after_ms")[0]), 10, 31) // 0 if it is missing
+	return time.Duration(ms) * time.Millisecond                                          //nolint:gosec // has 31 bits
+}
+
+// Seconds returns the value of the header Retry-After.
+func Seconds(wait time.Duration) string {
+	return strconv.FormatInt(max(roundUp(wait, time.Second), 1), 10)
+}
+
+// Close returns the frame that refuses a WebSocket whose client follows it. Browsers hide the
+// response to a failed handshake from the page, but not the reason of a close.
+func Close(r Refusal) wsframe.Frame {
+	return wsframe.NewClose(CodeRefused, string(Reason(r.Body, r.RetryAfter)))
+}
+
+func roundUp(d, unit time.Duration) int64 { return int64((d + unit - 1) / unit) }

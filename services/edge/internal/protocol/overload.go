@@ -1,0 +1,103 @@
+package protocol
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+)
+
+const (
+	// messageOverhead is the approximate memory of a waiting message without its text, in bytes.
+	messageOverhead = 256
+	// crowdedBytes may wait in each socket although the edge is above [Limits.AllWaiting], so that
+	// a few clients with large messages do not stop the others.
+	crowdedBytes = 16 << 10
+	// crowdedWait is the time after which a client should repeat a message that found no room.
+	crowdedWait = 2 * time.Second
+	// staleJoin is the age from which a join that its client has given up gets no call. A younger
+	// one gets it as in Phoenix, because clients may send a join and its leave together.
+	staleJoin = time.Second
+)
+
+// Waiting returns the approximate memory of what waits for handlers and joins, in bytes.
+func (c *Client) Waiting() int {
+	if c.bytes == 0 {
+		return 0
+	}
+	return int(c.bytes) + int(c.pending)*messageOverhead
+}
+
+// shed drops the payload of a message that would have to wait while the edge has no room for it.
+// The rest keeps its place, so that no later push overtakes its refusal. c may be nil. shed reports
+// false if it has closed the socket instead.
+func (s *step) shed(c *Channel, topic string, m *message) bool {
+	if !s.Crowded || s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes {
+		return true
+	}
+	ns := s.Namespaces.Of(topic)
+	waits := isJoin(*m) || c != nil && c.work != nil || ns != nil && ns.CallsHandler()
+	if !waits {
+		return true
+	}
+	var key []byte
+	if isPush(*m) && !m.Binary {
+		key = pushkey.Only(m.Payload)
+	}
+	m.Payload, m.shed = key, eventOf(m.Message) != channel.EventLeave
+	if sizeOf(m.Message) > crowdedBytes { // even its reply would need too much
+		s.broken = true
+		s.do(Close{wsframe.CodePolicy, channel.ErrOverloaded.Error()})
+	}
+	return !s.broken
+}
+
+// errShed is the error for a message that [step.shed] has emptied.
+func errShed() error { return congestion.RefusalError{RetryAfter: crowdedWait} }
+
+// refusalOf returns the error reply for err, with the time to wait if err has one.
+func refusalOf(v phx.Version, joinRef, ref, topic phx.Term, err error) wsframe.Frame {
+	wait := congestion.RetryAfter(err)
+	if wait <= 0 {
+		return v.Refusal(joinRef, ref, topic, Reason(err))
+	}
+	f, _ := v.Reply(phx.Reply{ // never fails for text
+		JoinRef: joinRef, Ref: ref, Topic: topic, Status: phx.StatusError, Response: backoff.Reason(Reason(err), wait),
+	})
+	return f
+}
+
+// postpone rejects a join for which the handler has no room. Stock clients join again after their
+// own timer, so the reply waits for a part of the time. Other topics of the client continue.
+func (j *join) postpone(s *step, wait time.Duration) {
+	var hold time.Duration
+	if !s.gone() && s.version != phx.Stream { // a stream waits by itself
+		hold = backoff.Hold(wait-backoff.Least, cmp.Or(j.OwnerWait, backoff.Patience)-j.age(s))
+	}
+	err := congestion.RefusalError{RetryAfter: wait - hold}
+	j.turnDown(s, Reason(err), rejection{j.refusal(err), err, JoinRefused}, hold)
+}
+
+// age returns the time since the join has arrived.
+func (j *join) age(s *step) time.Duration { return s.Now.Sub(s.Start) - j.arrived }
+
+// givenUp reports whether the client has stopped waiting for the join. After its timeout,
+// phoenix.js sends a leave, and other clients send the next join.
+func (j *join) givenUp(s *step) bool {
+	if len(j.c.waiting()) == 0 || j.age(s) < staleJoin {
+		return false
+	}
+	next := j.c.waiting()[0]
+	return isJoin(next) || !isPush(next) && (next.JoinRef == phx.Null || next.JoinRef == j.c.ref)
+}
+
+// release frees the parameters of the join.
+func (j *join) release(s *step) {
+	s.bytes -= int32(len(j.params.Data)) //nolint:gosec // of one frame
+	j.params = Payload{}
+}
