@@ -1,0 +1,132 @@
+// One client of a driver, with its network, and all that it has reported.
+
+import assert from "node:assert/strict";
+import { sign } from "../phoenixjs/signed.mjs";
+
+let clients = 0;
+let tokens = 0;
+
+/** issue returns a token that is unlike any other. */
+export function issue(user, seconds = 3600) {
+  const now = Math.floor(Date.now() / 1000);
+  return sign({ sub: user, iat: now, exp: now + seconds, jti: String(++tokens) });
+}
+
+export class App {
+  events = [];
+  outcomes = new Map();
+  /** token and load answer the calls of the client. They can throw, or return a promise. */
+  token = () => issue(this.user);
+  load = () => null;
+
+  constructor(scene, network, { driver = scene.driver, user = "ada", mount = "/socket", transport = "websocket", heartbeat = 30_000, store = null }) {
+    Object.assign(this, { scene, network, driver, user, store, name: `c${++clients}` });
+    driver.listen(this.name, (event) => this.#note(event));
+    this.#do("create", { url: network.url + mount, transport, heartbeat_ms: heartbeat, store });
+  }
+
+  #do(command, fields) {
+    this.driver.write({ do: command, client: this.name, ...fields });
+  }
+
+  #note(event) {
+    this.events.push(event);
+    if (event.event === "token" || event.event === "load") this.#answer(event);
+    if (event.event === "sent" || event.event === "failed") this.outcomes.set(event.id, event);
+    if (event.event === "store" && event.value === null) delete this.store[event.key];
+    else if (event.event === "store") this.store[event.key] = event.value;
+  }
+
+  async #answer({ event, request, topic }) {
+    try {
+      this.#do("answer", { request, value: (await this[event](topic)) ?? null });
+    } catch (error) {
+      this.#do("answer", { request, error: error.message });
+    }
+  }
+
+  connect() {
+    this.#do("connect");
+  }
+
+  disconnect() {
+    this.#do("disconnect");
+  }
+
+  /** open begins to join a topic. */
+  open(topic) {
+    this.#do("join", { topic, params: {} });
+  }
+
+  async join(...topics) {
+    topics.forEach((topic) => this.open(topic));
+    for (const topic of topics) await this.reports("joined", topic);
+    return this;
+  }
+
+  leave(topic) {
+    this.#do("leave", { topic });
+  }
+
+  /** send takes ids, or payloads. */
+  send(topic, ...messages) {
+    for (const message of messages) this.#do("send", { topic, payload: typeof message === "string" ? { id: message } : message });
+  }
+
+  /** caughtUp waits until the client has had all earlier commands. It needs no network. */
+  async caughtUp() {
+    const topic = this.scene.topic("plain");
+    this.open(topic);
+    this.send(topic, topic);
+    this.leave(topic);
+    await this.outcome(topic);
+  }
+
+  all(kind, topic) {
+    return this.events.filter((event) => event.event === kind && (topic === undefined || event.topic === topic));
+  }
+
+  ids(topic) {
+    return this.all("message", topic).map(({ payload }) => payload.id);
+  }
+
+  stores(text) {
+    return Object.values(this.store).some((value) => value.includes(text));
+  }
+
+  reports(kind, topic, count = 1) {
+    return this.scene.until(`the client must report "${kind}" ${count} times`, () => this.all(kind, topic).length >= count);
+  }
+
+  /** rejoins runs an interruption, and waits for the next join. */
+  async rejoins(topic, interrupt) {
+    const joins = this.all("joined", topic).length;
+    await interrupt();
+    await this.scene.until("the client must join again", () => this.all("joined", topic).length > joins);
+  }
+
+  /** receives checks all messages of a topic. A further message proves that no other one is on its way. */
+  async receives(topic, ids) {
+    const end = `end-${this.name}-${this.events.length}`;
+    await this.scene.stage.publish(topic, end);
+    await this.scene.until("the client must receive a new message", () => this.ids(topic).includes(end));
+    assert.deepEqual(this.ids(topic).filter((id) => !id.startsWith("end-")), ids, `the client must receive [${ids}], but it received [${this.ids(topic)}]`);
+  }
+
+  async outcome(id) {
+    await this.scene.until(`the send of "${id}" must settle`, () => this.outcomes.has(id));
+    return this.outcomes.get(id);
+  }
+
+  async succeeds(...ids) {
+    for (const id of ids) {
+      const { event, reason } = await this.outcome(id);
+      assert.ok(event === "sent", `the send of "${id}" must succeed, but it failed with "${reason}"`);
+    }
+  }
+
+  async fails(id, expected) {
+    const { event, reason } = await this.outcome(id);
+    assert.ok(reason === expected, `the send of "${id}" must fail with "${expected}", but ${event === "sent" ? "it succeeded" : `the reason is "${reason}"`}`);
+  }
+}

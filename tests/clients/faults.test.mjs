@@ -1,0 +1,95 @@
+// The suite has to fail for a client with a known fault. Each fault replaces a piece of the
+// JavaScript package, and names the scenario that finds it and the complaint of that scenario.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
+import { after, before, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { Driver } from "./driver.mjs";
+import { random } from "./random.mjs";
+import { scenarios } from "./scenarios/index.mjs";
+import { Scene } from "./scene.mjs";
+import { Stage } from "./stage.mjs";
+
+const faults = {
+  "a failed request for a token is not repeated": {
+    replace: ["if (logins.active) await this.pause(backoff.rejoinAfterMs(tries));", "return false;"],
+    scenario: "a failed request is repeated", complaint: /must repeat a failed request/,
+  },
+  "the client connects although its token has expired": {
+    replace: ["(await token.renew()) || !token.expired;", "(await token.renew()) || true;"],
+    scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
+  },
+  "joins never carry a newer token": {
+    replace: ["? {} : { token: text };", "? {} : {};"],
+    scenario: "after the grace time", complaint: /must receive a new message/,
+  },
+  "unsent messages go out under another user": {
+    replace: ['login.user === user ? "same" : "other"', '"same"'],
+    scenario: "under the next user", complaint: /"old" must fail with "user changed", but it succeeded/,
+  },
+  "the stored cursor passes a gap": {
+    replace: ["? this.beforeGap : this.position", "? this.position : this.position"],
+    scenario: "does not pass a gap", complaint: /next start must call onLoad/,
+  },
+  "the sender forgets its earlier connections": {
+    replace: ["if (connection) this.remember(connection);", ""],
+    scenario: "stays excluded after a reconnect", complaint: /must receive \[\], but it received \[replayed,live/,
+  },
+  "each channel blames a message of its own": {
+    replace: ["const message = outbox.find(ref);", "const [message] = outbox.queue;"],
+    scenario: "too large fails alone$", complaint: /must succeed, but it failed with "message too large"/,
+  },
+  "the error page of a proxy is no sign of the size": {
+    replace: ["if (this.largest.size > minProxyLimit) this.blame(1);", ""],
+    scenario: "too large for a proxy", complaint: /"(small|photo)" must settle/,
+  },
+  "a push is repeated after a timeout": {
+    replace: ["message.refs.push(number);", "message.refs.push(number); setTimeout(() => (this.interrupt(), this.flush()), 2000);"],
+    scenario: "under way", complaint: /must push once on each join/,
+  },
+  "retry times are ignored": {
+    replace: ["const time = refusal?.retry_after_ms;", "const time = 0;"],
+    scenario: "a refused push", complaint: /must wait 3000 ms/,
+  },
+  "pushes overtake a failed one": {
+    replace: ['? ";next" : ""', '? "" : ""'],
+    scenario: "repeated in order", complaint: /must receive \[a,c,d\], but it received/,
+  },
+  "each attempt has a new key": {
+    replace: [";key=${key}`", ";key=${key}${number}`"],
+    scenario: "random", complaint: /"twice":[1-9]/,
+  },
+  "joins have no cursor": {
+    replace: ["since: this.position,", "since: null,"],
+    scenario: "random", complaint: /"lost":[1-9]/, waits: /all messages must arrive/,
+  },
+};
+
+const source = readFileSync(new URL("../../clients/js/index.js", import.meta.url), "utf8");
+const program = fileURLToPath(new URL("drivers/js.mjs", import.meta.url));
+const folder = mkdtempSync(path.join(tmpdir(), "skein-faults-"));
+const steady = new Stage();
+before(() => steady.start());
+after(() => steady.stop().then(() => rmSync(folder, { recursive: true })));
+
+describe("the suite fails if", { concurrency: true }, () => {
+  for (const [n, [name, { replace: [right, wrong], scenario, complaint, waits = complaint }]] of Object.entries(faults).entries()) {
+    test(name, async (t) => {
+      assert.equal(source.split(right).length, 2, `the package must contain this once: ${right}`);
+      const file = path.join(folder, `${n}.mjs`);
+      writeFileSync(file, source.replace(right, () => wrong));
+      const driver = new Driver(`"${process.execPath}" "${program}" "${file}"`);
+      const stage = scenario === "random" ? new Stage() : steady;
+      t.after(() => Promise.all([driver.kill(), stage !== steady && stage.stop()]));
+      await Promise.all([driver.start(), stage !== steady && stage.start({ breakable: true })]);
+
+      // Only the wait for what never comes is short.
+      const scene = new Scene({ stage, driver, patience: (what) => (waits.test(what) ? 20_000 : 120_000) });
+      const play = scenario === "random" ? random : [...scenarios].find(([title]) => new RegExp(scenario).test(title))[1];
+      await assert.rejects(scene.play(play, 1), complaint);
+    });
+  }
+});

@@ -1,0 +1,9 @@
+import receiving from "./receiving.mjs";
+import sending from "./sending.mjs";
+import store from "./store.mjs";
+import tokens from "./tokens.mjs";
+import waiting from "./waiting.mjs";
+
+/** scenarios has all scenarios by their full name. They run at the same time, and break no process. */
+export const scenarios = new Map(Object.entries({ receiving, sending, waiting, tokens, store })
+  .flatMap(([group, all]) => Object.entries(all).map(([name, scenario]) => [`${group}: ${name}`, scenario])));

@@ -1,0 +1,64 @@
+// One run of a scenario: its apps, its topics, and its waits.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { App } from "./app.mjs";
+import { Network } from "./network.mjs";
+
+let topics = 0;
+
+export class Scene {
+  #apps = [];
+
+  /** patience returns the milliseconds after which a wait with this description fails. */
+  constructor({ stage, driver, patience, log = () => {} }) {
+    Object.assign(this, { stage, driver, patience, log });
+  }
+
+  /** topic returns a topic of a namespace that no other scene uses. */
+  topic(namespace) {
+    return `${namespace}:${++topics}`;
+  }
+
+  /** create returns an app that is not connected. */
+  async create(options = {}) {
+    const network = await new Network(() => this.stage.edge(), this.log).start();
+    this.#apps.push(new App(this, network, options));
+    return this.#apps.at(-1);
+  }
+
+  /** start returns an app that has joined the topics. */
+  async start(topics, options) {
+    const app = await this.create(options);
+    app.connect();
+    return app.join(...[topics].flat());
+  }
+
+  async until(what, condition) {
+    const patience = this.patience(what);
+    for (const end = performance.now() + patience; !condition(); await sleep(25)) {
+      const failure = this.#apps.find(({ driver }) => driver.failure)?.driver.failure;
+      if (failure) throw failure;
+      if (performance.now() > end) throw new Error(`${what}, but that did not happen in ${patience / 1000} s`);
+    }
+  }
+
+  async play(scenario, ...args) {
+    try {
+      return await scenario(this, ...args);
+    } finally {
+      for (const app of this.#apps) {
+        app.disconnect();
+        app.network.stop();
+      }
+    }
+  }
+}
+
+/** gate returns a promise with a function open, which resolves it. */
+export function gate() {
+  let open;
+  return Object.assign(new Promise((resolve) => (open = resolve)), { open });
+}
+
+/** needs marks a scenario for clients with an optional feature. */
+export const needs = (feature, scenario) => Object.assign(scenario, { feature });
