@@ -1,7 +1,7 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test check chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web release images go-client
+.PHONY: help dev test check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web release images go-client
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
@@ -18,6 +18,11 @@ test: ## test every service, a fleet in virtual time, and real processes with ph
 
 check: ## install missing programs, and run all tests and linters: -race, Redis, a browser, proxies, containers, the manual
 	@.ci/test check
+
+conformance: export DRIVER ?= node tests/clients/drivers/js.mjs
+conformance: build ## test a client against the specification: make conformance DRIVER='COMMAND'; see tests/clients
+	@source .ci/lib.sh && npm_install tests/phoenixjs
+	@node tests/clients/run.mjs $(ARGS) "$$DRIVER"
 
 chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1 -run TestFaults"
 	$(go) test -tags e2e -count 1 -timeout 5h -v ./tests/chaos $(or $(ARGS),-length 30m -clients 200 -storm 10000)
