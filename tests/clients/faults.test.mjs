@@ -39,7 +39,7 @@ const faults = {
     scenario: "stays excluded after a reconnect", complaint: /must receive \[\], but it received \[replayed,live/,
   },
   "each channel blames a message of its own": {
-    replace: ["const message = outbox.find(ref);", "const [message] = outbox.queue;"],
+    replace: ["const message = outbox.find(ref);", "const [message] = outbox.queue; weight = guilty;"],
     scenario: "too large fails alone$", complaint: /must succeed, but it failed with "message too large"/,
   },
   "the error page of a proxy is no sign of the size": {
