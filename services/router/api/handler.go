@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/retention"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -13,9 +14,8 @@ import (
 // PublishForHandler publishes a valid broadcast from the response of a handler. done receives the
 // owner of the topic, or an error of package channel. It must not block.
 func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error)) {
-	p, hasHistory := &meshv1.Publish{Broadcast: b}, s.histories.Has(b.GetTopic())
-	skips := s.classify(b, keys.Latest, keys.Sender)
-	b.SkipHistory = b.GetLatestKey() != 0 || hasHistory && skips
+	p := &meshv1.Publish{Broadcast: b}
+	hasHistory := s.classify(b, retention.Request{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
 	if hasHistory && !b.GetSkipHistory() {
 		p.Key = []byte(keys.Idempotency)
 		if keys.Idempotency == "" {

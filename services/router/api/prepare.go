@@ -1,16 +1,15 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/retention"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
-	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -23,9 +22,8 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	if bad != nil {
 		return nil, bad.status()
 	}
-	key, hasHistory := []byte(m.GetIdempotencyKey()), s.histories.Has(m.GetTopic())
-	skips := s.classify(b, m.GetLatestKey(), "")
-	b.SkipHistory = b.GetLatestKey() != 0 || hasHistory && (skips || m.GetSkipHistory())
+	key := []byte(m.GetIdempotencyKey())
+	hasHistory := s.classify(b, retention.Request{Skip: m.GetSkipHistory(), LatestKey: m.GetLatestKey()})
 	switch {
 	case len(key) == 0 && hasHistory && !b.GetSkipHistory():
 		key = newKey()
@@ -40,20 +38,14 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	return &meshv1.Publish{Broadcast: b, Key: key}, nil
 }
 
-// classify sets the key of b if only its latest value counts: because the backend has named a key, or
-// because the namespace lists the event. It reports whether the namespace keeps b out of the history.
-func (s *Server) classify(b *meshv1.Broadcast, latestKey, sender string) (skipsHistory bool) {
-	event, latest := b.GetEvent(), latestKey != ""
-	if ns := s.namespaceOf(b.GetTopic()); ns != nil && (latest || len(ns.SkipHistory)+len(ns.LatestEvents) > 0) {
-		if ns.Dialect == namespace.DialectSupabase {
-			event = phx.SupabaseEvent(channel.Broadcast{Event: event, Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY})
-		}
-		latest, skipsHistory = latest || ns.OnlyLatest(event), ns.SkipsHistory(event)
-	}
-	if latest {
-		b.LatestKey = channel.LatestKey(b.GetTopic(), event, cmp.Or(latestKey, sender))
-	}
-	return skipsHistory
+// classify marks b with the [retention.Decision], and reports whether its topic has a history.
+func (s *Server) classify(b *meshv1.Broadcast, r retention.Request) (hasHistory bool) {
+	r.Namespace, r.HasHistory = s.namespaceOf(b.GetTopic()), s.histories.Has(b.GetTopic())
+	d := retention.Decide(channel.Broadcast{
+		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY,
+	}, r)
+	b.SkipHistory, b.LatestKey = d.Skipped, d.Latest
+	return r.HasHistory
 }
 
 // namespaceOf returns nil if a topic has no namespace, or if the router knows none.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/internal/retention"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -26,7 +27,7 @@ type Push struct {
 	ref, topic phx.Term
 	quiet      bool  // the client wants no reply
 	keyed      bool  // the client repeats the push until it has a result
-	size       int32 // that counts as waiting
+	size       int32 // These bytes count towards the limit of waiting messages.
 	call       *call // nil unless a handler decides
 	renewal    *renewal
 }
@@ -175,16 +176,10 @@ func (p *Push) scoped(s *step, b channel.Broadcast, key string) string {
 // classify sets whether the history stores b, and whether only its latest value counts. ns is nil
 // if its topic has no namespace. latestKey is empty unless a handler has named one.
 func classify(s *step, ns *namespace.Namespace, b *channel.Broadcast, latestKey string) {
-	if ns == nil || !ns.History.Enabled() && len(ns.LatestEvents) == 0 && latestKey == "" {
-		return
-	}
-	switch event := s.dialect(ns).EventName(*b); {
-	case latestKey != "" || ns.OnlyLatest(event):
-		b.SkipHistory, b.Latest = true, channel.LatestKey(b.Topic, event, cmp.Or(latestKey, s.Connection.Text()))
-	case ns.History.Enabled():
-		b.SkipHistory = ns.SkipsHistory(event)
-		b.Durable = !b.SkipHistory
-	}
+	d := retention.Decide(*b, retention.Request{
+		Namespace: ns, HasHistory: ns != nil && ns.History.Enabled(), LatestKey: latestKey, Sender: s.Connection.Text,
+	})
+	b.Durable, b.SkipHistory, b.Latest = d.Stored, d.Skipped, d.Latest
 }
 
 // withSender returns the payload with the verified sender.
