@@ -7,6 +7,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/callout"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
@@ -89,5 +90,8 @@ func (e *Edge) followSettings() {
 func (e *Edge) sessionOptions(c Config, m Mount, names *namespace.Set) session.Options {
 	limits := c.sessionLimits(m)
 	limits.AllWaiting = e.waitingBytes()
-	return session.Options{Namespaces: names, Limits: limits, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent}
+	connect := map[admit.Connect]protocol.Connect{admit.ConnectToken: protocol.ConnectToken, admit.ConnectHandler: protocol.ConnectHandler}
+	return session.Options{
+		Namespaces: names, Limits: limits, Connect: connect[m.Connect], CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
+	}
 }

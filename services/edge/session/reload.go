@@ -18,11 +18,7 @@ type Rules struct {
 }
 
 // Options are the input of [Rules]. [Deps] explains them.
-type Options struct {
-	Namespaces                     *namespace.Set
-	Limits                         Limits
-	CloseOnError, CloseReasonEvent bool
-}
+type Options = protocol.MountOptions
 
 // NewRules returns rules for the sessions of s. They have no effect yet: see [Shared.Follow].
 func (s *Shared) NewRules(o Options) (*Rules, error) {
@@ -30,7 +26,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 		return nil, err
 	}
 	r := &Rules{settings: protocol.Settings{
-		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Start: s.start,
+		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Connect: o.Connect, Start: s.start,
 		Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
 		CloseOnError: o.CloseOnError, CloseReasonEvent: o.CloseReasonEvent,
 	}}

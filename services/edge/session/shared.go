@@ -104,7 +104,7 @@ func NewShared(deps Deps, limits Limits) (*Shared, error) {
 		deps.Budget = NewBudget(DefaultReplayBytes)
 	}
 	s := &Shared{Deps: deps, start: time.Now()}
-	rules, err := s.NewRules(Options{deps.Namespaces, limits, deps.CloseOnError, deps.CloseReasonEvent})
+	rules, err := s.NewRules(Options{Namespaces: deps.Namespaces, Limits: limits, CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent})
 	if err != nil {
 		return nil, err
 	}

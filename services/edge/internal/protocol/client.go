@@ -18,6 +18,7 @@ type Settings struct {
 	Namespaces *namespace.Set
 	Dialects   map[namespace.Dialect]Dialect
 	Limits     Limits
+	Connect    Connect
 	Start      time.Time // not after the time of any step
 
 	Tokens           bool // the edge can verify tokens
@@ -25,6 +26,14 @@ type Settings struct {
 	Traced           bool // the edge records spans
 	CloseOnError     bool // the socket is closed after each phx_error
 	CloseReasonEvent bool // phx_close is always empty, and an event before it has the reason
+}
+
+// MountOptions are the part of the [Settings] that operators configure for a mount.
+type MountOptions struct {
+	Namespaces                     *namespace.Set
+	Limits                         Limits
+	CloseOnError, CloseReasonEvent bool
+	Connect                        Connect
 }
 
 // Env is what a step needs to know besides its event.
@@ -64,7 +73,8 @@ type identity struct {
 	trace   []byte
 	token   *rights.Token // of the socket, not of a join
 
-	unchecked string // see [Hello]
+	admitted  *rights.Token // The right to be connected rests on this token; see [Connect].
+	unchecked string        // see [Hello]
 }
 
 // Hello is what the edge knows about a new connection.
@@ -87,6 +97,7 @@ func NewClient(h Hello) Client {
 	}
 	if h.User != "" || h.Grant != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" {
 		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, token: rights.NewToken(h.Grant), unchecked: strings.Clone(h.Unchecked)}
+		c.identity.admitted = c.identity.token
 	}
 	return c
 }
@@ -272,4 +283,5 @@ func (Tick) apply(s *step) {
 		c.watchRights(s)
 		c.watchCursor(s)
 	})
+	s.watchSocket()
 }

@@ -1,7 +1,7 @@
 // Package protocol is the server side of the Phoenix Channels protocol for one connection.
 //
 // A [Client] is a state machine. [Client.Step] takes one event, an [Input], and returns [Effects]. The package
-// has no lock, clock, timer or callback, so a test can try every order of events.
+// has no lock, clock, timer or goroutine, so a test can try every order of events.
 //
 // # Waiting
 //

@@ -11,6 +11,32 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
+// A channel ends in one of these ways. "Queue" is what happens to the messages of the client that wait
+// for the channel, and "Leave" is the reason that its handler receives.
+//
+//	method   cause                              client receives        queue    Leave
+//	leave    phx_leave                          reply, phx_close       refused  LeftByClient
+//	replace  another join of the topic          phx_close              passed   LeftReplaced
+//	close    the handler stops the channel      phx_close              refused  LeftStopped
+//	kick     a backend closes the channel       phx_close              emptied  LeftKicked
+//	crash    an invalid push, a failed handler  phx_error              refused  LeftCrashed
+//	expire   a token, decision or rule ends     phx_error              refused  LeftExpired
+//	replace  a Supabase token lacks the right   system, phx_close      refused  LeftExpired
+//	lose     broadcasts may be missing          phx_error              handled  LeftLost
+//	Closed   the socket has closed              nothing                handled  LeftClosed
+//	ban      a backend or a revoked token       close frame with 1001  dropped  LeftKicked
+//
+// Clients join again after phx_error, but not after phx_close. The queue can have these fates:
+//
+//   - handled: only deliveries stop ([Channel.detach]), and the channel ends when its queue is empty.
+//   - refused: pushes get "unmatched topic", or no reply if they waited for a handler ([Channel.end]).
+//     A join in the queue starts a new channel.
+//   - passed: the new channel takes the queue over.
+//   - emptied: like refused, but the joins in the queue are closed too.
+//   - dropped: no message gets a reply.
+//
+// A join that fails has an error reply instead of an ending; see join_reply.go.
+
 // eventClosed has the reason of the phx_close that follows it.
 const eventClosed = "skein:closed"
 

@@ -76,7 +76,13 @@ func (e Checked) apply(s *step) {
 func (c *Client) HasToken() bool { return c.who().token != nil }
 
 func (e Reload) apply(s *step) {
-	s.who().token.ExpireIf(e.Revoked, s.Now)
+	if who := s.identity; who != nil {
+		if s.Connect != ConnectHandler { // The socket may have received its first token since it connected.
+			who.admitted = cmp.Or(who.admitted, who.token)
+		}
+		e.review(s, who.token)
+		e.review(s, who.admitted)
+	}
 	if e.Occupy && !s.closed {
 		s.do(Occupy{nil, s.User()})
 	}
@@ -84,7 +90,7 @@ func (e Reload) apply(s *step) {
 		if c.phase == ended {
 			return
 		}
-		c.token().ExpireIf(e.Revoked, s.Now)
+		e.review(s, c.token())
 		ns := s.Namespaces.Of(c.Name())
 		if j := c.joining(); j != nil {
 			j.follow(s, ns)
@@ -98,6 +104,13 @@ func (e Reload) apply(s *step) {
 			s.do(Occupy{c, s.userOf(c)})
 		}
 	})
+	s.watchSocket()
+}
+
+func (e Reload) review(s *step, t *rights.Token) {
+	if t != nil && e.Revoked != nil {
+		t.Review(e.Revoked(t.Grant()), s.Now)
+	}
 }
 
 // follow gives a join its new namespace. If the stages that it has passed would differ, the client

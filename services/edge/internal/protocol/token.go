@@ -40,29 +40,45 @@ func (c *Channel) lostUser(s *step) bool {
 // overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) overdue(s *step) error {
-	switch expires := c.token().Expires(); {
+	switch expires, revoked := c.token().Expires(), c.token().Revoked(); {
 	case c.extra == nil:
 	case s.reached(c.extra.expires):
 		return rights.ErrDecisionExpired
 	case !expires.IsZero() && !c.rules(s).Open() && s.reached(expires.Add(s.Limits.Grace)):
 		return grant.ErrExpired
+	case !revoked.IsZero() && c.ns.Presence.UsesClaims() && s.reached(revoked.Add(s.Limits.Grace)):
+		return grant.ErrExpired // The presence list must not keep showing a user whose token may be forged.
 	}
 	return nil
 }
 
-// watchRights asks for a new token when the old one expires, and ends a channel whose right has
-// ended.
+// watchRights asks for a new token when that of the channel expires or that of the socket is revoked. It
+// ends a channel whose right has ended.
 func (c *Channel) watchRights(s *step) {
+	if c.extra == nil && c.phase == joined && s.mustRenew() {
+		c.extra = new(extra)
+	}
 	if c.extra == nil || c.phase != joined && c.phase != detached {
 		return
 	}
-	if c.phase == joined && !c.extra.warned && c.rules(s).UsesClaims() && s.reached(c.extra.token.Expires()) {
-		c.extra.warned = true
-		s.send(c.Notice(eventTokenExpired, graceOf(s.Limits.Grace)))
+	if c.phase == joined {
+		c.requestToken(s)
 	}
 	if err := c.overdue(s); err != nil {
 		c.expire(s, err)
 	}
+}
+
+// requestToken sends the client one notice each time that it begins to need a new token.
+func (c *Channel) requestToken(s *step) {
+	needed, grace := c.rules(s).UsesClaims() && s.reached(c.extra.token.Expires()), s.Limits.Grace
+	if s.mustRenew() {
+		needed, grace = true, max(s.renewBy().Sub(s.Now), 0)
+	}
+	if needed && !c.extra.warned {
+		s.send(c.Notice(eventTokenExpired, graceOf(grace)))
+	}
+	c.extra.warned = needed
 }
 
 func graceOf(d time.Duration) []byte { return fmt.Appendf(nil, `{"grace_ms":%d}`, d.Milliseconds()) }
@@ -80,6 +96,7 @@ type renewal struct {
 func startRenewal(s *step, p *Push, r PushRequest) {
 	c, n := p.c, &renewal{p, r.Kind == ReplacesToken}
 	rules, repeated := c.rules(s), false
+	used := rules.UsesClaims() || !n.alone && s.mustRenew()
 	if !rules.UsesClaims() {
 		c.keepSpare(r.Token)
 	}
@@ -89,7 +106,7 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 		p.quiet = r.Token == ""
 	}
 	switch {
-	case repeated || !rules.UsesClaims() || !n.alone && !s.Tokens:
+	case repeated || !used || !n.alone && !s.Tokens:
 		p.reply(s, p.ok(), nil)
 	case r.Token == "" && !n.alone:
 		n.verified(s, nil, grant.ErrMissing)
@@ -147,6 +164,10 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 	if user := replaced.User(); user != "" && user != t.User() {
 		return rights.ErrUserChanged
 	}
+	if err := s.readmit(replaced, t); err != nil {
+		s.ban(Reason(err))
+		return err
+	}
 	s.do(refreshed)
 	if socket.Equal(replaced) {
 		before := s.User()
@@ -160,6 +181,7 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 	}
 	for _, c := range s.channels {
 		if c.extra == nil || c.phase == ended || !cmp.Or(c.extra.token, socket).Equal(replaced) {
+			c.watchRights(s) // The socket may no longer need a token.
 			continue
 		}
 		if j := c.joining(); j != nil {

@@ -78,6 +78,7 @@ func isJoin(m message) bool { return eventOf(m.Message) == channel.EventJoin }
 func isPush(m message) bool { return !isJoin(m) && eventOf(m.Message) != channel.EventLeave }
 
 func (e Frame) apply(s *step) {
+	s.watchSocket() // The tick may be late.
 	if s.gone() || s.broken {
 		return
 	}

@@ -116,7 +116,7 @@ func (r Rules) MayStay(old, t *Token) error {
 	case old.User() != t.User() && (p.UsesClaims() || r.User == "" && (handled || p.Key == namespace.KeyHandler)),
 		keyIsClaim && ID(old.Claim(key)) != ID(t.Claim(key)):
 		return ErrUserChanged
-	case handled && !sameRights(old, t), r.PushOnly(old) != r.PushOnly(t):
+	case handled && !SameRights(old, t), r.PushOnly(old) != r.PushOnly(t):
 		return ErrDecisionExpired
 	}
 	return nil

@@ -13,8 +13,9 @@ import (
 // Token is a verified token of one connection. It reads each claim once, however many channels
 // depend on it, so it is not safe for concurrent use. nil is a client without a token.
 type Token struct {
-	grant *grant.Grant
-	read  *readClaims // nil until a rule needs a claim
+	grant   *grant.Grant
+	read    *readClaims // nil until a rule needs a claim
+	revoked *time.Time  // when the edge stopped accepting the token; nil while it does
 }
 
 type readClaims struct {
@@ -52,22 +53,49 @@ func (t *Token) Claims() []byte {
 	return t.grant.Claims
 }
 
-// Expires returns the end of the token; zero for never.
+// Expires returns the end of the token, which is its expiry or its revocation; zero for never.
 func (t *Token) Expires() time.Time {
-	if t == nil {
+	switch {
+	case t == nil:
 		return time.Time{}
+	case t.revoked != nil && !t.grant.Expired(*t.revoked):
+		return *t.revoked
 	}
 	return t.grant.Expires
 }
 
-// Expired reports whether the token has expired at the given time.
-func (t *Token) Expired(now time.Time) bool { return t != nil && t.grant.Expired(now) }
+// Expired reports whether the token has ended at the given time.
+func (t *Token) Expired(now time.Time) bool {
+	end := t.Expires()
+	return !end.IsZero() && !now.Before(end)
+}
 
-// ExpireIf makes the token expire now if it is revoked. revoked may be nil.
-func (t *Token) ExpireIf(revoked func(*grant.Grant) bool, now time.Time) {
-	if t != nil && revoked != nil && !t.Expired(now) && revoked(t.grant) {
-		t.grant = t.grant.ExpiredAt(now)
+// Review records whether the edge still accepts the key and the claims of the token. It also does so
+// for an expired token, because a socket can outlive that. Restoring the key undoes a revocation.
+func (t *Token) Review(revoked bool, now time.Time) {
+	switch {
+	case t == nil:
+	case !revoked:
+		t.revoked = nil
+	case t.revoked == nil:
+		t.revoked = new(now)
 	}
+}
+
+// Grant returns the result of the verification; nil without a token.
+func (t *Token) Grant() *grant.Grant {
+	if t == nil {
+		return nil
+	}
+	return t.grant
+}
+
+// Revoked returns the time at which [Token.Review] found the token revoked; zero if it is not.
+func (t *Token) Revoked() time.Time {
+	if t == nil || t.revoked == nil {
+		return time.Time{}
+	}
+	return *t.revoked
 }
 
 // Equal reports whether two tokens have the same claims.
@@ -118,8 +146,8 @@ func (t *Token) has(path, value string) bool {
 	return found
 }
 
-// sameRights reports whether two verified tokens differ only in their times and ids.
-func sameRights(a, b *Token) bool {
+// SameRights reports whether two verified tokens differ only in their times and ids.
+func SameRights(a, b *Token) bool {
 	if a == nil || b == nil {
 		return false
 	}

@@ -1,0 +1,65 @@
+package protocol
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// Connect is the condition under which a mount accepts a socket.
+//
+// A socket outlives the expiry of the token that it connected with, but not its revocation: the key may
+// have been stolen. Unless every client may connect, the socket then has the grace time to send a new token.
+type Connect uint8
+
+// The conditions.
+const (
+	ConnectOpen    Connect = iota // Every client may connect.
+	ConnectToken                  // A valid token is required.
+	ConnectHandler                // A handler decides, and trusts the claims of a valid token.
+)
+
+// renewBy returns the time at which the socket closes unless it has a new token; zero for never.
+func (s *step) renewBy() time.Time {
+	if s.identity == nil || s.Connect == ConnectOpen {
+		return time.Time{}
+	}
+	revoked := s.identity.admitted.Revoked()
+	if revoked.IsZero() {
+		return revoked
+	}
+	return revoked.Add(s.Limits.Grace)
+}
+
+// mustRenew reports whether the socket needs a new token to stay open.
+func (s *step) mustRenew() bool { return !s.renewBy().IsZero() }
+
+// watchSocket closes a socket whose grace time has ended. Otherwise it requests a tick for that time.
+func (s *step) watchSocket() {
+	if !s.banned && s.reached(s.renewBy()) {
+		s.ban(grant.ErrExpired.Error())
+	}
+}
+
+// readmit lets a new token t take the place of the one that has admitted the socket, if that one is
+// revoked or the one that t replaces. It returns the reason if the socket cannot stay open with t.
+func (s *step) readmit(replaced, t *rights.Token) error {
+	old := s.who().admitted
+	if old == nil || old.Revoked().IsZero() && !old.Equal(replaced) {
+		return nil
+	}
+	var err error
+	switch {
+	case old.User() != "" && old.User() != t.User():
+		err = rights.ErrUserChanged
+	case s.Connect == ConnectHandler && !rights.SameRights(old, t):
+		err = rights.ErrDecisionExpired // The user and the assigns from the handler rest on the old claims.
+	default:
+		s.identity.admitted = t
+	}
+	if !s.mustRenew() {
+		return nil
+	}
+	return err
+}
