@@ -7,6 +7,7 @@ import (
 	"os"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -116,6 +117,9 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 		full, name := prefix+snake(key.Value), shown+key.Value
 		o, known := r.byKey[full]
 		switch {
+		case r.others != nil && full == "join" && slices.Contains([]string{"open", "token", "handler"}, value.Value):
+			// It is also an option of routers, so the namespace would silently stay open.
+			r.problem(key, `"join: %s" is a rule of a namespace; indent it like the key topics. For a router with this host name, add its port`, value.Value)
 		case !known && r.others[full] != "":
 			r.skipped = append(r.skipped, r.others[full])
 		case !known && value.Kind == yaml.MappingNode && r.keysBelow(full) != nil:
