@@ -2,23 +2,53 @@ package keyfile
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// ErrShortened describes secrets for which [Shortened] is true.
-var ErrShortened = errors.New("a secret is only the beginning of a previous one; write the whole secret")
+// Accidents that would drop a working key during a rotation. They show only beside the previous keys.
+var (
+	ErrShortened = errors.New("a secret is only the beginning of a previous one; write the whole secret")
+	ErrHidden    = errors.New("still has the text of a previous key, which would no longer be valid; " +
+		"put a line break between two keys, remove other text from their lines, and use separate files for binary secrets and for public keys. " +
+		"To withdraw the key, delete it or begin its line with #")
+)
 
-// Shortened reports whether a secret was replaced by its own beginning, as in a half-written file.
-func Shortened[S ~string | ~[]byte](before, now []S) bool {
+// CheckChange returns an error if a previous secret is lost by accident: a new secret is only its
+// beginning, as in a half-written file, or contains it.
+func CheckChange[S ~string | ~[]byte](before, now []S) error {
 	has := func(all []S, one S) bool {
 		return slices.ContainsFunc(all, func(s S) bool { return string(s) == string(one) })
 	}
 	for _, old := range before {
 		begins := func(s S) bool { return strings.HasPrefix(string(old), string(s)) && !has(before, s) }
-		if !has(now, old) && slices.ContainsFunc(now, begins) {
-			return true
+		hides := func(s S) bool { return strings.Contains(string(s), string(old)) && !has(before, s) }
+		// Several lines also count as one long secret, which changes with each added line.
+		keptPart := func(s S) bool { return strings.Contains(string(old), string(s)) && has(before, s) }
+		switch {
+		case has(now, old):
+		case slices.ContainsFunc(now, begins):
+			return ErrShortened
+		case slices.ContainsFunc(now, hides) && !slices.ContainsFunc(now, keptPart):
+			return ErrHidden
 		}
 	}
-	return false
+	return nil
+}
+
+var anyComment = regexp.MustCompile(`(?m)(^|\s)(#|// |; ).*`)
+
+// Mentions returns a function that reports whether a file contains a text outside of comments.
+// The encoding of the file, spaces and line breaks make no difference.
+func Mentions(data []byte) func(text []byte) bool {
+	squeezed := func(data []byte) string {
+		return strings.Join(strings.Fields(unescape(anyComment.ReplaceAllString(Text(data), ""))), "")
+	}
+	whole := squeezed(data)
+	return func(text []byte) bool {
+		const minLength = 16 // What remains of a text with a comment can be too short to mean anything.
+		part := squeezed(text)
+		return len(part) >= minLength && strings.Contains(whole, part)
+	}
 }

@@ -1,6 +1,7 @@
 package keyfile
 
 import (
+	"bytes"
 	"crypto/x509"
 	"encoding/asn1"
 	"encoding/base64"
@@ -12,12 +13,15 @@ import (
 	"strings"
 )
 
-// Material contains the keys of a file. Blocks or JWK is set, or none of them.
+// Material contains the keys of a file. It is empty for a file of secrets.
 type Material struct {
 	Blocks []*pem.Block // keys and certificates; see [Key]
-	Rest   string       // text around the blocks
-	JWK    []byte       // JSON with one or more JSON Web Keys
+	JWKs   [][]byte     // JSON values, each with one or more JSON Web Keys
+	Rest   string       // text around them
 }
+
+// Found reports whether m contains any key.
+func (m Material) Found() bool { return len(m.Blocks)+len(m.JWKs) > 0 }
 
 // maxLayers is how often a key can be encoded: a Kubernetes Secret has the base64 of PEM.
 const maxLayers = 3
@@ -35,16 +39,17 @@ func Find(data []byte) (Material, error) {
 		value := Value(layer)
 		for _, text := range []string{value, strings.ReplaceAll(value, `\"`, `"`)} {
 			if strings.Contains(text, `"kty"`) && json.Valid([]byte(text)) {
-				return Material{JWK: []byte(text)}, nil
+				return Material{JWKs: [][]byte{[]byte(text)}}, nil
 			}
 		}
 		text := comment.ReplaceAllString(Text(layer), "") // a key in a comment was withdrawn
+		jwks, text := cutJWKs(text)
 		blocks, rest := cutPEM(text)
 		if len(blocks) == 0 {
 			blocks, rest = cutBase64(unescape(text))
 		}
-		if len(blocks) > 0 {
-			return Material{Blocks: blocks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
+		if len(blocks) > 0 || len(jwks) > 0 && strings.Trim(text, ", \t\n") == "" {
+			return Material{Blocks: blocks, JWKs: jwks, Rest: rest}, checkTraces([]byte(rest), maxLayers-1, keyTraces)
 		}
 		layer = decode(unescape(value))
 	}
@@ -62,10 +67,34 @@ func decode(text string) []byte {
 	return data
 }
 
+// cutJWKs returns the JSON values with keys in a text, and the remaining text. It stops at invalid
+// JSON, so that it never returns a part of a damaged set.
+func cutJWKs(text string) (jwks [][]byte, rest string) {
+	var others strings.Builder
+	for {
+		start := beginsJSON.FindStringIndex(text)
+		if start == nil {
+			break
+		}
+		var value json.RawMessage
+		decoder := json.NewDecoder(strings.NewReader(text[start[0]:]))
+		if decoder.Decode(&value) != nil || !bytes.Contains(value, []byte(`"kty"`)) {
+			break
+		}
+		jwks = append(jwks, value)
+		others.WriteString(text[:start[0]] + "\n")
+		text = text[start[0]+int(decoder.InputOffset()):]
+	}
+	return jwks, others.String() + text
+}
+
+var beginsJSON = regexp.MustCompile(`(\[\s*)?\{\s*"`)
+
 var armored = regexp.MustCompile(`(?m)^-----BEGIN .*\n([^-\n].*\n|\n)*-----END .*`)
 
 // cutPEM returns the well-formed PEM blocks of a text, and the remaining text.
 func cutPEM(text string) (blocks []*pem.Block, rest string) {
+	text = strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN ") // cat joins a file without a final line break to the next
 	rest = armored.ReplaceAllStringFunc(text, func(part string) string {
 		block, _ := pem.Decode([]byte(part + "\n"))
 		if block == nil {

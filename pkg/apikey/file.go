@@ -25,15 +25,15 @@ func readFile(path string) ([]string, error) {
 	return keys, nil
 }
 
-// CheckChange returns an error if k must not replace previous, because one of its files looks
-// half-written. Both can be nil.
+// CheckChange returns an error if k must not replace previous, because one of its files loses
+// a key by accident. Both can be nil.
 func (k *Keys) CheckChange(previous *Keys) error {
 	if k == nil || previous == nil {
 		return nil
 	}
 	for name, keys := range k.read {
-		if keyfile.Shortened(previous.read[name], keys) {
-			return fmt.Errorf("api-keys: key %q: %w", name, keyfile.ErrShortened)
+		if err := keyfile.CheckChange(previous.read[name], keys); err != nil {
+			return fmt.Errorf("api-keys: key %q: %w", name, err)
 		}
 	}
 	return nil

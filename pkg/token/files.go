@@ -2,6 +2,7 @@ package token
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 	return nil
 }
 
-// ReadFiles reads the key files at once; Run also does this every few seconds. If a file
+// ReadFiles reads the key files at once; Run also does this after each change. If a file
 // cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
 // tries again. ReadFiles may be called concurrently.
 func (v *Verifier) ReadFiles(ctx context.Context) {
@@ -91,8 +92,8 @@ func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 }
 
 func (v *Verifier) warnOfDoubt(ctx context.Context, path string, f *file) {
-	if f.doubt != nil {
-		v.log.WarnContext(ctx, "a part of the token key file is no key", "file", path, "error", f.doubt)
+	if f.warning() != nil {
+		v.log.WarnContext(ctx, "a part of the token key file is no key", "file", path, "error", f.warning())
 	}
 }
 
@@ -103,8 +104,8 @@ func (v *Verifier) listProblems() {
 		switch {
 		case f.complaint != "":
 			problems = append(problems, FileProblem{File: path, Text: f.complaint, Rejected: true})
-		case f.doubt != nil:
-			problems = append(problems, FileProblem{File: path, Text: fmt.Sprintf("%s: %v", path, f.doubt)})
+		case f.warning() != nil:
+			problems = append(problems, FileProblem{File: path, Text: fmt.Sprintf("%s: %v", path, f.warning())})
 		}
 	}
 	slices.SortFunc(problems, func(a, b FileProblem) int { return strings.Compare(a.File, b.File) })
@@ -158,23 +159,46 @@ func readFile(path string, before *file) (*file, error) {
 	return f, nil
 }
 
-// checkChange returns an error for accidents that only the previous content reveals.
+// checkChange returns an error for accidents that only the previous content reveals. The main rule needs no
+// knowledge of formats: an operator who leaves the text of a key in the file wants to keep that key.
 func (f *file) checkChange(before *file) error {
 	cutOff := bytes.HasPrefix(before.data, f.data) && !bytes.HasSuffix(f.data, []byte("\n"))
 	if cutOff && slices.ContainsFunc(f.secrets, func(s []byte) bool { return !before.has(s) }) {
 		return errors.New("ends in the middle of a previous secret; write the whole file, with a line break at its end")
 	}
-	appended := bytes.HasPrefix(f.data, before.data)
-	edited := appended || slices.ContainsFunc(before.secrets, func(s []byte) bool { return bytes.Contains(f.data, s) })
-	if edited && f.doubt != nil && before.doubt == nil {
-		return f.doubt
+	mentions := keyfile.Mentions(f.data)
+	appended := bytes.HasPrefix(f.data, before.data) || mentions(before.data)
+	edited, hidden := appended, false
+	for _, old := range before.written() {
+		kept := slices.ContainsFunc(f.keys, func(k *key) bool { return k.fingerprint() == old.fingerprint() })
+		remains := appended || mentions(old.text) || mentions(old.secret())
+		edited, hidden = edited || remains, hidden || remains && !kept
 	}
-	for _, old := range before.secrets {
-		swallows := func(s []byte) bool { return len(s) >= len(old)+minSecretBytes && bytes.Contains(s, old) }
-		if !f.has(old) && (appended && len(f.data) >= len(before.data)+minSecretBytes || slices.ContainsFunc(f.secrets, swallows)) {
-			return errors.New("a previous secret is now part of a longer text; put a line break between two secrets, " +
-				"and use separate files for binary secrets and for public keys")
-		}
+	switch {
+	case f.unclear != nil && before.unclear == nil:
+		return f.unclear
+	case edited && f.doubt != nil && before.doubt == nil:
+		return f.doubt
+	case hidden:
+		return keyfile.ErrHidden
 	}
 	return nil
 }
+
+// written returns the keys as the operator wrote them, without the further readings of the same text.
+func (c *content) written() []*key {
+	if len(c.secrets) == 0 {
+		return c.keys
+	}
+	var keys []*key
+	for i, k := range c.keys {
+		severalLines := i == 0 && len(c.secrets) == 1 && c.doubt == nil
+		if severalLines || slices.ContainsFunc(c.secrets, func(s []byte) bool { return bytes.Equal(s, k.secret()) }) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// warning describes a part of the file that is no key, or is nil.
+func (c *content) warning() error { return cmp.Or(c.unclear, c.doubt) }

@@ -1,6 +1,7 @@
 package token
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -67,6 +68,7 @@ func (j *jwk) read(text []byte) (*key, error) {
 		len(j.Operations) > 0 && !slices.Contains(j.Operations, "verify") && !slices.Contains(j.Operations, "sign") {
 		return nil, nil
 	}
+	text = []byte(cmp.Or(j.N, j.X, j.K))
 	for _, number := range []*string{&j.N, &j.E, &j.X, &j.Y, &j.K} { // some providers use the other alphabet
 		*number = strings.NewReplacer("+", "-", "/", "_").Replace(*number)
 	}
@@ -78,7 +80,7 @@ func (j *jwk) read(text []byte) (*key, error) {
 	if err != nil {
 		return nil, err
 	}
-	k.id = keyID(j.ID)
+	k.id, k.text = keyID(j.ID), text
 	switch {
 	case j.Algorithm == "":
 	case !k.verifies(j.Algorithm):

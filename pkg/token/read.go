@@ -2,9 +2,11 @@ package token
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -24,6 +26,7 @@ type content struct {
 	keys    []*key
 	secrets [][]byte // as the operator wrote them; each gives several keys
 	doubt   error    // describes a part of the file that is no key, but may be meant as one
+	unclear error    // It describes a line that seems to contain a secret, but does not give it as a key.
 }
 
 // add adds the secrets that c does not have yet.
@@ -55,20 +58,42 @@ func readContent(data []byte) (content, error) {
 		return content{}, err
 	case text == "":
 		return content{}, errors.New("is empty")
-	case found.Blocks != nil:
-		keys, err := readBlocks(found.Blocks)
-		return content{keys: keys, doubt: secretAmongKeys(found.Rest)}, err
-	case found.JWK != nil:
-		text = string(found.JWK)
+	case found.Found():
 	case text[0] != '{' || !printable([]byte(text)):
 		return readSecrets(data)
+	default:
+		found.JWKs = [][]byte{[]byte(text)} // The error says what is wrong with it.
 	}
-	keys, skipped, err := readJWKS([]byte(text))
-	if err := errors.Join(append(skipped, err)...); err != nil {
-		return content{}, err
-	}
-	return content{keys: keys}, nil
+	return readMaterial(found)
 }
+
+// readMaterial reads public or private keys. A file can mix their formats, because a rotation appends
+// a new key to whatever the file has.
+func readMaterial(found keyfile.Material) (content, error) {
+	c := content{doubt: secretAmongKeys(found.Rest)}
+	if brokenJWK.MatchString(found.Rest) {
+		c.unclear = errors.New("contains a JWK that is not valid JSON")
+	}
+	if found.Blocks != nil {
+		var err error
+		if c.keys, err = readBlocks(found.Blocks); err != nil {
+			return content{}, err
+		}
+	}
+	for _, text := range found.JWKs {
+		keys, skipped, err := readJWKS(text)
+		if err := errors.Join(append(skipped, err)...); err != nil {
+			return content{}, err
+		}
+		c.keys = append(c.keys, keys...)
+	}
+	if len(c.keys) > maxKeys {
+		return content{}, fmt.Errorf("has more than %d keys", maxKeys)
+	}
+	return c, nil
+}
+
+var brokenJWK = regexp.MustCompile(`\bkty\b`)
 
 func printable(text []byte) bool {
 	return utf8.Valid(text) && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.IsSpace(r) })
@@ -91,6 +116,7 @@ func readBlocks(blocks []*pem.Block) ([]*key, error) {
 		if err != nil {
 			return nil, fmt.Errorf("PEM block %q: %w", block.Type, err)
 		}
+		k.text = base64.RawStdEncoding.AppendEncode(nil, block.Bytes)
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {

@@ -19,6 +19,11 @@ const maxJoinedLines = 12
 
 var (
 	commentLine = regexp.MustCompile(`^(#|// |; )`)
+	endComment  = regexp.MustCompile(`\s(#|// ).*`)
+	// labelled captures a word as random generators print it, among other text.
+	labelled = regexp.MustCompile(`(?:^|[\s,;:="'(\[])([\w+/-]{32,}=*)(?:$|[\s,;"')\]])`)
+	// plainLabel matches such a word with a label but without a space, as in OLD=SECRET.
+	plainLabel = regexp.MustCompile(`^(["']?[\w.-]+["']?[:=])?[\["']*[\w+/-]{32,}=*[\]"',;]*$`)
 	// remark matches a comment, but no password that begins with #.
 	remark = regexp.MustCompile(`^(#+|//)( |$)`)
 )
@@ -66,6 +71,7 @@ func readSecrets(data []byte) (content, error) {
 			c.doubt = fmt.Errorf("line %d is not a secret by itself: a secret has at least %d bytes, and a comment begins with #", l.number, minSecretBytes)
 		}
 	}
+	c.unclear = c.unusedSecret(lines)
 	if len(c.secrets) < len(lines) || len(lines) == 0 { // probably one secret, which must be the key for signing
 		whole.add(c.keys)
 		c.keys = whole.keys
@@ -81,6 +87,25 @@ func readSecrets(data []byte) (content, error) {
 		}
 	}
 	return c, nil
+}
+
+// unusedSecret returns an error if a line has a secret that is no key, as in "old: SECRET". Guessing is not
+// safe, because the text after a label can also be public, such as the id of a key.
+func (c *content) unusedSecret(lines []line) error {
+	for _, l := range lines {
+		text := strings.TrimPrefix(keyfile.Value([]byte(l.text)), "base64:")
+		literal := strings.HasPrefix(l.text, `"`) && strings.Count(l.text, `"`) == 2 && strings.HasSuffix(l.text, `"`)
+		if literal || c.has([]byte(text)) && !strings.ContainsAny(text, " \t") && !plainLabel.MatchString(text) {
+			continue // It is one password, whatever its characters are.
+		}
+		for _, match := range labelled.FindAllStringSubmatch(endComment.ReplaceAllString(text, ""), maxKeys) {
+			if !c.has([]byte(match[1])) && match[1] != text && !notSecret(match[1]) {
+				return fmt.Errorf("line %d has other text beside a secret, so that this secret is no key; remove the text, or make it a comment with #. "+
+					`If the whole line is the secret, put it in "quotes"`, l.number)
+			}
+		}
+	}
+	return nil
 }
 
 func linesOf(text string) []line {
@@ -101,7 +126,7 @@ func wrapped(l line) bool { return slices.Contains([]int{60, 64, 76}, len(l.text
 // secretsOf returns the secrets in one line. It accepts the marks of a list, and a comment at
 // the end.
 func secretsOf(text string) []string {
-	bare, _, _ := strings.Cut(strings.TrimPrefix(keyfile.Value([]byte(text)), "- "), " # ")
+	bare := endComment.ReplaceAllString(strings.TrimPrefix(keyfile.Value([]byte(text)), "- "), "")
 	words := strings.FieldsFunc(bare, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
 	if len(words) > 1 {
 		for i := range words {
@@ -126,7 +151,7 @@ func notSecret(text string) bool {
 		return true
 	}
 	found, err := keyfile.Find([]byte(text))
-	return err != nil || found.Blocks != nil || found.JWK != nil
+	return err != nil || found.Found()
 }
 
 // readPart returns the keys of a part of a file; none if it is too short.

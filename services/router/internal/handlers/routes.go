@@ -56,8 +56,8 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	if previous == nil {
 		return r, nil
 	}
-	if keyfile.Shortened(previous.requests.Secrets, secrets) {
-		return nil, fmt.Errorf("handler-secret or handler-secret-file: %w", keyfile.ErrShortened)
+	if err := keyfile.CheckChange(previous.requests.Secrets, secrets); err != nil {
+		return nil, fmt.Errorf("handler-secret or handler-secret-file: %w", err)
 	}
 	if !reflect.DeepEqual(previous.settings, r.settings) {
 		replaced := *previous
