@@ -13,7 +13,6 @@ require (
 	github.com/envoyproxy/go-control-plane v0.15.0
 	github.com/envoyproxy/go-control-plane/envoy v1.40.1-0.20261014170222-9c4befd3c419
 	github.com/fasthttp/websocket v1.5.12
-	github.com/fsnotify/fsnotify v1.10.1
 	github.com/gofiber/contrib/websocket v1.3.4
 	github.com/gofiber/fiber/v2 v2.52.16 // deprecated, but the required gofiber/contrib/websocket takes only Fiber 2
 	github.com/golang-jwt/jwt/v5 v5.4.0

@@ -45,12 +45,6 @@ func printableError(err error) error {
 	return err
 }
 
-// Stat is [os.Stat] for a key file.
-func Stat(path string) (fs.FileInfo, error) {
-	info, err := os.Stat(path)
-	return info, printableError(err)
-}
-
 // Read returns the unchanged content of a key file.
 func Read(path string) ([]byte, error) {
 	f, err := os.Open(path) //nolint:gosec // the operator names the file

@@ -30,10 +30,10 @@ func TestSecretInsteadOfAFileNameIsNotShown(t *testing.T) {
 	for _, secret := range []string{
 		"hunter2", "/hunter2/b+c=", "a/hunter2", "hunter2.x7", strings.Repeat("hunter2", 99), "-----BEGIN PRIVATE KEY-----\nhunter2\n", `{"k":"hunter2"}`,
 	} {
-		_, stat := keyfile.Stat(secret)
+		_, lines := keyfile.Lines(secret)
 		_, read := keyfile.Secret(secret)
 		_, certificate := keyfile.PEM(secret)
-		shown := fmt.Sprint(keyfile.Name(secret), errors.Join(stat, read, certificate))
+		shown := fmt.Sprint(keyfile.Name(secret), errors.Join(lines, read, certificate))
 		if strings.Contains(shown, "hunter2") || strings.Count(shown, "the name of that file") != 3 {
 			t.Error(shown)
 		}

@@ -34,6 +34,9 @@ const ifComplete = `; if the file is complete, end it with a line "..."`
 
 // complete returns an error if a valid file looks like the beginning of a longer one. Most
 // beginnings of a YAML file are valid, and what they omit has a default that accepts everybody.
+//
+// Only the end marker and a closing brace are certain. Without them, a cut cannot be told from a removal,
+// and rejecting each removal would keep a withdrawn API key valid. So the other checks only protect access.
 func complete(running, next version) error {
 	before, now := running.Keys(), next.Keys()
 	switch {
@@ -94,7 +97,8 @@ func cutInLine(running, next string, lostKeys bool) bool {
 	return lostKeys || !slices.Contains(lines, last) && slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, last) })
 }
 
-// opened returns the topics of a namespace that has lost keys, if clients could do more in them.
+// opened returns the pattern of a namespace whose last options are missing in next, if their defaults give
+// clients more rights. lost lists the YAML keys at the end of the running file that next lacks.
 func opened(running, next conf.Config, lost []string) string {
 	type rules interface{ Effective() []namespace.Namespace }
 	before, ok := running.(rules)

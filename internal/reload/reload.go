@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/filewatch"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -65,15 +66,17 @@ type Reloader[C any] struct {
 	tel     *telemetry.Telemetry
 	targets []Target[C]
 
-	state  atomic.Pointer[state]
-	counts [results]atomic.Uint64
+	state   atomic.Pointer[state]
+	counts  [results]atomic.Uint64
+	watcher filewatch.Watcher
 
-	mu      sync.Mutex // held for a whole reload; guards the fields below
-	running C
-	file    conf.File           // that running comes from
-	tried   string              // text of the file at the latest reload, or at the start
-	secrets map[string]string   // contents of the files of secrets at the latest reload, by path
-	earlier [][sha256.Size]byte // of the texts that the process has run with, the latest last
+	mu         sync.Mutex // held for a whole reload; guards the fields below
+	running    C
+	file       conf.File           // that running comes from
+	tried      string              // text of the file at the latest reload, or at the start
+	secrets    map[string]string   // contents of the files of secrets at the latest reload, by path
+	earlier    [][sha256.Size]byte // of the texts that the process has run with, the latest last
+	unreported []string            // These keys of secrets have changed by themselves since the latest requested reload.
 }
 
 // Own contains the options that a reloader applies itself.
@@ -115,9 +118,22 @@ func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) err
 }
 
 // Reload reads the configuration again, and applies it. by names the cause, for the log.
+//
+// A changed file of secrets is applied without a request. The result still lists it, because an operator
+// who edits the file and then reloads would take "unchanged" for a mistake.
 func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	defer r.watcher.Forget()
+	result := r.reload(ctx, by)
+	if result.GetProblem() == "" {
+		result.Changed, r.unreported = union(result.GetChanged(), r.unreported), nil
+	}
+	return result
+}
+
+// reload needs r.mu.
+func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	for _, t := range r.targets {
 		t.node.ReadFiles(ctx) // also if the configuration is invalid
 	}
@@ -146,13 +162,11 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	return &adminv1.ReloadResult{Changed: changed, NeedsRestart: restart}
 }
 
-// reloadSecrets applies the running options again, because a file that they name has changed.
+// reloadSecrets applies the running options again, because a file that they name has changed. It needs r.mu.
 func (r *Reloader[C]) reloadSecrets(ctx context.Context) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	s := *r.state.Load()
 	changed, err := r.apply(ctx, r.running, &s)
-	s.secrets = text(err)
+	s.secrets, r.unreported = text(err), union(r.unreported, changed)
 	r.finish(ctx, &s, "a changed file of secrets", changed, err)
 }
 
@@ -190,7 +204,7 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	var changed []string
 	for i, t := range r.targets {
 		t.node.SetWarnings(conf.Warnings(t.options(next)))
-		changed = append(changed, differences(s.rules[i], rules[i])...)
+		changed = union(changed, differences(s.rules[i], rules[i]))
 	}
 	r.running, r.secrets = next, secrets
 	r.tel.Level.Configure(r.own(next).LogLevel)
@@ -198,8 +212,12 @@ func (r *Reloader[C]) apply(ctx context.Context, next C, s *state) ([]string, er
 	if len(changed) > 0 {
 		s.loaded = time.Now()
 	}
-	slices.Sort(changed)
-	return slices.Compact(changed), nil
+	return changed, nil
+}
+
+// union returns the sorted keys of both lists.
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
 // rules returns the digests of the options of each service, and the files of secrets that they name.

@@ -149,6 +149,7 @@ func TestResults(t *testing.T) {
 		"a port and more":      {text: change("a:1", "a:2", "info", "debug").Replace(protected), changed: []string{"log_level"}, restart: []string{"listen"}},
 		"invalid":              {text: change("deny", "never").Replace(protected), problem: "none of relay"},
 		"a secret with a star": {text: change("0123", "*0123").Replace(protected), problem: "put it in quotes"},
+		"an unindented rule":   {text: change("connect: token", "join: token\nconnect: token").Replace(protected), problem: "skein.yaml:11: \"join: token\" is a rule of a namespace"},
 		"empty":                {text: "", problem: "has no options"},
 		"only an end":          {text: "...\n", problem: "skein.yaml"},
 		"no connect":           {text: change("connect: token\n", "").Replace(protected), problem: "has no connect any more"},
@@ -197,6 +198,25 @@ func TestHalfWrittenFilesChangeNothing(t *testing.T) {
 			if got := p.node.Reload(t.Context(), "test"); len(got.GetChanged()) > 0 {
 				t.Fatalf("%v has changed with:\n%s", got.GetChanged(), text[:i])
 			}
+		}
+	}
+}
+
+// Without the end marker, only the options that protect access are missed.
+func TestTheEndMarkerProtectsEveryOption(t *testing.T) {
+	const text = "namespaces:\n  - topics: a\n    history:\n      size: 10\n  - topics: b\nlog_level: debug\n"
+	for marker, want := range map[string]int{"": 3, "...\n": 0} {
+		applied, cut := 0, ""
+		for line := range strings.Lines(text) {
+			p := start(t, text+marker)
+			write(t, p.path, cut)
+			if p.node.Reload(t.Context(), "test").GetProblem() == "" {
+				applied++
+			}
+			cut += line
+		}
+		if applied != want {
+			t.Errorf("with the marker %q, %d cuts are applied, want %d", marker, applied, want)
 		}
 	}
 }
@@ -333,6 +353,22 @@ func TestWithoutWatchOnlySecretsAreReloaded(t *testing.T) {
 		signals <- syscall.SIGHUP
 		if settle(); p.options().Connect != "handler" || len(p.findings()) > 0 {
 			t.Errorf("after the signal, connect is %s; findings %v", p.options().Connect, p.findings())
+		}
+	})
+}
+
+func TestAReloadListsASecretThatWasAppliedBeforeIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		key := filepath.Join(t.TempDir(), "key")
+		write(t, key, "first")
+		p := start(t, "token_keys: "+key+"\n")
+		p.run(t)
+		write(t, key, "second")
+		for _, want := range [][]string{{"token_keys"}, nil} {
+			settle()
+			if got := p.node.Reload(t.Context(), "test"); !slices.Equal(got.GetChanged(), want) {
+				t.Errorf("got %v, want %v", got, want)
+			}
 		}
 	})
 }

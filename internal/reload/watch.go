@@ -7,14 +7,9 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
-	"time"
 )
-
-// interval is the time between two readings of the files. A change counts when two readings
-// agree, so that a file is not applied while a program writes it. Reading by path sees through
-// symbolic links and mounts, where notifications of the kernel do not.
-const interval = 500 * time.Millisecond
 
 // Hangups returns a channel that receives SIGHUP. From then on, this signal does not end the
 // process. Call it first in a main function.
@@ -26,70 +21,42 @@ func Hangups() <-chan os.Signal {
 
 // Run reloads for each signal and for changed files, until ctx ends.
 func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	var before, handled reading
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(ctx) }) })
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-hangups:
 			r.Reload(ctx, "SIGHUP")
-		case <-tick.C:
-			now := r.look()
-			if now.equal(before) && !now.equal(handled) {
-				r.react(ctx, now)
-				handled = now
-			}
-			before = now
 		}
 	}
 }
 
-// reading is the content of all files at one time.
-type reading struct {
-	file    string
-	empty   bool // the file exists and has no content
-	secrets map[string]string
-
-	// The content at the latest reload. A signal can apply a version that no reading sees.
-	tried string
-	known map[string]string
-}
-
-func (a reading) equal(b reading) bool {
-	return a.file == b.file && a.empty == b.empty && a.tried == b.tried && maps.Equal(a.secrets, b.secrets) && maps.Equal(a.known, b.known)
-}
-
-func (r *Reloader[C]) look() reading {
+// paths returns the configuration file, and the files of secrets that it names.
+func (r *Reloader[C]) paths() []string {
 	r.mu.Lock()
-	now := reading{file: r.file.Text, secrets: maps.Clone(r.secrets), tried: r.tried, known: maps.Clone(r.secrets)}
-	path := r.file.Path
-	r.mu.Unlock()
-	if info, isFile := regular(path); path != "" && (info == nil || isFile) {
-		now.file, now.empty = content(path), isFile && info.Size() == 0
-	}
-	for path := range now.secrets {
-		now.secrets[path] = content(path)
-	}
-	return now
+	defer r.mu.Unlock()
+	return append(slices.Collect(maps.Keys(r.secrets)), r.file.Path)
 }
 
-// react handles files that differ from those of the latest reload.
-func (r *Reloader[C]) react(ctx context.Context, now reading) {
+// react handles the files that differ from those of the latest reload.
+func (r *Reloader[C]) react(ctx context.Context) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	s := *r.state.Load()
-	file := now.file != r.tried
-	secrets := slices.ContainsFunc(slices.Collect(maps.Keys(now.secrets)), func(path string) bool {
-		known, used := r.secrets[path]
-		return used && known != now.secrets[path]
-	})
+	info, isFile := regular(r.file.Path)
+	file := (info == nil || isFile) && content(r.file.Path) != r.tried
+	secrets := false
+	for path, known := range r.secrets {
+		secrets = secrets || content(path) != known
+	}
 	if !s.watched {
-		s.outdated = file && (now.file != "" || now.empty) && r.differs(&s)
+		s.outdated = file && isFile && r.differs(&s)
 		r.state.Store(&s)
 	}
-	r.mu.Unlock()
-	if s.watched && (file || secrets && s.problem != "") && r.Reload(ctx, "a changed file").GetProblem() == "" {
+	if s.watched && (file || secrets && s.problem != "") && r.reload(ctx, "a changed file").GetProblem() == "" {
 		return
 	}
 	if secrets {

@@ -13,8 +13,8 @@ import (
 // AddFiles adds a function to [Node.ReadFiles]. Call it before the process serves.
 func (n *Node) AddFiles(read func(context.Context)) { n.files = append(n.files, read) }
 
-// ReadFiles reads the certificates and keys at once that the process otherwise checks every few
-// seconds. A file that cannot be used becomes a finding.
+// ReadFiles reads the certificates and keys at once that the process otherwise notices within a
+// second. A file that cannot be used becomes a finding.
 func (n *Node) ReadFiles(ctx context.Context) {
 	for _, read := range n.files {
 		read(ctx)

@@ -4,26 +4,19 @@
 // certificates are used. They also remain if the new ones fail a check that they pass; see
 // renewal.go.
 //
-// There is no background goroutine. A handshake checks the files if the last check was at
-// least a second ago.
+// There is no background goroutine. A handshake asks a [filewatch.Watcher] whether the files have changed.
 package tlsfiles
 
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/internal/filewatch"
 )
-
-// checkInterval is the minimum time between two checks of the files.
-const checkInterval = time.Second
 
 // Files provides the certificates in files. All methods may be called concurrently.
 type Files struct {
@@ -40,8 +33,7 @@ type Files struct {
 	// checking is held by the goroutine that checks the files. Handshakes use the loaded
 	// certificates meanwhile. It guards the fields below.
 	checking sync.Mutex
-	checked  time.Time
-	infos    []os.FileInfo // of the files when all of them were last accepted; nil after a rejection
+	watcher  filewatch.Watcher
 }
 
 // role says who verifies the certificate.
@@ -82,11 +74,8 @@ func LoadBackend(fleet TLS, authorities string, log *slog.Logger) (*Files, error
 }
 
 func load(s TLS, r role, log *slog.Logger) (*Files, error) {
-	f := &Files{settings: s, log: log, role: r, checked: time.Now()}
-	var err error
-	if f.infos, err = f.stat(); err != nil {
-		return nil, err
-	}
+	f := &Files{settings: s, log: log, role: r}
+	f.watcher.ChangedNow(f.paths()...) // This comes first, so that a change during the reading is noticed later.
 	p, pairErr := readPair(s)
 	a, authoritiesErr := readAuthorities(s.CA)
 	if err := errors.Join(pairErr, authoritiesErr); err != nil {
@@ -103,7 +92,7 @@ func load(s TLS, r role, log *slog.Logger) (*Files, error) {
 func (f *Files) current() *material {
 	if f.checking.TryLock() {
 		defer f.checking.Unlock()
-		if time.Since(f.checked) >= checkInterval {
+		if f.watcher.Changed(f.paths()...) {
 			f.reload()
 		}
 	}
@@ -118,28 +107,25 @@ func (f *Files) Reload() {
 	}
 	f.checking.Lock()
 	defer f.checking.Unlock()
-	f.reload()
+	if f.watcher.ChangedNow(f.paths()...) {
+		f.reload()
+	}
 }
 
 func (f *Files) reload() {
-	f.checked = time.Now()
-	infos, err := f.stat() // before reading, so that the next check detects a change during the reading
-	if err == nil && same(infos, f.infos) {
-		return
-	}
 	before := f.loaded.Load()
-	m := f.renew(before, f.checked)
+	m := f.renew(before, time.Now())
 	f.loaded.Store(m)
-	f.infos = nil // a rejected certificate can become valid without a change
-	if err == nil && m.pairProblem == "" && m.authoritiesProblem == "" {
-		f.infos = infos
+	accepted := m.pairProblem == "" && m.authoritiesProblem == ""
+	if !accepted {
+		f.watcher.Forget() // A rejected certificate can become valid without a change.
 	}
 	for _, problem := range []string{m.pairProblem, m.authoritiesProblem} {
 		if problem != "" && problem != before.pairProblem && problem != before.authoritiesProblem {
 			f.log.Warn("TLS: changed files cannot be used, keeping the previous certificates", "error", problem)
 		}
 	}
-	repaired := f.infos != nil && before.pairProblem+before.authoritiesProblem != ""
+	repaired := accepted && before.pairProblem+before.authoritiesProblem != ""
 	if m.pair != before.pair || m.authorities != before.authorities || repaired {
 		args := []any{"cert", f.settings.Cert, "ca", f.settings.CA}
 		if m.pair != nil {
@@ -149,26 +135,7 @@ func (f *Files) reload() {
 	}
 }
 
-func (f *Files) stat() ([]os.FileInfo, error) {
-	var infos []os.FileInfo
-	for _, path := range []string{f.settings.Cert, f.settings.Key, f.settings.CA} {
-		if path == "" {
-			continue
-		}
-		info, err := keyfile.Stat(path)
-		if err != nil {
-			return nil, fmt.Errorf("TLS: %w", err)
-		}
-		infos = append(infos, info)
-	}
-	return infos, nil
-}
-
-func same(a, b []os.FileInfo) bool {
-	return slices.EqualFunc(a, b, func(a, b os.FileInfo) bool {
-		return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
-	})
-}
+func (f *Files) paths() []string { return []string{f.settings.Cert, f.settings.Key, f.settings.CA} }
 
 var errNone = errors.New("no certificate")
 

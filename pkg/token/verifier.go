@@ -11,6 +11,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/filewatch"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
@@ -21,7 +22,7 @@ const (
 	// MinRefetch is the minimum time between two fetches of the JWKS.
 	MinRefetch = 10 * time.Second
 
-	fileInterval = 5 * time.Second // between two checks of the key files
+	dueInterval = 5 * time.Second // Run checks this often whether a fetch is due.
 )
 
 // maxParked is the maximum number of tokens that wait for a fetch, and of tokens that
@@ -201,16 +202,20 @@ func (v *Verifier) work(ctx context.Context) {
 // ends, waiting tokens fail with [grant.ErrUnavailable].
 func (v *Verifier) Run(ctx context.Context) error {
 	defer v.stop()
+	var watcher filewatch.Watcher
+	paths := func() []string { return v.config().Keys }
+	watcher.ChangedNow(paths()...) // This comes first, so that a change during the reading is noticed later.
 	if err := v.readFiles(ctx); err != nil {
 		return err
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
+	workers.Go(func() { watcher.Run(ctx, paths, func() { v.ReadFiles(ctx) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}
 	v.refetch(ctx)
-	tick := time.NewTicker(fileInterval)
+	tick := time.NewTicker(dueInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -221,7 +226,6 @@ func (v *Verifier) Run(ctx context.Context) error {
 				v.refetch(ctx)
 			}
 		case <-tick.C:
-			v.ReadFiles(ctx)
 			if v.config().JWKS != "" && v.fetchIsDue() {
 				v.refetch(ctx)
 			}

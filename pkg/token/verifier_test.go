@@ -54,7 +54,7 @@ func TestAKeyFileIsReadAgainWhenItChanges(t *testing.T) {
 			if err := errors.Join(os.WriteFile(path, text, 0o600), os.Chtimes(path, stamp, stamp)); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(fileInterval + time.Second) // virtual time
+			time.Sleep(2 * time.Second) // virtual time
 		}
 		change([]byte("invalid"), time.Unix(1, 0))
 		expect(t, verify(v, before.sign(t, "", nil)), nil) // the last valid keys remain
@@ -107,7 +107,7 @@ func TestRotationOfAJWKS(t *testing.T) {
 		}
 		// A removed key is rejected after the next regular fetch.
 		e.serve(jwks(t, map[string]pair{"2": second}))
-		time.Sleep(Default().Refresh + fileInterval) // virtual time
+		time.Sleep(Default().Refresh + dueInterval) // virtual time
 		expect(t, verify(v, first.sign(t, "1", nil)), grant.ErrInvalid)
 		expect(t, verify(v, second.sign(t, "2", nil)), nil)
 	})
@@ -121,7 +121,7 @@ func TestAJWKSThatIsDown(t *testing.T) {
 		expect(t, verify(v, p.sign(t, "", nil)), grant.ErrUnavailable)
 		expect(t, verify(v, "invalid"), grant.ErrInvalid)
 		e.serve(jwks(t, map[string]pair{"1": p}))
-		time.Sleep(retryTime + fileInterval) // virtual time
+		time.Sleep(retryTime + dueInterval) // virtual time
 		expect(t, verify(v, p.sign(t, "", nil)), nil)
 		e.serve(nil)
 		time.Sleep(time.Hour) // virtual time

@@ -60,6 +60,7 @@ var layers = []struct {
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
 	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
+	{"internal/retention/", []string{"pkg/channel/", "pkg/namespace/", "pkg/phx/"}},
 	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
 	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it
 	{"pkg/bubble/", nil},
@@ -121,7 +122,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // pure lists the packages that make decisions. They do no I/O, so that a whole fleet runs
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
-	"cmd/skein/sequence/", "internal/follow/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"cmd/skein/sequence/", "internal/follow/", "internal/retention/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",
@@ -179,7 +180,6 @@ var heavy = []struct {
 	{"gonum.org/", []string{"docs/images/draw/"}},
 	{"k8s.io/", []string{"pkg/kube/", "services/presence/kubernetes/costs/"}},
 	{module + "/pkg/kube/client/", []string{"cmd/skein-edge/", "cmd/skein-router/", "cmd/skein-presence/", "services/presence/kubernetes/costs/"}},
-	{"github.com/fsnotify/", []string{"pkg/cluster/seeds/"}},
 	{"github.com/envoyproxy/", []string{"services/presence/xds/"}},
 	{module + "/services/presence/xds/", []string{"cmd/skein-presence/"}},
 	{"google.golang.org/grpc/xds/", []string{"cmd/skein-router/"}},
@@ -203,6 +203,7 @@ var replaced = map[string]struct {
 	importer string // that needs it all the same; "" for none
 }{
 	"log":                                 {"the *slog.Logger of the caller", "pkg/cluster/serf/"},
+	"github.com/fsnotify/fsnotify":        {"internal/filewatch", ""},
 	"math/rand":                           {"math/rand/v2", ""},
 	"github.com/stretchr/testify/assert":  {"the standard library", ""},
 	"github.com/stretchr/testify/require": {"the standard library", ""},

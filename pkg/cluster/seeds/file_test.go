@@ -108,11 +108,10 @@ func TestFileOfAConfigMapIsWatched(t *testing.T) {
 	eventually(t, w, "b:1")
 }
 
-// If the folder cannot be watched, the file is read periodically.
 func TestFileInAFolderThatIsCreatedLater(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "later", "seeds")
-	w, log := watch(t, Options{Interval: MinInterval}, file{path})
-	logged(t, log, "querying periodically")
+	w, log := watch(t, Options{Interval: time.Hour}, file{path})
+	logged(t, log, "reason=not_found")
 	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -45,9 +45,8 @@ type Strategy interface {
 
 // notifier is a strategy that detects changes.
 type notifier interface {
-	// notify calls changed after each change until ctx ends. If it returns an error,
-	// changes are only found by periodic queries.
-	notify(ctx context.Context, changed func()) error
+	// notify calls changed after each change until ctx ends.
+	notify(ctx context.Context, changed func())
 }
 
 // Static is a strategy that never changes. Hosts may be names.

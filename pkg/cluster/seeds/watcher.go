@@ -29,9 +29,6 @@ const (
 	// the interval. It is also the minimum pause before a query that [Watcher.Refresh]
 	// requests.
 	retry = time.Second
-	// changeDelay is the pause between a notification and the query, so that the change is
-	// complete.
-	changeDelay = 100 * time.Millisecond
 )
 
 // Options of a [Watcher].
@@ -125,7 +122,7 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	if n, ok := w.sources[i].Strategy.(notifier); ok {
-		running.Go(func() { w.listen(ctx, i, n, wake) })
+		running.Go(func() { n.notify(ctx, func() { wait.Wake(wake) }) })
 	}
 	for before, pause := none, retry; ; {
 		why := w.query(ctx, i, before)
@@ -143,20 +140,12 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 	}
 }
 
-// listen wakes follow after each change.
-func (w *Watcher) listen(ctx context.Context, i int, n notifier, wake chan<- struct{}) {
-	err := n.notify(ctx, func() { wait.Wake(wake) })
-	if err != nil {
-		w.log.WarnContext(ctx, "cannot watch for changes, querying periodically", "source", w.sources[i].Name, "interval", w.interval, "error", err)
-	}
-}
-
 // await waits for about d. A signal on needed shortens the wait to about [retry], and a
-// signal on wake to [debounce]. await returns false when ctx ends.
+// signal on wake ends it. await returns false when ctx ends.
 func await(ctx context.Context, d time.Duration, needed, wake <-chan struct{}) bool {
 	timer := time.NewTimer(Jitter(d))
 	defer timer.Stop()
-	for soon, changed := false, false; ; { // further signals do not extend the wait
+	for soon := false; ; { // further signals do not extend the wait
 		select {
 		case <-ctx.Done():
 			return false
@@ -168,10 +157,7 @@ func await(ctx context.Context, d time.Duration, needed, wake <-chan struct{}) b
 				timer.Reset(Jitter(min(d, retry)))
 			}
 		case <-wake:
-			if !changed {
-				soon, changed = true, true
-				timer.Reset(changeDelay)
-			}
+			return true
 		}
 	}
 }
