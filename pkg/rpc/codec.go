@@ -66,7 +66,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 // makeRoom frees the copies of earlier messages, if that takes about as long as decoding size bytes.
-// The collector counts the messages that wait as live data, so it would allow as much garbage again.
+// Queued messages count as live heap, so the garbage collector would let the heap grow to twice their size.
 func makeRoom(size int) {
 	work := []metrics.Sample{{Name: "/gc/scan/total:bytes"}}
 	metrics.Read(work)

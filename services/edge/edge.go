@@ -122,7 +122,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
 		memory: session.NewBudget(0),
 	}
-	e.settings.Store(&settings{Config: cfg}) // until the parts exist, from which the rest is derived
+	e.settings.Store(&settings{Config: cfg}) // This is a placeholder: deriving the full settings needs the parts.
 	e.review = &review{edge: e, wake: make(chan struct{}, 1)}
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,

@@ -17,7 +17,7 @@ func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
 		}
 		all = append(all, &adminv1.Finding{
 			Check: "token-key-file", Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
-			Advice: "Repair the file before the edge restarts. The edge reads it again within seconds.",
+			Advice: "Repair the file before the edge restarts. The edge reads it again within a second.",
 		})
 	}
 	return all

@@ -51,11 +51,11 @@ type Client struct {
 	identity *identity  // nil if nothing is known
 
 	// Times since Settings.Start.
-	due   time.Duration // when the client could have sent its messages at the limited rate
+	due   time.Duration // The rate limit is a leaky bucket, which is empty at this time.
 	until time.Duration // end of a pause, or of the time for the messages of a closed socket; 0 for none
 
 	pending int32 // messages that wait, and pushes without a result
-	bytes   int32 // of those that wait, of the joins in progress, and of the pushes at handlers
+	bytes   int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
 
 	version   phx.Version
 	deflate   bool

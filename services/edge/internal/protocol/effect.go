@@ -21,7 +21,7 @@ type Effects struct {
 	// Pause and Resume stop and continue the reading of the connection, before the next step.
 	Pause, Resume bool
 
-	step step // here it needs no allocation
+	step step // Keeping the current step here saves a heap allocation for each event.
 }
 
 // Effect is an [Outcome], or one of the types in this file. [Subscribe] and [GoLive] are pointers into

@@ -46,13 +46,13 @@ type join struct {
 	c          *Channel
 	ref, topic phx.Term // of the message
 	params     Payload  // kept for channels with extra only
-	old        *Channel // that the join has ended; its phx_close follows the reply
+	old        *Channel // The join replaces this channel, whose phx_close follows the reply.
 	span       Span
 	stage      stage
 	arrived    time.Duration // since Settings.Start
 	deadline   time.Time     // of the stage; zero for none
 
-	// Memory for the queue and the effects.
+	// These are embedded to save allocations; see [Effect].
 	work         work
 	subscription Subscribe
 	live         GoLive
@@ -71,7 +71,7 @@ type join struct {
 
 	// What has happened in the meantime.
 	kicked  *Kick
-	kicks   []unique.Handle[Kick] // for other users than the join has so far; all joins of the edge share them
+	kicks   []unique.Handle[Kick] // These wait until the user is known. They are interned, because all joins get the same.
 	revoked error                 // why the right of the client has ended
 	lost    bool
 }

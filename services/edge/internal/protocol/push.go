@@ -101,7 +101,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
 	switch {
 	case err != nil:
 		p.refuse(s, pushDenied, err)
-	case handled && c.relays > 0: // from before a reload
+	case handled && c.relays > 0: // Pushes that were relayed before a reload are still in flight.
 		return false
 	case handled:
 		p.callHandler(s, b, key, change)

@@ -97,7 +97,7 @@ type replay struct {
 	last     channel.Position // of the client
 	head     uint64           // highest offset that was known when the read began
 	reading  bool
-	bytes    int       // that the gate keeps, or may keep after the read
+	bytes    int       // This much is buffered in the gate, or reserved for the read in flight.
 	progress time.Time // when the client last took a replayed broadcast of any channel
 	retry    time.Time // zero while the replay waits for a result
 }

@@ -34,8 +34,8 @@ type message struct {
 // work is what a channel waits for, and the messages that wait for the channel.
 type work struct {
 	join      *join
-	push      *Push     // that waits for a handler, a token, or the mesh if it has a key
-	queue     []message // for the topic, so a join passes the rest to the next channel
+	push      *Push     // This push blocks the queue: it waits for a handler, a token, or the mesh if it has a key.
+	queue     []message // The queue belongs to the topic, so a join hands the rest to the next channel.
 	replaceBy time.Time // when the first join in queue stops waiting; zero for none
 	keyFailed bool      // the client has to repeat the latest push with a key
 }
