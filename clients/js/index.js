@@ -629,7 +629,7 @@ class SizeGuard {
 const closeTooLarge = 1009;
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const closeSessionGone = 3410; // long-poll
-const closeKicked = [1001, closeSessionGone];
+const closeKicked = [1001, 1008, closeSessionGone]; // a new token may let the client return
 
 const socketStates = new WeakMap();
 
@@ -1047,7 +1047,7 @@ class ChannelStore {
     const [user, messages, cursor] = await Promise.all([this.userItem.read(), this.messagesItem.read(), this.cursorItem?.read()]);
     if (this.owner.ended) return;
     this.lastUser = typeof user === "string" ? user : null;
-    this.cursor = Array.isArray(Object(cursor).connections) ? (cursor) : null;
+    this.cursor = isStoredCursor(cursor) ? cursor : null;
     const restored = listOf(messages).flatMap((stored) => this.restore(stored));
     this.owner.outbox.prepend(restored.map(({ message }) => message));
     this.ready = true;
@@ -1132,6 +1132,11 @@ class ChannelStore {
 }
 
 const listOf = (value) => (Array.isArray(value) ? value.filter(Boolean) : []);
+
+function isStoredCursor(value) {
+  const { cursor, connections } = Object(value);
+  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
+}
 
 class Item {
   constructor(store, key, onError) {

@@ -4,9 +4,11 @@ package balancer
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -113,7 +115,17 @@ func carries(t *testing.T, b *backend, w config, lb *balancer) {
 	for _, c := range talkers {
 		await(t, c, `[null,null,"room:1","said",{"text":"hello"}]`)
 	}
-	polled(t, b, lb)
+	postedTooMuch(t, lb, polled(t, b, lb))
+}
+
+// postedTooMuch checks that the edge rejects a large push itself. phoenix.js finds no status in the
+// error page of a proxy.
+func postedTooMuch(t *testing.T, lb *balancer, token string) {
+	t.Helper()
+	push := `["1","1","room:1","said",{"text":"` + strings.Repeat("x", 1<<20) + `"}]`
+	if got := poll(t, lb, http.MethodPost, "&token="+url.QueryEscape(token), push); got.Status != http.StatusRequestEntityTooLarge {
+		t.Errorf("a push above the limit of the edge gets the status %d", got.Status)
+	}
 }
 
 // checkInfo checks the information that the handler received about a client.
@@ -157,23 +169,37 @@ func await(t *testing.T, c *wsclient.Conn, text string) {
 	}
 }
 
-// polled opens a long-poll session, like phoenix.js without WebSockets.
-func polled(t *testing.T, b *backend, lb *balancer) {
+// polled opens a long-poll session, like phoenix.js without WebSockets, and returns its token.
+func polled(t *testing.T, b *backend, lb *balancer) string {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+lb.listen+"/socket/longpoll?vsn=2.0.0", nil)
+	opened := poll(t, lb, http.MethodGet, "", "")
+	if info := <-b.came; info.GetTransport() != "longpoll" {
+		t.Errorf("the handler received the transport %s", info.GetTransport())
+	}
+	return opened.Token
+}
+
+type pollResponse struct {
+	Status int    `json:"status"`
+	Token  string `json:"token"`
+}
+
+func poll(t *testing.T, lb *balancer, method, query, body string) pollResponse {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, "http://"+lb.listen+"/socket/longpoll?vsn=2.0.0"+query, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.Header.Set("Content-Type", "application/x-ndjson")
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: timeout}
 	response, err := client.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = response.Body.Close() }()
-	if info := <-b.came; info.GetTransport() != "longpoll" {
-		t.Errorf("the handler received the transport %s", info.GetTransport())
+	var result pollResponse
+	if err := json.NewDecoder(response.Body).Decode(&result); err != nil || response.StatusCode != http.StatusOK {
+		t.Fatalf("long-poll: %s, %v", response.Status, err)
 	}
-	if response.StatusCode != http.StatusOK {
-		t.Errorf("long-poll: %s", response.Status)
-	}
+	return result
 }

@@ -4,85 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { authenticate, resume, send } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
-
-const settle = () => new Promise(setImmediate);
-
-/** Edge is the other end of a socket with one channel. */
-class Edge {
-  pushes = [];
-  #outcomes = [];
-
-  constructor(t, phoenix, options = {}, prepare = () => {}) {
-    t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
-    this.pass = (milliseconds) => (t.mock.timers.tick(milliseconds), settle());
-    const connected = (conn) => (this.conn = conn);
-    const received = (frame) => this.#received(frame);
-    class Transport {
-      readyState = 0;
-      send = received;
-      constructor(url) {
-        this.url = url;
-        connected(this);
-      }
-      close() {
-        this.readyState = 3;
-      }
-    }
-    this.socket = new phoenix.Socket("ws://edge/socket", { transport: Transport, heartbeatIntervalMs: 1e9, reconnectAfterMs: () => 10, rejoinAfterMs: () => 10, ...options });
-    this.channel = this.socket.channel("room:1");
-    prepare(this.socket, this.channel);
-    this.socket.connect();
-  }
-
-  #received(frame) {
-    if (typeof frame !== "string") return void this.pushes.push({ frame });
-    const [joinRef, ref, , event, payload] = JSON.parse(frame);
-    if (event === "phx_join") this.joinRef = joinRef;
-    else this.pushes.push({ ref, event, payload });
-  }
-
-  async join(response = {}) {
-    await this.pass(10);
-    if (!this.channel.joinedOnce) this.channel.join();
-    this.open();
-    await this.reply({ ref: this.joinRef }, "ok", response);
-    return this;
-  }
-
-  open() {
-    this.conn.readyState = 1;
-    this.conn.onopen({});
-  }
-
-  close(code = 1006, reason = "") {
-    this.conn.readyState = 3;
-    this.conn.onclose({ code, reason });
-  }
-
-  reply({ ref }, status = "ok", response = {}) {
-    this.conn.onmessage({ data: JSON.stringify([this.joinRef, ref, "room:1", "phx_reply", { status, response }]) });
-    return settle();
-  }
-
-  /** send uses each name as event and key. */
-  send(names, options, payload = {}) {
-    for (const name of names) {
-      const note = (text) => this.#outcomes.push(`${name} ${text}`);
-      send(this.channel, name, payload, { key: name, ...options }).then(() => note("ok"), (error) => note(error.reason ?? error.name));
-    }
-  }
-
-  /** expect checks the refs of the new pushes without their numbers, and returns the pushes. */
-  expect(...refs) {
-    assert.deepEqual(this.pushes.map(({ ref }) => ref.replace(/^\d+;/, "")), refs);
-    return this.pushes.splice(0);
-  }
-
-  async settled(...outcomes) {
-    await settle();
-    assert.deepEqual(this.#outcomes.splice(0), outcomes);
-  }
-}
+import { Edge } from "./scripted-edge.mjs";
 
 for (const [version, phoenix] of Object.entries(versions)) {
   describe(version, () => {
@@ -255,6 +177,53 @@ for (const [version, phoenix] of Object.entries(versions)) {
       const edge = await new Edge(t, phoenix).join();
       edge.send("a", { key: "€" }, Buffer.from("-xyz-").subarray(1, 4));
       assert.match(Buffer.from(edge.pushes[0].frame).toString(), /\d;key=€room:1axyz$/);
+    });
+
+    test("a suspect travels alone, and a reply clears it", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.send("a", {}, { text: "x".repeat(1000) });
+      edge.send("b");
+      edge.expect("key=a", "next;key=b");
+      edge.close(1009);
+      await edge.join();
+      await edge.reply(edge.expect("key=a")[0]);
+      await edge.reply(edge.expect("key=b")[0]);
+      await edge.settled("a ok", "b ok");
+    });
+
+    test("no message is blamed for a plain push that is too large", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.send("a");
+      for (let i = 0; i < 3; i++) {
+        edge.channel.push("photo", { text: "x".repeat(1000) });
+        edge.close(1009);
+        await edge.join();
+      }
+      await edge.settled();
+    });
+
+    test("send needs no TextEncoder", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      const { TextEncoder } = globalThis;
+      t.after(() => Object.assign(globalThis, { TextEncoder }));
+      delete globalThis.TextEncoder;
+      edge.send("é");
+      edge.expect("key=é");
+    });
+
+    test("the cursor stays before a gap until the latest load has succeeded", async (t) => {
+      const [edge, loads] = [new Edge(t, phoenix), []];
+      const position = resume(edge.channel, { since: "s:1:1", onLoad: () => new Promise((resolve) => loads.push(resolve)) });
+      for (const cursor of ["s:1:5", "s:1:9"]) {
+        await edge.join({ _skein: { cursor, recovered: false } });
+        edge.close();
+      }
+      assert.equal(edge.params._skein.since, "s:1:5");
+      for (const [i, expected] of ["s:1:1", "s:1:9"].entries()) {
+        loads[i]();
+        await edge.pass(0);
+        assert.equal(position.cursor, expected);
+      }
     });
 
     test("onLoad is repeated until it succeeds or the channel is closed", async (t) => {

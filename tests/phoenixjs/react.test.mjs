@@ -326,3 +326,33 @@ test("the hook of docs/react.md runs as it is printed", async (t) => {
   await eventually("the message and the user", () => room.messages.length > 1 && room.users.length);
   assert.deepEqual([room.status, room.messages.map(({ text }) => text), room.users], ["joined", ["loaded", "sent"], ["ada"]]);
 });
+
+test("a handler gets no cursor behind a state that is not loaded", async (t) => {
+  const [page, topic, cursors] = [new Page(t), newRoom(), []];
+  const a = page.probe();
+  let loaded;
+  page.render(a.on(topic, { onLoad: () => new Promise((resolve) => (loaded = resolve)), on: { message: (_, cursor) => cursors.push(cursor) } }));
+  await eventually("the load", () => loaded);
+  await publish(topic, 1);
+  await eventually("the first message", () => cursors.length === 1);
+  loaded();
+  const cursor = await publish(topic, 2);
+  await eventually("the second message", () => cursors.length === 2);
+  assert.deepEqual(cursors, [null, cursor]);
+});
+
+test("a store brings an unsent message to the next page, which still loads its state", async (t) => {
+  const [first, second, topic, items] = [new Page(t), new Page(t), newRoom(), new Map()];
+  const store = { getItem: (key) => items.get(key), setItem: (key, value) => items.set(key, value), removeItem: (key) => items.delete(key) };
+  const [a, b, restored] = [first.probe(), second.probe(), []];
+  first.render(a.on(topic, { store }));
+  await a.is("joined");
+  first.client.close();
+  await eventually("the end of the connection", () => !first.socket.isConnected());
+  void a.channel.send("message", { id: 1 });
+  await eventually("the write", () => items.has(`skein:unsent:${topic}`));
+
+  second.render(b.on(topic, { store, onRestore: ({ payload }) => restored.push(payload) }));
+  await b.sees(1);
+  assert.deepEqual([restored, b.calls], [[{ id: 1 }], ["load"]]);
+});

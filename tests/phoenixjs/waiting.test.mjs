@@ -7,6 +7,7 @@ import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import WebSocket from "ws";
 import XMLHttpRequest from "xhr2";
+import { authenticate } from "../../clients/js/index.js";
 import { Client, versions } from "./client.mjs";
 import { Fleet, host } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
@@ -122,4 +123,23 @@ test("a refused broadcast of Supabase has Retry-After", async () => {
   const response = await fetch(url("/realtime/v1/api/broadcast"), { method: "POST", body, headers: { "content-type": "application/json" } });
   assert.equal(response.status, 429);
   assert.ok(response.headers.get("retry-after") >= 1);
+});
+
+test("the package waits for the time of a refused connect, and keeps its token", async (t) => {
+  const cases = Object.entries(versions).flatMap(([version, phoenix]) => [WebSocket, phoenix.LongPoll].map((transport) => ({ version, phoenix, transport })));
+  await Promise.all(cases.map(async ({ version, phoenix, transport }) => {
+    const name = `package-${version}-${transport === WebSocket}`;
+    const socket = new phoenix.Socket(url("/asked").replace("http", "ws"), { transport, params: { name, status: 429, failures: 1 }, reconnectAfterMs: () => 10 });
+    const getToken = t.mock.fn(() => "opaque");
+    authenticate(socket, getToken);
+    socket.connect();
+    t.after(() => {
+      if (socket.conn) socket.conn.ajax = () => {}; // long-poll has timers that outlast disconnect
+      socket.disconnect();
+    });
+    await eventually("the second attempt", () => connects(name).length > 1);
+    const [first, second] = connects(name);
+    assert.ok(second.at - first.at >= 950, `${name} waited ${second.at - first.at} ms`);
+    assert.equal(getToken.mock.callCount(), 1, name);
+  }));
 });

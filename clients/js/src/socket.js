@@ -10,7 +10,7 @@ import { SizeGuard } from "./size.js";
 const closeTooLarge = 1009;
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const closeSessionGone = 3410; // long-poll
-const closeKicked = [1001, closeSessionGone];
+const closeKicked = [1001, 1008, closeSessionGone]; // a new token may let the client return
 
 /** @type {WeakMap<Socket, SocketState>} */
 const socketStates = new WeakMap();

@@ -41,7 +41,7 @@ export class ChannelStore {
     const [user, messages, cursor] = await Promise.all([this.userItem.read(), this.messagesItem.read(), this.cursorItem?.read()]);
     if (this.owner.ended) return;
     this.lastUser = typeof user === "string" ? user : null;
-    this.cursor = Array.isArray(Object(cursor).connections) ? /** @type {StoredCursor} */ (cursor) : null;
+    this.cursor = isStoredCursor(cursor) ? cursor : null;
     const restored = listOf(messages).flatMap((stored) => this.restore(stored));
     this.owner.outbox.prepend(restored.map(({ message }) => message));
     this.ready = true;
@@ -136,6 +136,12 @@ export class ChannelStore {
 
 /** @type {(value: unknown) => StoredMessage[]} */
 const listOf = (value) => (Array.isArray(value) ? value.filter(Boolean) : []);
+
+/** @type {(value: unknown) => value is StoredCursor} */
+function isStoredCursor(value) {
+  const { cursor, connections } = Object(value);
+  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
+}
 
 /** Item is one JSON value of a store. Its writes never overlap, and those that wait become one. */
 class Item {

@@ -1,0 +1,143 @@
+// To whom the unsent messages of clients/js belong, and how a store keeps them. tests/clients has
+// the cases that all clients share.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { authenticate, identify, persist, resume, send } from "../../clients/js/index.js";
+import { versions } from "./client.mjs";
+import { Edge, settle } from "./scripted-edge.mjs";
+import { sign } from "./signed.mjs";
+
+/** relogin ends the connection as a page does, and begins the next one. */
+async function relogin(edge, change) {
+  edge.socket.disconnect();
+  edge.close(1000);
+  await edge.pass(3000);
+  change();
+  edge.socket.connect();
+  await edge.join();
+}
+
+/** Storage responds later, as AsyncStorage does. */
+class Storage extends Map {
+  getItem = async (key) => this.get(key) ?? null;
+  setItem = async (key, value) => void this.set(key, value);
+  removeItem = async (key) => void this.delete(key);
+}
+
+for (const [version, phoenix] of Object.entries(versions)) {
+  describe(version, () => {
+    for (const [name, [first, second, continues]] of Object.entries({
+      "the same parameters": [{ user: "ada" }, { user: "ada" }, true],
+      "other parameters": [{ user: "ada" }, { user: "bob" }, false],
+      "a new token of the user": [{ token: sign({ sub: "zoë", jti: "1" }) }, { token: sign({ sub: "zoë", role: "staff" }) }, true],
+      "a token of another user": [{ token: sign({ sub: "ada" }) }, { token: sign({ sub: "bob" }) }, false],
+      "a new token with the same claims": [{ token: sign({ uid: 1, iat: 1 }) }, { token: sign({ uid: 1, iat: 2 }) }, true],
+      "a token with other claims": [{ token: sign({ uid: 1 }) }, { token: sign({ uid: 2 }) }, false],
+      "another opaque token": [{ token: "SFMyNTY.a.b" }, { token: "SFMyNTY.c.d" }, false],
+    })) {
+      test(`after a disconnect and ${name}, a message ${continues ? "continues" : "is rejected"}`, async (t) => {
+        let params = first;
+        const edge = await new Edge(t, phoenix, { params: () => params }).join();
+        edge.send("a");
+        edge.expect("key=a");
+        await relogin(edge, () => (params = second));
+        edge.expect(...(continues ? ["key=a"] : []));
+        await edge.settled(...(continues ? [] : ["a user changed"]));
+      });
+    }
+
+    test("identify knows better than the tokens", async (t) => {
+      let [user, tokens] = ["ada", 0];
+      const edge = new Edge(t, phoenix, {}, (socket) => {
+        identify(socket, () => user);
+        authenticate(socket, () => `opaque-${++tokens}`);
+      });
+      await edge.join();
+      edge.send("a");
+      await relogin(edge, () => {});
+      edge.expect("key=a", "key=a");
+      await relogin(edge, () => (user = "bob"));
+      edge.expect();
+      await edge.settled("a user changed");
+    });
+
+    test("a new user sends nothing on the connection of the old one", async (t) => {
+      let user = "ada";
+      const edge = await new Edge(t, phoenix, {}, (socket) => identify(socket, () => user)).join();
+      const { conn } = edge;
+      user = "bob";
+      edge.send("b");
+      await edge.pass(3000);
+      edge.expect();
+      assert.notEqual(edge.conn, conn);
+      await edge.join();
+      edge.expect("key=b");
+    });
+
+    for (const [earlier, outcomes] of [["ada", []], ["bob", ["a user changed"]], [null, ["a user changed"]]]) {
+      test(`a message from before the first token waits for that token: ${earlier}`, async (t) => {
+        const requests = [];
+        const edge = new Edge(t, phoenix, {}, (socket) => authenticate(socket, () => new Promise((resolve) => requests.push(resolve)), { onError() {} }));
+        edge.send("a");
+        edge.socket.disconnect(); // as the strict mode of React does
+        edge.socket.connect();
+        requests[1](sign({ sub: "ada" }));
+        await settle();
+        await edge.join();
+        edge.expect();
+        requests[0](earlier && sign({ sub: earlier }));
+        await edge.settled(...outcomes);
+        edge.expect(...(outcomes.length > 0 ? [] : ["key=a"]));
+      });
+    }
+
+    test("a store that responds later gives its cursor to the first join, and its messages go first", async (t) => {
+      const [store, restored] = [new Storage(), []];
+      const open = () => new Edge(t, phoenix, {}, (_, channel) => {
+        persist(channel, store, { onRestore: (message) => restored.push(message) });
+        resume(channel);
+      });
+      const first = await open().join({ _skein: { cursor: "s:1:7", recovered: true, connection: "e/1/1" } });
+      first.send("a", {}, { n: 1 });
+      await settle();
+
+      const second = open();
+      second.open();
+      second.channel.join();
+      second.send("b");
+      await settle();
+      assert.deepEqual(second.params._skein, { since: "s:1:7", connections: ["e/1/1"] });
+      await second.reply({ ref: second.joinRef });
+      for (const push of second.expect("key=a", "next;key=b")) await second.reply(push, "ok", { id: 7 });
+      assert.deepEqual({ ...restored[0], reply: await restored[0].reply }, { event: "a", key: "a", payload: { n: 1 }, reply: { id: 7 } });
+      assert.equal(store.get("skein:unsent:room:1"), undefined);
+    });
+
+    test("tabs keep each other's messages, also binary ones", async (t) => {
+      const [store, restored] = [new Storage(), []];
+      const open = () => new Edge(t, phoenix, {}, (_, channel) => persist(channel, store, { onRestore: ({ payload }) => restored.push([...new Uint8Array(payload)]) }));
+      const tabs = [open(), open()];
+      const payloads = Array.from({ length: 5 }, (_, length) => Array.from({ length }, (_, i) => 255 - 67 * i));
+      for (const [i, bytes] of payloads.entries()) {
+        await settle();
+        send(tabs[i % 2].channel, "e", Uint8Array.from(bytes));
+      }
+      await settle();
+      open();
+      await settle();
+      assert.deepEqual(restored.sort((a, b) => a.length - b.length), payloads);
+    });
+
+    test("a channel continues if its store fails", async (t) => {
+      const errors = new Set();
+      const fail = () => assert.fail("quota");
+      const edge = new Edge(t, phoenix, {}, (_, channel) => persist(channel, { getItem: fail, setItem: fail, removeItem: fail }, { onError: ({ message }) => errors.add(message) }));
+      edge.send("a");
+      await edge.join();
+      await edge.reply(edge.expect("key=a")[0]);
+      await edge.settled("a ok");
+      assert.deepEqual([...errors], ["quota"]);
+    });
+  });
+}
