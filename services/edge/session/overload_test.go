@@ -170,6 +170,8 @@ func TestSocketsShareABudgetForWaitingBytes(t *testing.T) {
 	b.say(c, `["1","6;key=a","t","m",{}]`)
 	b.say(c, `["1","7","t","m",{"_skein":{"key":"b","next":true},"large":%s}]`, large)
 	b.say(c, `["1","8;next;key=c","t","m",{}]`)
+	b.say(c, `["1","unordered","t","m",%s]`, large)
+	c.got(t, postponed("1", "unordered", "t", 2000))
 	b.call().push(session.PushResponse{}, nil)
 	c.got(t, ok("1", "6;key=a", "t"), postponed("1", "7", "t", 2000), refusal("1", "8;next;key=c", "t", "earlier push failed"))
 

@@ -57,6 +57,16 @@ func (s *step) shed(c *Channel, topic string, m *message) bool {
 	return !s.broken
 }
 
+// refusesAtOnce reports whether m is a push that was shed, and whose refusal need not wait for its
+// turn. Only clients with keys depend on the order of errors. c may be nil.
+func (c *Channel) refusesAtOnce(m message) bool {
+	if !m.shed || c == nil || c.phase != joined || m.JoinRef != c.ref || !isPush(m) {
+		return false
+	}
+	_, _, keyed := pushkey.Parse(plain(m.Ref))
+	return !keyed && m.Payload == nil
+}
+
 // errShed is the error for a message that [step.shed] has emptied.
 func errShed() error { return congestion.RefusalError{RetryAfter: crowdedWait} }
 

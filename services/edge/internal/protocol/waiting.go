@@ -128,6 +128,10 @@ func (s *step) receive(topic string, m message) {
 		s.advance(c)
 		return
 	}
+	if c.refusesAtOnce(m) {
+		startPush(s, c, eventOf(m.Message), m)
+		return
+	}
 	if len(c.waiting()) == 0 {
 		if next, done := s.handle(c, m); done {
 			s.advance(next)

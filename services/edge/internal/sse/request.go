@@ -84,20 +84,9 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	return handshake.Refusal{}
 }
 
-// joins returns the messages that join the open topics at the client's cursors. A token that the
+// encodeParams returns the parameters of all joins, each followed by a comma. A token that the
 // connection has already is left out, because each channel would verify and keep it again.
-func (r *Request) joins(hasToken bool) (all [][]byte) {
-	params := r.joinParams(hasToken)
-	for i := range r.topics {
-		if !r.topics[i].closed {
-			all = append(all, r.topics[i].join(params))
-		}
-	}
-	return all
-}
-
-// joinParams returns the parameters of all joins, each followed by a comma.
-func (r *Request) joinParams(hasToken bool) (params []byte) {
+func (r *Request) encodeParams(hasToken bool) (params []byte) {
 	for name, values := range r.params {
 		isToken := name == "token" || name == "access_token"
 		if name != topicParam && name != idParam && name != "_skein" && (!isToken || !hasToken) {
@@ -107,6 +96,7 @@ func (r *Request) joinParams(hasToken bool) (params []byte) {
 	return params
 }
 
+// join returns the message that joins the topic at the cursor of the client.
 func (t *topic) join(params []byte) []byte {
 	since := phx.Null
 	if t.at.Epoch != 0 {

@@ -186,11 +186,47 @@ func FuzzRequest(f *testing.F) {
 		if again.resume(idOf(r.topics), true); !slices.Equal(again, r.topics) {
 			t.Errorf("the id of %v restores %v", r.topics, again)
 		}
-		for _, join := range r.joins(true) {
+		for _, each := range r.topics {
+			join := each.join(r.encodeParams(true))
 			m, err := phx.Stream.Decode(join, false)
 			if err != nil || r.topics.find([]byte(m.Topic)) == nil || !m.Object || phx.Members(m.Payload, "token")[0] != nil {
 				t.Errorf("the join is %s, error %v", join, err)
 			}
+		}
+	})
+}
+
+// refuser is a session whose handler never has room.
+type refuser struct {
+	transport.NoHandler
+
+	stream *Stream
+	joins  int
+}
+
+func (r *refuser) Message(wsframe.Opcode, []byte) {
+	r.joins++
+	r.refuse()
+}
+
+func (r *refuser) refuse() {
+	f, _ := phx.Stream.Reply(phx.Reply{
+		JoinRef: `"1"`, Ref: `"1"`, Topic: `"b"`, Status: phx.StatusError, Response: []byte(`{"reason":"overloaded","retry_after_ms":3000}`),
+	})
+	r.stream.Send(f)
+}
+
+func TestRefusedJoinIsRepeatedForALimitedTime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s, w := opened(t)
+		session := &refuser{stream: s}
+		s.Attach(session)
+		session.refuse()
+		time.Sleep(repeatTime) // virtual time
+		synctest.Wait()
+		status, body := w.response(t)
+		if session.joins != 6 || status != http.StatusTooManyRequests || body != `{"topic":"b","reason":"overloaded","retry_after_ms":3000}`+"\n" {
+			t.Errorf("after %d repetitions, got %d with %s", session.joins, status, body)
 		}
 	})
 }

@@ -83,7 +83,7 @@ type opening struct {
 	values  latest.Queue
 
 	began      time.Time
-	hasToken   bool
+	joinParams []byte
 	postponed  int           // joins that wait to be repeated
 	retryAfter time.Duration // for the refusal; 0 if it is not known
 }
@@ -101,21 +101,37 @@ func (s *Stream) Open(create func(transport.Conn) transport.Handler) {
 		expires, hasToken = t.TokenExpires()
 	}
 	s.Attach(session)
-	for _, join := range s.begin(expires, hasToken) {
-		session.Message(wsframe.Text, join)
+	s.begin(expires, hasToken)
+	for i := range s.topics { // one at a time, because each has a copy of the parameters
+		s.join(&s.topics[i], false)
 	}
 }
 
-// begin returns the joins.
-func (s *Stream) begin(expires time.Time, hasToken bool) [][]byte {
+func (s *Stream) begin(expires time.Time, hasToken bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended {
-		return nil
+	if !s.ended {
+		o := s.opening
+		o.expires, o.began, o.joinParams = expires, time.Now(), o.encodeParams(hasToken)
+		s.timer = time.AfterFunc(joinTimeout, s.timeOut)
 	}
-	s.opening.expires, s.opening.began, s.opening.hasToken = expires, time.Now(), hasToken
-	s.timer = time.AfterFunc(joinTimeout, s.timeOut)
-	return s.opening.joins(hasToken)
+}
+
+// join sends the join of a topic, unless the topic or the stream has ended.
+func (s *Stream) join(t *topic, postponed bool) {
+	var join []byte
+	s.mu.Lock()
+	if !s.ended && !t.closed {
+		join = t.join(s.opening.joinParams)
+		if postponed {
+			s.opening.postponed--
+		}
+	}
+	session := s.session
+	s.mu.Unlock()
+	if join != nil {
+		session.Message(wsframe.Text, join)
+	}
 }
 
 func (s *Stream) timeOut() {
@@ -254,22 +270,7 @@ func (s *Stream) postpone(t *topic, wait time.Duration) {
 		s.end(http.StatusTooManyRequests, t.name, channel.ErrOverloaded.Error())
 		return
 	}
-	time.AfterFunc(wait, func() {
-		if join := s.repeat(t); join != nil {
-			s.Handler().Message(wsframe.Text, join)
-		}
-	})
-}
-
-// repeat returns a postponed join, or nil if the stream has ended.
-func (s *Stream) repeat(t *topic) []byte {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.ended {
-		return nil
-	}
-	s.opening.postponed--
-	return t.join(s.opening.joinParams(s.opening.hasToken))
+	time.AfterFunc(wait, func() { s.join(t, true) })
 }
 
 // respond begins the response.
