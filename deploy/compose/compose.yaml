@@ -139,7 +139,7 @@ services:
     depends_on:
       keys: {condition: service_completed_successfully}
       router: {condition: service_healthy}
-    stop_grace_period: 60s    # a stop takes up to 48 s: drain-delay, drain-spread, drain-wait and drain-calls
+    stop_grace_period: 90s    # a stop takes up to 73 s: drain-delay, drain-deadline, drain-wait and drain-calls
     ulimits:
       nofile: ${SKEIN_NOFILE:-1048576}   # a client needs one at its edge, and two at the load balancer
     cpus: 2

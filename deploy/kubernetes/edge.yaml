@@ -63,9 +63,9 @@ metadata:
   labels: {app.kubernetes.io/name: skein-edge, app.kubernetes.io/part-of: skein}
 spec:
   replicas: 3
-  # A drain takes up to 28 s: drain-delay, drain-spread and drain-wait. The next
-  # edge stops after minReadySeconds, so that only one edge drains at a time.
-  minReadySeconds: 40
+  # The next edge stops after minReadySeconds, so that only one edge closes its sockets at a
+  # time, even if slow handlers extend its drain.
+  minReadySeconds: 45
   selector: {matchLabels: {app.kubernetes.io/name: skein-edge}}
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}   # replace one pod at a time, and start the new one first
@@ -83,7 +83,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: skein-edge
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 85
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
@@ -158,8 +158,6 @@ spec:
               value: '[$(POD_IP)]:4000'
             - name: SKEIN_DRAIN_DELAY
               value: 3s
-            - name: SKEIN_DRAIN_SPREAD
-              value: 20s
             - name: SKEIN_TLS_CERT
               value: /etc/skein/tls/tls.crt
             - name: SKEIN_TLS_KEY

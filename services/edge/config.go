@@ -14,8 +14,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/token"
 	"github.com/skein-mesh/skein/services/edge/admit"
-	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/callout"
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -89,12 +89,7 @@ type Balance struct {
 const maxCapacity = 1000
 
 // Draining configures the drain when the edge stops, or when an operator drains it.
-type Draining struct {
-	Delay  time.Duration `conf:"drain-delay" reload:"true" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
-	Spread time.Duration `conf:"drain-spread" reload:"true" usage:"maximum time over which a drain disconnects the clients; small edges need only 10ms for each client, but at least 2s, or the timeout of push handlers, if requests are pending"`
-	Wait   time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
-	Calls  time.Duration `conf:"drain-calls" reload:"true" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
-}
+type Draining = drain.Options
 
 // maxCluster is the maximum size of the name of a cluster in bytes, which gossip sets.
 const maxCluster = 255
@@ -138,7 +133,7 @@ func Default() Config {
 		},
 		Settings: namespace.DefaultSettings(),
 		Balance:  Balance{Capacity: 100},
-		Draining: Draining{Delay: 3 * time.Second, Spread: 20 * time.Second, Wait: socket.Defaults().CloseWait, Calls: 20 * time.Second},
+		Draining: Draining{Delay: 3 * time.Second, Spread: drain.DefaultSpread, Wait: socket.Defaults().CloseWait, Calls: 20 * time.Second},
 		Config:   telemetry.Default(),
 	}
 }
@@ -267,7 +262,8 @@ func (c Config) limits() socket.Limits {
 
 // draining returns the configuration of package drain.
 func (c Config) draining() drain.Config {
-	d := drain.Config{Delay: c.Delay, Spread: c.Spread, Wait: c.Wait, Calls: c.Calls, MaxLifetime: c.MaxLifetime}
+	d := drain.Configure(c.Draining)
+	d.MaxLifetime = c.MaxLifetime
 	for _, n := range c.Namespaces {
 		if n.Push == namespace.PushHandler {
 			d.Timeout = max(d.Timeout, n.Timeout)

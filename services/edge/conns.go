@@ -2,7 +2,7 @@ package edge
 
 import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/drain"
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )

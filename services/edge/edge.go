@@ -28,12 +28,13 @@ import (
 	"github.com/skein-mesh/skein/pkg/token"
 	"github.com/skein-mesh/skein/pkg/version"
 	"github.com/skein-mesh/skein/services/edge/admit"
-	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/hints"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/callout"
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/endings"
+	"github.com/skein-mesh/skein/services/edge/internal/pacing"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/replay"
@@ -99,6 +100,7 @@ type Edge struct {
 	reporter    *report.Reporter
 	hints       *hints.Hints
 	drain       *drain.Drain
+	pacer       *pacing.Poller
 	overload    *overload
 	agent       *Agent // nil if the agent-check is off
 	startTime   time.Time
@@ -218,9 +220,10 @@ func (e *Edge) newParts() error {
 		return err
 	}
 	e.occupants = e.presence.Follow(func() *namespace.BackendEvents { return &e.current().BackendEvents })
+	e.pacer = pacing.NewPoller(pacing.Deps{Edge: cfg.ID, Routers: e.uplink.Routers, Dial: e.deps.Dial, Log: tel.Log})
 	e.drain, err = drain.New(cfg.draining(), drain.Deps{
 		Conns: e.movable, Open: e.open, Remaining: e.count, Refuse: e.refuse, StopListening: e.stopListening,
-		NeedsListener: e.needsListener, Work: e.work,
+		NeedsListener: e.needsListener, Work: e.work, Admit: e.admitMove,
 		MoveTarget: e.moveTarget, Changed: e.reporter.Changed, Log: tel.Log, Meter: tel.Meter,
 	})
 	return err
@@ -305,6 +308,7 @@ func (e *Edge) Run(ctx context.Context) error {
 		e.callout,
 		e.presence,
 		e.reporter,
+		e.pacer,
 		e.review,
 		lifecycle.Func(e.serve),
 	)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -15,7 +16,8 @@ import (
 )
 
 // Clients that have to join or connect again do so one after the other, so that handlers see no
-// burst. With many clients, the interval shrinks to keep the total time.
+// burst. They wait for slow handlers as far as the total time allows, because their old rules apply
+// meanwhile. With many clients, the interval shrinks to keep that time.
 const (
 	redecideInterval = 10 * time.Millisecond
 	redecideTime     = time.Minute
@@ -29,7 +31,17 @@ type review struct {
 
 	mu       sync.Mutex // guards the fields below
 	outdated []transport.Conn
-	deadline time.Time // for all of them
+	deadline time.Time      // for all of them
+	before   *namespace.Set // the namespaces before the reload that outdated the first of them
+}
+
+// replaced records the namespaces that a reload has replaced.
+func (r *review) replaced(names *namespace.Set) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.outdated) == 0 {
+		r.before = names
+	}
 }
 
 // all reviews every session.
@@ -99,17 +111,31 @@ func (r *review) postpone(outdated ...transport.Conn) {
 	wait.Wake(r.wake)
 }
 
-// next returns the first outdated connection and the pause after it, or nil.
-func (r *review) next() (transport.Conn, time.Duration) {
+// first returns the first outdated connection, or nil. share is its part of the remaining time.
+func (r *review) first() (c transport.Conn, before *namespace.Set, share time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.outdated) == 0 {
 		r.outdated = nil
-		return nil, 0
+		return nil, nil, 0
 	}
-	c, pause := r.outdated[0], min(redecideInterval, time.Until(r.deadline)/time.Duration(len(r.outdated)))
-	r.outdated[0], r.outdated = nil, r.outdated[1:]
-	return c, pause
+	return r.outdated[0], r.before, time.Until(r.deadline) / time.Duration(len(r.outdated))
+}
+
+// step lets the first outdated client join again if its handlers have room, or if the others would
+// otherwise be late. It returns when the next step is due, or nil if no connection is outdated.
+func (r *review) step() <-chan time.Time {
+	c, before, share := r.first()
+	if c == nil {
+		return nil
+	}
+	if share <= redecideInterval || r.edge.admitRejoin(conn{c}, before) {
+		r.mu.Lock()
+		r.outdated[0], r.outdated = nil, r.outdated[1:]
+		r.mu.Unlock()
+		r.one(c, session.Change{Rejoin: true})
+	}
+	return time.After(min(redecideInterval, share))
 }
 
 // Run ends outdated channels and sockets, and reviews all sessions when token keys are removed,
@@ -129,11 +155,6 @@ func (r *review) Run(ctx context.Context) error {
 			}
 		case <-due:
 		}
-		c, pause := r.next()
-		due = nil
-		if c != nil {
-			r.one(c, session.Change{Rejoin: true})
-			due = time.After(pause)
-		}
+		due = r.step()
 	}
 }

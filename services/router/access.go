@@ -36,10 +36,11 @@ func access() apikey.Rules {
 		adminv1.AdminService_ListTopics_FullMethodName:      {Scope: apikey.Inspect, Topics: topicsOf},
 		adminv1.AdminService_ServiceDesc.ServiceName:        {Scope: apikey.Admin},
 
-		meshv1.MeshService_ServiceDesc.ServiceName:       {Scope: apikey.Mesh},
-		meshv1.EdgeListService_ServiceDesc.ServiceName:   {Scope: apikey.Mesh},
-		handlerv1.EventService_ServiceDesc.ServiceName:   {Scope: apikey.Mesh},
-		handlerv1.ChannelHandler_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
+		meshv1.MeshService_ServiceDesc.ServiceName:        {Scope: apikey.Mesh},
+		meshv1.HandlerLoadService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
+		meshv1.EdgeListService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
+		handlerv1.EventService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
+		handlerv1.ChannelHandler_ServiceDesc.ServiceName:  {Scope: apikey.Mesh},
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -63,6 +64,7 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 func (r *Router) registerProxy() {
 	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
 	handlerv1.RegisterEventServiceServer(r.server, r.handlers)
+	meshv1.RegisterHandlerLoadServiceServer(r.server, &handlerLoad{states: r.handlers.States, moving: map[string]time.Time{}})
 	meshv1.RegisterEdgeListServiceServer(r.server, edgeList{router: r})
 }
 

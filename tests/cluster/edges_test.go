@@ -19,6 +19,9 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	cfg.ID, cfg.Delay, cfg.Routers = id, c.delay, []string{c.seedName()}
 	cfg.Namespaces, cfg.BackendEvents = c.size.namespaces(), c.size.events
 	cfg.SSE = true
+	if c.size.tuneEdge != nil {
+		c.size.tuneEdge(&cfg)
+	}
 	address, agent := host+":4000", host+":4002"
 	e, err := edge.New(cfg, edge.Deps{
 		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),

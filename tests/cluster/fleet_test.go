@@ -109,6 +109,8 @@ type size struct {
 	more   []namespace.Namespace
 	tune   func(*router.Config) // may be nil
 
+	tuneEdge func(*edge.Config) // may be nil
+
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
 }

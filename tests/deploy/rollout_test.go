@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"encoding/json"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/skein-mesh/skein/services/edge"
 	"github.com/skein-mesh/skein/services/router"
+	"github.com/skein-mesh/skein/tests/process"
 )
 
 // oneStopsAtATime checks that a process has stopped before Kubernetes stops the next one.
@@ -27,6 +29,13 @@ func (f *fleet) oneStopsAtATime(t *testing.T) {
 		t.Fatal(err)
 	}
 	drain := cfg.Delay + cfg.Spread + cfg.Wait
+	spec := f.deployments["skein-edge"].Spec
+	if next := time.Duration(spec.MinReadySeconds) * time.Second; next < cfg.Disconnects() {
+		t.Errorf("an edge closes sockets for up to %s, but the next one begins after %s", cfg.Disconnects(), next)
+	}
+	if kill := time.Duration(*spec.Template.Spec.TerminationGracePeriodSeconds) * time.Second; kill < longestStop(cfg) {
+		t.Errorf("an edge needs up to %s to stop, but Kubernetes kills it after %s", longestStop(cfg), kill)
+	}
 	if f.has["cloud-balancer"] && cfg.Delay < 30*time.Second {
 		t.Errorf("edges stop %s after the start of a drain; load balancers of clouds need 30 s or more", cfg.Delay)
 	}
@@ -49,6 +58,27 @@ func (f *fleet) oneStopsAtATime(t *testing.T) {
 		down := s.Spec.Behavior.ScaleDown.Policies
 		if len(down) != 1 || down[0].Type != autoscalingv2.PodsScalingPolicy || down[0].Value != 1 || time.Duration(down[0].PeriodSeconds)*time.Second < drain {
 			t.Errorf("a drain takes %s, but the autoscaler removes edges like this: %+v", drain, down)
+		}
+	}
+}
+
+// longestStop returns the time that an edge needs to stop if its handlers hang, with a reserve.
+func longestStop(cfg edge.Config) time.Duration {
+	return cfg.Delay + cfg.Disconnects() + cfg.Wait + cfg.Calls + 5*time.Second
+}
+
+func TestSuppliedStopTimeoutsFitTheDefaults(t *testing.T) {
+	t.Parallel()
+	for file, pattern := range map[string]string{
+		"systemd/skein-edge.service": `TimeoutStopSec=(\d+)`,
+		"compose/compose.yaml":       `(?s)\n  edge:.*?stop_grace_period: (\d+)s`,
+	} {
+		found := regexp.MustCompile(pattern).FindStringSubmatch(read(t, process.Root()+"/deploy/"+file))
+		if found == nil {
+			t.Fatalf("%s has no stop timeout", file)
+		}
+		if kill, _ := time.ParseDuration(found[1] + "s"); kill < longestStop(edge.Default()) {
+			t.Errorf("%s kills an edge after %s, but it needs up to %s", file, kill, longestStop(edge.Default()))
 		}
 	}
 }

@@ -145,7 +145,7 @@ haproxy: {enabled: true, trustedProxies: [10.0.0.0/8, "::1"], pod: {securityCont
 	}{
 		{[]any{env["SKEIN_COMPRESS"], env["SKEIN_TRACE_RATIO"], env["SKEIN_FILTER_PARAMS"], env["SKEIN_GROUP"]}, "[false 0 [] ]"},
 		{[]any{env["SKEIN_LOG_FORMAT"], env["SKEIN_ADVERTISE"], f.environment("skein-router")["SKEIN_TRACE_RATIO"]}, "[text 10.0.0.9:80 1]"},
-		{[]any{env["SKEIN_DRAIN_DELAY"], edge.MinReadySeconds, *edge.Template.Spec.TerminationGracePeriodSeconds}, "[1m 94 114]"},
+		{[]any{env["SKEIN_DRAIN_DELAY"], edge.MinReadySeconds, *edge.Template.Spec.TerminationGracePeriodSeconds}, "[1m 94 139]"},
 		{[]any{router.ServiceAccountName, *router.TerminationGracePeriodSeconds, len(router.Volumes), len(router.Containers[0].VolumeMounts)}, "[own 7 4 4]"},
 		{[]any{portOf(f.deployments["skein-router"], of[*corev1.Service](f.objects)["skein-router"].Spec.Ports[1].TargetPort.StrVal)}, "[8443]"},
 		{[]any{f.environment("skein-haproxy")["TRUSTED_PROXIES"], *f.deployments["skein-haproxy"].Spec.Template.Spec.SecurityContext.RunAsUser}, "[10.0.0.0/8 ::1 7]"},

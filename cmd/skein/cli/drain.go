@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +19,9 @@ func (a *app) drainCommand() *cobra.Command {
 		Short: "Move all clients away from an edge",
 		Long: "Makes an edge reject new clients and close its connections one after the other, so that the clients reconnect to the\n" +
 			"other edges. The command ends when the edge has no connections left. Then stop the edge, or let it accept clients\n" +
-			"again with --undo. The drain survives a restart of presence, and ends with a restart of the edge.",
+			"again with --undo. The drain survives a restart of presence, and ends with a restart of the edge.\n\n" +
+			"Clients move only as fast as your handlers admit them again, as far as drain-deadline of the edge allows. The\n" +
+			"progress says what limits the speed.",
 		Example: "  skein drain edge-3\n" +
 			"  skein drain edge-3 --undo",
 		Args:              exactly("EDGE"),
@@ -67,9 +70,9 @@ func (a *app) drain(ctx context.Context, edge string, f follower) error {
 			return l, nil
 		}
 		if missed++; missed < confirmations {
-			return progressUpdate{line: edge + " does not report to presence.", view: drainView{edge, "missing", 0}}, nil
+			return progressUpdate{line: edge + " does not report to presence.", view: drainView{Edge: edge, State: "missing"}}, nil
 		}
-		return progressUpdate{line: edge + " has left the fleet.", view: drainView{edge, "gone", 0}, done: true}, nil
+		return progressUpdate{line: edge + " has left the fleet.", view: drainView{Edge: edge, State: "gone"}, done: true}, nil
 	})
 }
 
@@ -78,6 +81,8 @@ type drainView struct {
 	Edge        string `json:"edge"`
 	State       string `json:"state"` // "missing" if it does not report, later "gone"
 	Connections uint64 `json:"connections"`
+	Limit       string `json:"limit,omitempty"`   // "delay", "spread", "handler", "deadline" or "requests"
+	Handler     string `json:"handler,omitempty"` // with the limits "handler" and "deadline"
 }
 
 // draining returns the progress of a drain, or false if the edge does not report.
@@ -87,12 +92,34 @@ func draining(edges []*fleetv1.Edge, id string) (progressUpdate, bool) {
 		return progressUpdate{}, false
 	}
 	e := edges[i]
-	view := drainView{id, words(e.GetState(), "EDGE_STATE_"), e.GetConnections()}
+	view := drainView{Edge: id, State: words(e.GetState(), "EDGE_STATE_"), Connections: e.GetConnections()}
+	if pace := e.GetPace(); pace != nil {
+		view.Limit, view.Handler = words(pace.GetLimit(), "PACE_LIMIT_"), pace.GetHandler()
+	}
 	switch {
 	case e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING:
 		return progressUpdate{line: fmt.Sprintf("%s does not drain yet: %s", id, counted(e.GetConnections(), "connection")), view: view}, true
 	case e.GetConnections() > 0:
-		return progressUpdate{line: fmt.Sprintf("%s drains: %s left", id, counted(e.GetConnections(), "connection")), view: view}, true
+		return progressUpdate{line: fmt.Sprintf("%s drains: %s left%s", id, counted(e.GetConnections(), "connection"), limitOf(e.GetPace())), view: view}, true
 	}
 	return progressUpdate{line: id + " has no connections left. Stop it, or let it accept clients again with --undo.", view: view, done: true}, true
+}
+
+// limitOf says what limits a drain, as the end of a line. Edges of release 0.3.0 do not report it.
+func limitOf(pace *fleetv1.Pace) string {
+	switch pace.GetLimit() {
+	case fleetv1.PaceLimit_PACE_LIMIT_DELAY:
+		return "; waiting until load balancers have noticed the drain (drain_delay)"
+	case fleetv1.PaceLimit_PACE_LIMIT_SPREAD:
+		return "; limited by drain_spread"
+	case fleetv1.PaceLimit_PACE_LIMIT_HANDLER:
+		left := time.Duration(pace.GetDeadlineMs()) * time.Millisecond //nolint:gosec // from a duration
+		return fmt.Sprintf("; limited by handler %s, for at most %s more (drain_deadline)", pace.GetHandler(), left.Round(time.Second))
+	case fleetv1.PaceLimit_PACE_LIMIT_DEADLINE:
+		return fmt.Sprintf("; faster than handler %s admits them, so clients wait longer; raise drain_deadline", pace.GetHandler())
+	case fleetv1.PaceLimit_PACE_LIMIT_REQUESTS:
+		return "; waiting for the replies to their requests"
+	default:
+		return ""
+	}
 }

@@ -168,6 +168,16 @@ func TestDrain(t *testing.T) {
 	compare(t, "drain.txt", text+transcript(t, env, []string{"drain", "e 1"}))
 }
 
+func TestDrainSaysWhatLimitsIt(t *testing.T) {
+	var fleets [][]*fleetv1.Edge
+	for limit := range fleetv1.PaceLimit(len(fleetv1.PaceLimit_name)) {
+		pace := &fleetv1.Pace{Limit: limit, Handler: "http://app/skein", DeadlineMs: 31_400}
+		fleets = append(fleets, []*fleetv1.Edge{{Id: "e1", State: fleetv1.EdgeState_EDGE_STATE_DRAINING, Connections: 90, Pace: pace}})
+	}
+	fleets = append(fleets, []*fleetv1.Edge{{Id: "e1", State: fleetv1.EdgeState_EDGE_STATE_DRAINING}})
+	compare(t, "drain-limits.txt", transcript(t, planned(t, &fakePlanner{fleets: fleets}), []string{"drain", "e1", "--interval=1ms"}))
+}
+
 func TestRates(t *testing.T) {
 	for text, want := range map[string]float64{"500/s": 500, "500": 500, "0.5/s": 0.5, "1e6": 1e6} {
 		if got, err := parseRate(text); err != nil || got != want {

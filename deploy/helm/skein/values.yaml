@@ -31,7 +31,7 @@ reload:
 edge:
   replicas: 3           # not used with autoscaling
   drainDelay: 3         # seconds that load balancers need to notice that an edge stops; 45 for those of clouds
-  drainSpread: 20       # maximum number of seconds over which an edge closes its connections
+  drainSpread: null     # seconds over which an edge closes its connections; null is as fast as your handlers allow, within 45
   settings: {}          # options, such as {max-connections: 20000}
   env: []               # variables for the container; they have precedence over settings
   secrets: []           # names of Secrets, whose keys become the files /etc/skein/secrets/NAME/KEY

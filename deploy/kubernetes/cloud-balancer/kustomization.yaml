@@ -12,7 +12,7 @@ patches:
         minReadySeconds: 82
         template:
           spec:
-            terminationGracePeriodSeconds: 102
+            terminationGracePeriodSeconds: 127
             containers:
               - name: edge
                 env: [{name: SKEIN_DRAIN_DELAY, value: 45s}]

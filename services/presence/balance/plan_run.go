@@ -85,7 +85,7 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 	}
 	outcome := p.outcome(f, gates)
 	if outcome == "" {
-		if len(gates) == 0 {
+		if len(gates) == 0 && !slices.ContainsFunc(f.nodes, (*node).waitsForHandler) {
 			p.plan.moving++
 		}
 		return
@@ -127,10 +127,15 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 }
 
 // late reports whether the run takes much longer than predicted, not counting the time
-// when gates were closed.
+// when gates were closed or handlers slowed it down.
 func (j *planRun) late() bool {
 	const allowance = 10 // steps
 	return float64(j.moving) > 2*float64(j.predicted)/j.rate/StepInterval.Seconds()+allowance
+}
+
+// waitsForHandler reports whether an edge moves its clients only as fast as a handler admits them.
+func (n *node) waitsForHandler() bool {
+	return n.GetPace().GetLimit() == fleetv1.PaceLimit_PACE_LIMIT_HANDLER
 }
 
 // near reports whether every edge is so close to its target that new weights are not

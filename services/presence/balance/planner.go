@@ -208,6 +208,9 @@ func (p *Planner) explain(f *fleet) {
 		default:
 			n.reason = "balanced"
 		}
+		if n.waitsForHandler() {
+			n.reason += "; waits for handler " + n.GetPace().GetHandler()
+		}
 		if !n.hinted() && n.serving {
 			n.reason += "; its version does not support rebalancing"
 		}

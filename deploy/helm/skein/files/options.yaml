@@ -88,6 +88,7 @@ edge:
   max_lifetime: true
   drain_delay: true
   drain_spread: true
+  drain_deadline: true
   drain_wait: false
   drain_calls: true
   log_level: true

@@ -71,9 +71,25 @@
 {{- last . }}
 {{- end }}
 
+{{/* The longest time from the first to the last disconnect of a drain in seconds, rounded up. The argument is the root context. */}}
+{{- define "skein.disconnects" -}}
+{{- $deadline := include "skein.seconds" (list . (dict "drain-deadline" 0)) | int }}
+{{- if include "skein.option" (list . "edge" "drain-spread") }}
+  {{- max $deadline (include "skein.seconds" (list . (dict "drain-spread" 0))) }}
+{{- else }}
+  {{- $deadline | default 45 }}
+{{- end }}
+{{- end }}
+
 {{/* The longest drain of an edge in seconds, rounded up. The argument is the root context. */}}
 {{- define "skein.drain" -}}
-{{- include "skein.seconds" (list . (dict "drain-delay" .Values.edge.drainDelay "drain-spread" .Values.edge.drainSpread "drain-wait" 5)) }}
+{{- add (include "skein.seconds" (list . (dict "drain-delay" .Values.edge.drainDelay "drain-wait" 5))) (include "skein.disconnects" .) }}
+{{- end }}
+
+{{/* The seconds between the stops of two edges in an update. The argument is the root context. */}}
+{{- define "skein.turn" -}}
+{{- $usual := include "skein.seconds" (list . (dict "drain-delay" .Values.edge.drainDelay "drain-spread" 20 "drain-wait" 5)) }}
+{{- max (add $usual 12) (include "skein.disconnects" .) }}
 {{- end }}
 
 {{/* The longest stop of an edge in seconds: the drain, the last calls of handlers, and a reserve. The argument is the root context. */}}

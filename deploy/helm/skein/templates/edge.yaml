@@ -11,7 +11,9 @@
 - name: SKEIN_REVISION   # during an update, clients move to edges that do not restart again
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['pod-template-hash']"}}
 - {name: SKEIN_DRAIN_DELAY, value: {{ .Values.edge.drainDelay }}s}
+{{- if not (kindIs "invalid" .Values.edge.drainSpread) }}
 - {name: SKEIN_DRAIN_SPREAD, value: {{ .Values.edge.drainSpread }}s}
+{{- end }}
 {{- if not (dig "limits" "cpu" "" .Values.edge.resources) }}
 # Without a CPU limit, Go would use all cores of the node, and high-cpu would have no effect.
 - name: GOMAXPROCS
@@ -41,7 +43,6 @@ manifest repeats the current number.
 
 # Edges serve client connections.
 {{- $edge := .Values.edge }}
-{{- $drain := include "skein.drain" . }}
 {{- $checkedPort := .Values.haproxy.enabled | ternary "skein.fixedPort" "skein.port" }}
 {{- $replicas := include "skein.edge.replicas" . }}
 apiVersion: apps/v1
@@ -56,9 +57,9 @@ spec:
   {{- with $replicas }}
   replicas: {{ . }}
   {{- end }}
-  # A drain takes up to {{ $drain }} s: drain-delay, drain-spread and drain-wait. The next
-  # edge stops after minReadySeconds, so that only one edge drains at a time.
-  minReadySeconds: {{ add $drain 12 }}
+  # The next edge stops after minReadySeconds, so that only one edge closes its sockets at a
+  # time, even if slow handlers extend its drain.
+  minReadySeconds: {{ include "skein.turn" . }}
   selector: {matchLabels: {app.kubernetes.io/name: skein-edge}}
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}   # replace one pod at a time, and start the new one first

@@ -118,7 +118,7 @@ func (e Reload) review(s *step, t *rights.Token) {
 func (j *join) follow(s *step, ns *namespace.Namespace) {
 	c := j.c
 	switch {
-	case ns != nil && sameAccess(ns, c.ns) && !needsJoin(ns, c.ns) && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims():
+	case ns != nil && sameAccess(ns, c.ns) && !NeedsJoin(ns, c.ns) && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims():
 		c.ns = ns
 	case j.revoked == nil:
 		j.revoked = rights.ErrRulesChanged
@@ -147,7 +147,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	switch {
 	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()):
 		return rights.ErrRulesChanged
-	case !needsJoin(ns, c.ns):
+	case !NeedsJoin(ns, c.ns):
 		c.adopt(s, ns, token, gainsToken)
 	case c.phase != joined:
 	case e.Rejoin:
@@ -205,9 +205,9 @@ func sameAccess(a, b *namespace.Namespace) bool {
 	return a.Join == b.Join && a.PushOnlyClients == b.PushOnlyClients && (a.Topics == b.Topics || !a.Bound() && !b.Bound())
 }
 
-// needsJoin reports whether a channel that has joined under was must join again to follow is. A
+// NeedsJoin reports whether a channel that has joined under was must join again to follow is. A
 // handler that has only moved to another address does not decide again.
-func needsJoin(is, was *namespace.Namespace) bool {
+func NeedsJoin(is, was *namespace.Namespace) bool {
 	if is.Join == namespace.JoinHandler && (was.Join != is.Join || is.Topics != was.Topics && is.Handler != was.Handler) {
 		return true
 	}

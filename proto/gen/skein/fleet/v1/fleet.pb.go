@@ -82,6 +82,71 @@ func (EdgeState) EnumDescriptor() ([]byte, []int) {
 	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{0}
 }
 
+// PaceLimit is what limits the speed at which an edge moves clients.
+type PaceLimit int32
+
+const (
+	// Unspecified means that nothing slows the edge down.
+	PaceLimit_PACE_LIMIT_UNSPECIFIED PaceLimit = 0
+	// Delay means that a drain waits until load balancers have noticed it.
+	PaceLimit_PACE_LIMIT_DELAY PaceLimit = 1
+	// Spread means that a drain closes connections as fast as drain_spread allows.
+	PaceLimit_PACE_LIMIT_SPREAD PaceLimit = 2
+	// Handler means that clients move as fast as a handler admits them again.
+	PaceLimit_PACE_LIMIT_HANDLER PaceLimit = 3
+	// Deadline means that a drain has no time left to wait for a handler.
+	PaceLimit_PACE_LIMIT_DEADLINE PaceLimit = 4
+	// Requests means that the remaining clients wait for replies.
+	PaceLimit_PACE_LIMIT_REQUESTS PaceLimit = 5
+)
+
+// Enum value maps for PaceLimit.
+var (
+	PaceLimit_name = map[int32]string{
+		0: "PACE_LIMIT_UNSPECIFIED",
+		1: "PACE_LIMIT_DELAY",
+		2: "PACE_LIMIT_SPREAD",
+		3: "PACE_LIMIT_HANDLER",
+		4: "PACE_LIMIT_DEADLINE",
+		5: "PACE_LIMIT_REQUESTS",
+	}
+	PaceLimit_value = map[string]int32{
+		"PACE_LIMIT_UNSPECIFIED": 0,
+		"PACE_LIMIT_DELAY":       1,
+		"PACE_LIMIT_SPREAD":      2,
+		"PACE_LIMIT_HANDLER":     3,
+		"PACE_LIMIT_DEADLINE":    4,
+		"PACE_LIMIT_REQUESTS":    5,
+	}
+)
+
+func (x PaceLimit) Enum() *PaceLimit {
+	p := new(PaceLimit)
+	*p = x
+	return p
+}
+
+func (x PaceLimit) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PaceLimit) Descriptor() protoreflect.EnumDescriptor {
+	return file_skein_fleet_v1_fleet_proto_enumTypes[1].Descriptor()
+}
+
+func (PaceLimit) Type() protoreflect.EnumType {
+	return &file_skein_fleet_v1_fleet_proto_enumTypes[1]
+}
+
+func (x PaceLimit) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PaceLimit.Descriptor instead.
+func (PaceLimit) EnumDescriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{1}
+}
+
 // Edge is the load of one edge.
 type Edge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -155,7 +220,9 @@ type Edge struct {
 	// It distinguishes edges with the same version during a rolling restart.
 	Revision string `protobuf:"bytes,30,opt,name=revision,proto3" json:"revision,omitempty"`
 	// Activity of the edge, for operators.
-	Activity      *Activity `protobuf:"bytes,31,opt,name=activity,proto3" json:"activity,omitempty"`
+	Activity *Activity `protobuf:"bytes,31,opt,name=activity,proto3" json:"activity,omitempty"`
+	// Pace says what limits the moves of the edge; unset if nothing is known.
+	Pace          *Pace `protobuf:"bytes,32,opt,name=pace,proto3" json:"pace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +474,78 @@ func (x *Edge) GetActivity() *Activity {
 	return nil
 }
 
+func (x *Edge) GetPace() *Pace {
+	if x != nil {
+		return x.Pace
+	}
+	return nil
+}
+
+// Pace says what limits the speed of a drain, a rebalance or a rollout at one edge.
+type Pace struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Limit of the speed.
+	Limit PaceLimit `protobuf:"varint,1,opt,name=limit,proto3,enum=skein.fleet.v1.PaceLimit" json:"limit,omitempty"`
+	// Handler that admits the moved clients, for the limits "handler" and "deadline".
+	Handler string `protobuf:"bytes,2,opt,name=handler,proto3" json:"handler,omitempty"`
+	// DeadlineMs is the time until a drain has closed its last connection at the latest, in
+	// milliseconds; 0 without a drain.
+	DeadlineMs    uint64 `protobuf:"varint,3,opt,name=deadline_ms,json=deadlineMs,proto3" json:"deadline_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pace) Reset() {
+	*x = Pace{}
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pace) ProtoMessage() {}
+
+func (x *Pace) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pace.ProtoReflect.Descriptor instead.
+func (*Pace) Descriptor() ([]byte, []int) {
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Pace) GetLimit() PaceLimit {
+	if x != nil {
+		return x.Limit
+	}
+	return PaceLimit_PACE_LIMIT_UNSPECIFIED
+}
+
+func (x *Pace) GetHandler() string {
+	if x != nil {
+		return x.Handler
+	}
+	return ""
+}
+
+func (x *Pace) GetDeadlineMs() uint64 {
+	if x != nil {
+		return x.DeadlineMs
+	}
+	return 0
+}
+
 // Fleet contains every edge with a valid report, sorted by id.
 type Fleet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -424,7 +563,7 @@ type Fleet struct {
 
 func (x *Fleet) Reset() {
 	*x = Fleet{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[1]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +575,7 @@ func (x *Fleet) String() string {
 func (*Fleet) ProtoMessage() {}
 
 func (x *Fleet) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[1]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +588,7 @@ func (x *Fleet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fleet.ProtoReflect.Descriptor instead.
 func (*Fleet) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{1}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Fleet) GetEdges() []*Edge {
@@ -489,7 +628,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[2]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +640,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[2]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +653,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{2}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{3}
 }
 
 // ListResponse is the state of the fleet.
@@ -528,7 +667,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +679,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[3]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +692,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{3}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListResponse) GetFleet() *Fleet {
@@ -575,7 +714,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +726,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[4]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +739,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{4}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *WatchRequest) GetIntervalMs() uint32 {
@@ -621,7 +760,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -633,7 +772,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[5]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -646,7 +785,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{5}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WatchResponse) GetFleet() *Fleet {
@@ -686,7 +825,7 @@ type Overrides struct {
 
 func (x *Overrides) Reset() {
 	*x = Overrides{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +837,7 @@ func (x *Overrides) String() string {
 func (*Overrides) ProtoMessage() {}
 
 func (x *Overrides) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[6]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +850,7 @@ func (x *Overrides) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overrides.ProtoReflect.Descriptor instead.
 func (*Overrides) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{6}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Overrides) GetSeq() uint64 {
@@ -794,7 +933,7 @@ type Rollout struct {
 
 func (x *Rollout) Reset() {
 	*x = Rollout{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +945,7 @@ func (x *Rollout) String() string {
 func (*Rollout) ProtoMessage() {}
 
 func (x *Rollout) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[7]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +958,7 @@ func (x *Rollout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rollout.ProtoReflect.Descriptor instead.
 func (*Rollout) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{7}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Rollout) GetFrom() string {
@@ -863,7 +1002,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +1014,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[8]
+	mi := &file_skein_fleet_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +1027,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_skein_fleet_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Drain) GetEdge() string {
@@ -909,7 +1048,7 @@ var File_skein_fleet_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xbc\a\n" +
+	"\x1askein/fleet/v1/fleet.proto\x12\x0eskein.fleet.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xe6\a\n" +
 	"\x04Edge\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -944,7 +1083,13 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x13unreachable_routers\x18\x1c \x03(\tR\x12unreachableRouters\x12\x12\n" +
 	"\x04full\x18\x1d \x01(\bR\x04full\x12\x1a\n" +
 	"\brevision\x18\x1e \x01(\tR\brevision\x124\n" +
-	"\bactivity\x18\x1f \x01(\v2\x18.skein.fleet.v1.ActivityR\bactivity\"\x8b\x01\n" +
+	"\bactivity\x18\x1f \x01(\v2\x18.skein.fleet.v1.ActivityR\bactivity\x12(\n" +
+	"\x04pace\x18  \x01(\v2\x14.skein.fleet.v1.PaceR\x04pace\"r\n" +
+	"\x04Pace\x12/\n" +
+	"\x05limit\x18\x01 \x01(\x0e2\x19.skein.fleet.v1.PaceLimitR\x05limit\x12\x18\n" +
+	"\ahandler\x18\x02 \x01(\tR\ahandler\x12\x1f\n" +
+	"\vdeadline_ms\x18\x03 \x01(\x04R\n" +
+	"deadlineMs\"\x8b\x01\n" +
 	"\x05Fleet\x12*\n" +
 	"\x05edges\x18\x01 \x03(\v2\x14.skein.fleet.v1.EdgeR\x05edges\x12 \n" +
 	"\vconnections\x18\x02 \x01(\x04R\vconnections\x12\x18\n" +
@@ -980,7 +1125,14 @@ const file_skein_fleet_v1_fleet_proto_rawDesc = "" +
 	"\x16EDGE_STATE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13EDGE_STATE_STARTING\x10\x01\x12\x14\n" +
 	"\x10EDGE_STATE_READY\x10\x02\x12\x17\n" +
-	"\x13EDGE_STATE_DRAINING\x10\x032\x99\x01\n" +
+	"\x13EDGE_STATE_DRAINING\x10\x03*\x9e\x01\n" +
+	"\tPaceLimit\x12\x1a\n" +
+	"\x16PACE_LIMIT_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10PACE_LIMIT_DELAY\x10\x01\x12\x15\n" +
+	"\x11PACE_LIMIT_SPREAD\x10\x02\x12\x16\n" +
+	"\x12PACE_LIMIT_HANDLER\x10\x03\x12\x17\n" +
+	"\x13PACE_LIMIT_DEADLINE\x10\x04\x12\x17\n" +
+	"\x13PACE_LIMIT_REQUESTS\x10\x052\x99\x01\n" +
 	"\fFleetService\x12A\n" +
 	"\x04List\x12\x1b.skein.fleet.v1.ListRequest\x1a\x1c.skein.fleet.v1.ListResponse\x12F\n" +
 	"\x05Watch\x12\x1c.skein.fleet.v1.WatchRequest\x1a\x1d.skein.fleet.v1.WatchResponse0\x01B>Z<github.com/skein-mesh/skein/proto/gen/skein/fleet/v1;fleetv1b\x06proto3"
@@ -997,43 +1149,47 @@ func file_skein_fleet_v1_fleet_proto_rawDescGZIP() []byte {
 	return file_skein_fleet_v1_fleet_proto_rawDescData
 }
 
-var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_skein_fleet_v1_fleet_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_skein_fleet_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_skein_fleet_v1_fleet_proto_goTypes = []any{
 	(EdgeState)(0),                // 0: skein.fleet.v1.EdgeState
-	(*Edge)(nil),                  // 1: skein.fleet.v1.Edge
-	(*Fleet)(nil),                 // 2: skein.fleet.v1.Fleet
-	(*ListRequest)(nil),           // 3: skein.fleet.v1.ListRequest
-	(*ListResponse)(nil),          // 4: skein.fleet.v1.ListResponse
-	(*WatchRequest)(nil),          // 5: skein.fleet.v1.WatchRequest
-	(*WatchResponse)(nil),         // 6: skein.fleet.v1.WatchResponse
-	(*Overrides)(nil),             // 7: skein.fleet.v1.Overrides
-	(*Rollout)(nil),               // 8: skein.fleet.v1.Rollout
-	(*Drain)(nil),                 // 9: skein.fleet.v1.Drain
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
-	(*Activity)(nil),              // 11: skein.fleet.v1.Activity
+	(PaceLimit)(0),                // 1: skein.fleet.v1.PaceLimit
+	(*Edge)(nil),                  // 2: skein.fleet.v1.Edge
+	(*Pace)(nil),                  // 3: skein.fleet.v1.Pace
+	(*Fleet)(nil),                 // 4: skein.fleet.v1.Fleet
+	(*ListRequest)(nil),           // 5: skein.fleet.v1.ListRequest
+	(*ListResponse)(nil),          // 6: skein.fleet.v1.ListResponse
+	(*WatchRequest)(nil),          // 7: skein.fleet.v1.WatchRequest
+	(*WatchResponse)(nil),         // 8: skein.fleet.v1.WatchResponse
+	(*Overrides)(nil),             // 9: skein.fleet.v1.Overrides
+	(*Rollout)(nil),               // 10: skein.fleet.v1.Rollout
+	(*Drain)(nil),                 // 11: skein.fleet.v1.Drain
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*Activity)(nil),              // 13: skein.fleet.v1.Activity
 }
 var file_skein_fleet_v1_fleet_proto_depIdxs = []int32{
 	0,  // 0: skein.fleet.v1.Edge.state:type_name -> skein.fleet.v1.EdgeState
-	10, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
-	7,  // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
-	11, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
-	1,  // 4: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
-	2,  // 5: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	2,  // 6: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
-	8,  // 7: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
-	9,  // 8: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
-	10, // 9: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
-	10, // 10: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
-	3,  // 11: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
-	5,  // 12: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
-	4,  // 13: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
-	6,  // 14: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
-	13, // [13:15] is the sub-list for method output_type
-	11, // [11:13] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	12, // 1: skein.fleet.v1.Edge.taken:type_name -> google.protobuf.Timestamp
+	9,  // 2: skein.fleet.v1.Edge.overrides:type_name -> skein.fleet.v1.Overrides
+	13, // 3: skein.fleet.v1.Edge.activity:type_name -> skein.fleet.v1.Activity
+	3,  // 4: skein.fleet.v1.Edge.pace:type_name -> skein.fleet.v1.Pace
+	1,  // 5: skein.fleet.v1.Pace.limit:type_name -> skein.fleet.v1.PaceLimit
+	2,  // 6: skein.fleet.v1.Fleet.edges:type_name -> skein.fleet.v1.Edge
+	4,  // 7: skein.fleet.v1.ListResponse.fleet:type_name -> skein.fleet.v1.Fleet
+	4,  // 8: skein.fleet.v1.WatchResponse.fleet:type_name -> skein.fleet.v1.Fleet
+	10, // 9: skein.fleet.v1.Overrides.rollout:type_name -> skein.fleet.v1.Rollout
+	11, // 10: skein.fleet.v1.Overrides.drains:type_name -> skein.fleet.v1.Drain
+	12, // 11: skein.fleet.v1.Overrides.changed:type_name -> google.protobuf.Timestamp
+	12, // 12: skein.fleet.v1.Overrides.paused_since:type_name -> google.protobuf.Timestamp
+	5,  // 13: skein.fleet.v1.FleetService.List:input_type -> skein.fleet.v1.ListRequest
+	7,  // 14: skein.fleet.v1.FleetService.Watch:input_type -> skein.fleet.v1.WatchRequest
+	6,  // 15: skein.fleet.v1.FleetService.List:output_type -> skein.fleet.v1.ListResponse
+	8,  // 16: skein.fleet.v1.FleetService.Watch:output_type -> skein.fleet.v1.WatchResponse
+	15, // [15:17] is the sub-list for method output_type
+	13, // [13:15] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_fleet_proto_init() }
@@ -1047,8 +1203,8 @@ func file_skein_fleet_v1_fleet_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_fleet_v1_fleet_proto_rawDesc), len(file_skein_fleet_v1_fleet_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   9,
+			NumEnums:      2,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -44,10 +44,10 @@ func TestStopKeepsTheListenerForLongPollClients(t *testing.T) {
 		stop()
 		done := make(chan error)
 		go func() { done <- e.Run(stopped) }()
-		if wait(maxListen - tick); !e.listens() || !e.refuses() {
+		if advance(maxListen - tick); !e.listens() || !e.refuses() {
 			t.Errorf("listens: %t, refuses: %t", e.listens(), e.refuses())
 		}
-		if wait(tick); e.listens() {
+		if advance(tick); e.listens() {
 			t.Error("the listener is still open")
 		}
 		<-done
@@ -65,9 +65,9 @@ func TestBusyConnectionGetsTheTimeoutOfItsHandler(t *testing.T) {
 			busy, began := e.add(1)[0], time.Now()
 			busy.set(func(c *conn) { c.busy = true })
 			e.Set(Request, true)
-			wait(c.call)
+			advance(c.call)
 			busy.set(func(c *conn) { c.busy = false })
-			wait(spread)
+			advance(spread)
 			if after := busy.closed.Sub(began); after < c.earliest || after > c.latest {
 				t.Errorf("%+v: closed after %s", c, after)
 			}

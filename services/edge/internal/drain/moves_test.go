@@ -12,7 +12,7 @@ func TestMovesFollowHints(t *testing.T) {
 	inBubble(t, Config{}, func(t *testing.T, e *edge) {
 		e.add(1000)
 		e.hint(50, 10)
-		wait(time.Minute)
+		advance(time.Minute)
 		ends := e.ends()
 		if len(ends) != 50 || e.Moved() != 50 {
 			t.Fatalf("%d closed, %d moved", len(ends), e.Moved())
@@ -24,11 +24,11 @@ func TestMovesFollowHints(t *testing.T) {
 			t.Errorf("reason %q", ends[0].reason)
 		}
 		e.hint(50, 10) // the same hint again
-		wait(time.Minute)
+		advance(time.Minute)
 		e.hint(40, 10)
-		wait(time.Minute)
+		advance(time.Minute)
 		e.hint(60, 0)
-		wait(time.Minute)
+		advance(time.Minute)
 		if e.Moved() != 50 {
 			t.Errorf("%d moved", e.Moved())
 		}
@@ -43,15 +43,15 @@ func TestRateIsNeverExceeded(t *testing.T) {
 			c.set(func(c *conn) { c.busy = true })
 		}
 		e.hint(2000, 100)
-		wait(10 * time.Second)
+		advance(10 * time.Second)
 		for _, c := range conns {
 			c.set(func(c *conn) { c.busy = false })
 		}
-		wait(5 * time.Second)
+		advance(5 * time.Second)
 		e.hint(2000, 20)
-		wait(5 * time.Second)
+		advance(5 * time.Second)
 		e.hint(2000, 100)
-		wait(30 * time.Second)
+		advance(30 * time.Second)
 		ends := e.ends()
 		if len(ends) != 2000 {
 			t.Errorf("%d closed", len(ends))
@@ -71,12 +71,12 @@ func TestBusyConnectionsDoNotMove(t *testing.T) {
 			c.set(func(c *conn) { c.busy = true })
 		}
 		e.hint(5, 100)
-		wait(10 * time.Second)
+		advance(10 * time.Second)
 		if e.Moved() != 2 {
 			t.Errorf("%d moved", e.Moved())
 		}
 		conns[3].set(func(c *conn) { c.busy = false })
-		wait(time.Second)
+		advance(time.Second)
 		if e.Moved() != 3 || !conns[3].Info().Closing {
 			t.Errorf("%d moved", e.Moved())
 		}
@@ -94,12 +94,12 @@ func TestOrderOfMoves(t *testing.T) {
 		conns := e.add(8)
 		conns[0].poll = true
 		conns[3].poll = true
-		wait(36 * time.Second)
+		advance(36 * time.Second)
 		for _, i := range []int{0, 2, 3, 4, 5} {
 			conns[i].set(func(c *conn) { c.lastMsg = time.Now() })
 		}
 		e.hint(8, 2)
-		wait(10 * time.Second)
+		advance(10 * time.Second)
 		var order []uint64
 		for _, c := range e.ends() {
 			order = append(order, c.id)
@@ -114,15 +114,15 @@ func TestOldConnectionsAreClosed(t *testing.T) {
 	inBubble(t, Config{MaxLifetime: time.Hour}, func(t *testing.T, e *edge) {
 		const n = 2000
 		e.add(n)
-		wait(53 * time.Minute)
+		advance(53 * time.Minute)
 		if got := e.open(); got != n {
 			t.Errorf("%d of %d are open after 53 minutes", got, n)
 		}
-		wait(8 * time.Minute)
+		advance(8 * time.Minute)
 		if got := e.open(); got < n*4/10 || got > n*6/10 {
 			t.Errorf("%d of %d are open after an hour", got, n)
 		}
-		wait(6 * time.Minute)
+		advance(6 * time.Minute)
 		ends := e.ends()
 		if len(ends) != n || e.Moved() != 0 || ends[0].reason != "lifetime" {
 			t.Errorf("%d closed, %d moved, reason %q", len(ends), e.Moved(), ends[0].reason)

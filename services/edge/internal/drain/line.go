@@ -20,8 +20,9 @@ type line struct {
 	reason reason
 	conns  iter.Seq[Conn]
 	end    func(Conn, reason) bool
-	pause  time.Duration // minimum time between two searches
-	limit  int           // maximum number of candidates
+	admit  func(time.Time, Conn) bool // reports whether handlers have room for a client; may be nil
+	pause  time.Duration              // minimum time between two searches
+	limit  int                        // maximum number of candidates
 
 	pace    pace
 	waiting []Conn    // candidates in their order
@@ -31,40 +32,42 @@ type line struct {
 // step closes up to most connections that may allows, at the given rate. It returns the
 // time until the next step.
 func (l *line) step(now time.Time, limit uint64, rate float64, may func(transport.Info) bool) time.Duration {
-	for ; limit > 0; limit-- {
+	for limit > 0 {
 		if wait := l.pace.wait(now, rate); wait > 0 {
 			return wait
 		}
-		if !l.closeOne(now, limit, may) {
+		c := l.first(now, limit, may)
+		if c == nil {
 			return l.pause
 		}
-		l.pace.took(now, rate, 0.5+rand.Float64()) //nolint:gosec // jitter
+		if l.admit != nil && !l.admit(now, c) {
+			return tick
+		}
+		if l.end(take(&l.waiting), l.reason) {
+			l.pace.took(now, rate, 0.5+rand.Float64()) //nolint:gosec // jitter
+			limit--
+		}
 	}
 	return forever
 }
 
-// closeOne closes the first candidate without pending requests. If there is none, it
-// searches for new candidates, at most once per pause.
-func (l *line) closeOne(now time.Time, limit uint64, may func(transport.Info) bool) bool {
+// first returns the first candidate without pending requests, and drops those before it. If there
+// is none, it searches for new candidates, at most once per pause, or returns nil.
+func (l *line) first(now time.Time, limit uint64, may func(transport.Info) bool) Conn {
 	if now.Sub(l.walked) > walkKeeps {
 		l.waiting = nil
 	}
 	for {
 		for len(l.waiting) > 0 {
-			c := l.waiting[0]
-			l.waiting[0] = nil
-			l.waiting = l.waiting[1:]
-			if c.Info().NoPending && l.end(c, l.reason) {
-				return true
+			if c := l.waiting[0]; c.Info().NoPending {
+				return c
 			}
+			take(&l.waiting)
 		}
 		if now.Sub(l.walked) < l.pause {
-			return false
+			return nil
 		}
 		l.walked, l.waiting = now, pick(l.conns, may, int(min(limit, uint64(l.limit)))) //nolint:gosec // not negative
-		if len(l.waiting) == 0 {
-			return false
-		}
 	}
 }
 

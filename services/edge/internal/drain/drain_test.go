@@ -29,18 +29,18 @@ func TestDrainHasConstantRate(t *testing.T) {
 	inBubble(t, minute, func(t *testing.T, e *edge) {
 		e.add(4000)
 		e.Set(Order, true)
-		wait(5*time.Second - time.Millisecond)
+		advance(5*time.Second - time.Millisecond)
 		if n := e.open(); n != 4000 || e.refuses() {
 			t.Errorf("%d open before the end of the delay, rejects: %t", n, e.refuses())
 		}
 		for second := range 15 {
-			wait(time.Second)
+			advance(time.Second)
 			want := 4000 - (second+1)*4000/15
 			if n := e.open(); n < want-100 || n > want+100 || !e.refuses() {
 				t.Errorf("%d open after %d s, want %d", n, second+1, want)
 			}
 		}
-		wait(time.Second)
+		advance(time.Second)
 		if n := e.open(); n > 0 || e.Moved() > 0 {
 			t.Errorf("%d open, %d moved", n, e.Moved())
 		}
@@ -52,7 +52,7 @@ func TestFewConnectionsAreDrainedQuickly(t *testing.T) {
 		e.add(30)
 		began := time.Now()
 		e.Set(Stop, true)
-		wait(6 * time.Second)
+		advance(6 * time.Second)
 		ends := e.ends()
 		if len(ends) != 30 {
 			t.Fatalf("%d closed", len(ends))
@@ -69,17 +69,17 @@ func TestOnlyStopClosesTheListener(t *testing.T) {
 	inBubble(t, minute, func(t *testing.T, e *edge) {
 		e.add(100)
 		e.Set(Order, true)
-		wait(minute.Delay + time.Second)
+		advance(minute.Delay + time.Second)
 		if !e.refuses() || !e.listens() {
 			t.Errorf("drain by an operator: rejects %t, listens %t", e.refuses(), e.listens())
 		}
 		e.Set(Order, false)
 		e.Set(Stop, true)
-		wait(minute.Delay - time.Second)
+		advance(minute.Delay - time.Second)
 		if !e.listens() {
 			t.Error("the listener is closed before load balancers have noticed the drain")
 		}
-		wait(2 * time.Second)
+		advance(2 * time.Second)
 		if e.listens() {
 			t.Error("the listener is open although the process stops")
 		}
@@ -96,14 +96,14 @@ func TestBusyConnectionsAreLast(t *testing.T) {
 		}
 		e.Set(Request, true)
 		began := time.Now().Add(minute.Delay)
-		wait(minute.Delay + 16*time.Second)
+		advance(minute.Delay + 16*time.Second)
 		for _, c := range conns[:100] {
 			if c.Info().Closing {
 				t.Fatal("a busy connection was closed too early")
 			}
 			c.set(func(c *conn) { c.busy = false })
 		}
-		wait(time.Minute)
+		advance(time.Minute)
 		ends := e.ends()
 		if len(ends) != 2000 {
 			t.Fatalf("%d closed", len(ends))
@@ -133,10 +133,10 @@ func TestDrainIsCancelled(t *testing.T) {
 		if draining, since := e.Draining(); !draining || !since.Equal(time.Now()) {
 			t.Errorf("draining %t since %s", draining, since)
 		}
-		wait(10 * time.Second)
+		advance(10 * time.Second)
 		moved := e.Moved()
 		e.Set(Order, false)
-		wait(time.Second)
+		advance(time.Second)
 		if draining, _ := e.Draining(); !draining || !e.refuses() || e.Moved() != moved {
 			t.Error("the drain ended although one cause is left")
 		}
@@ -144,7 +144,7 @@ func TestDrainIsCancelled(t *testing.T) {
 		e.Set(Request, false)
 		synctest.Wait()
 		left := e.open()
-		wait(time.Minute)
+		advance(time.Minute)
 		if draining, since := e.Draining(); draining || time.Since(since) != time.Minute || e.refuses() {
 			t.Errorf("draining %t for %s", draining, time.Since(since))
 		}
@@ -154,7 +154,7 @@ func TestDrainIsCancelled(t *testing.T) {
 		e.Set(Order, true) // and a second time
 		e.Set(Order, false)
 		e.Set(Order, true)
-		wait(30 * time.Second)
+		advance(30 * time.Second)
 		if e.open() != 0 || !e.refuses() {
 			t.Errorf("%d left", e.open())
 		}
@@ -211,11 +211,11 @@ func TestDrainByHTTP(t *testing.T) {
 			t.Error("the second request waits")
 		}
 		is(e.request(http.MethodDelete), 200, `{"connections":0,"draining":false,"causes":[]}`)
-		wait(time.Second)
+		advance(time.Second)
 		e.add(10)
 		response := make(chan *httptest.ResponseRecorder)
 		go func() { response <- e.request(http.MethodPost) }()
-		wait(time.Second)
+		advance(time.Second)
 		is(e.request(http.MethodDelete), 200, `{"connections":10,"draining":false,"causes":[]}`)
 		is(<-response, 503, `{"connections":10,"draining":false,"causes":[]}`)
 		e.Set(Order, true)

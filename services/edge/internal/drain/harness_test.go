@@ -68,6 +68,8 @@ type edge struct {
 	changes  int
 	until    uint64
 	rate     float64
+	handler  time.Duration // that it needs for one client; 0 without a handler
+	admitted time.Time
 }
 
 func newEdge(t *testing.T, cfg Config) *edge {
@@ -75,7 +77,7 @@ func newEdge(t *testing.T, cfg Config) *edge {
 	e, tel := &edge{}, telemetry.Nop()
 	var err error
 	e.Drain, err = New(cfg, Deps{
-		Conns: e.all, Open: e.open, Remaining: e.left, Refuse: e.refuse, StopListening: e.closeListener, MoveTarget: e.goal, Changed: e.changed, Log: tel.Log, Meter: tel.Meter,
+		Conns: e.all, Open: e.open, Remaining: e.left, Refuse: e.refuse, StopListening: e.closeListener, MoveTarget: e.goal, Admit: e.admitNext, Changed: e.changed, Log: tel.Log, Meter: tel.Meter,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -101,6 +103,23 @@ func inBubble(t *testing.T, cfg Config, test func(t *testing.T, e *edge)) {
 			t.Errorf("%d connections are left open", n)
 		}
 	})
+}
+
+// slowDown sets the time that the handler needs for each client.
+func (e *edge) slowDown(each time.Duration) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.handler, e.admitted = each, time.Now()
+}
+
+func (e *edge) admitNext(Conn) (handler string, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Since(e.admitted) < e.handler {
+		return "app", false
+	}
+	e.admitted = time.Now()
+	return "", true
 }
 
 func (e *edge) closeListener() {
@@ -207,8 +226,8 @@ func (e *edge) ends() []*conn {
 	return closed
 }
 
-// wait advances the virtual time.
-func wait(d time.Duration) {
+// advance lets virtual time pass.
+func advance(d time.Duration) {
 	time.Sleep(d) // virtual time
 	synctest.Wait()
 }

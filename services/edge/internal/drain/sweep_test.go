@@ -25,8 +25,8 @@ func (f *fixed) Move(string) bool {
 	return f.ended == 1
 }
 
-// For any number and state of connections, each one is closed once and in time, and busy
-// ones are last.
+// For any number and state of connections, and any handler, each one is closed once and in
+// time, and busy ones are last.
 func TestSweepClosesAllInTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		spread := time.Duration(rapid.IntRange(0, 5000).Draw(t, "spread")) * time.Millisecond
@@ -43,20 +43,25 @@ func TestSweepClosesAllInTime(t *testing.T) {
 			all, conns = append(all, f), append(conns, f)
 		}
 		began := time.Unix(1000, 0)
-		s := newSweep(conns, spread, began)
+		cfg := Config{Spread: spread, Even: rapid.Bool().Draw(t, "even"), Deadline: time.Duration(rapid.IntRange(0, 8000).Draw(t, "deadline")) * time.Millisecond}
+		admitted := rapid.IntRange(0, 10).Draw(t, "tenths of the attempts that handlers admit")
+		s, attempts := newSweep(conns, cfg, began), 0
 		busy := 0
 		for now := began; !s.over() || now.Equal(began); now = now.Add(tick) {
-			if now.Sub(began) > spread {
-				t.Fatalf("%d connections are left after %s", len(s.todo)+len(s.busy), spread)
+			if now.Sub(began) > cfg.longest() {
+				t.Fatalf("%d connections are left after %s", len(s.todo)+len(s.busy), cfg.longest())
 			}
-			s.step(now, func(c Conn) {
+			s.step(now, func(c Conn) bool {
+				attempts++
 				switch {
+				case attempts%10 >= admitted && s.canWait():
+					return false
 				case !c.Info().NoPending:
 					busy++
 				case busy > 0:
 					t.Fatal("a connection without pending requests was closed after a busy one")
 				}
-				c.Move("drain")
+				return c.Move("drain")
 			})
 		}
 		for _, f := range all {
@@ -71,16 +76,16 @@ func TestSweepClosesAllInTime(t *testing.T) {
 func TestSweepWaitsForPendingRequest(t *testing.T) {
 	f := &fixed{}
 	began := time.Unix(1000, 0)
-	s := newSweep([]Conn{f}, 20*time.Second, began)
+	s := newSweep([]Conn{f}, Config{Spread: 20 * time.Second}, began)
 	for now := began; !s.over(); now = now.Add(tick) {
 		if spent := now.Sub(began); spent >= 500*time.Millisecond && f.ended == 0 {
 			f.info.NoPending = true
 		}
-		s.step(now, func(c Conn) {
+		s.step(now, func(c Conn) bool {
 			if spent := now.Sub(began); !c.Info().NoPending || spent > 510*time.Millisecond {
 				t.Errorf("closed after %s", spent)
 			}
-			c.Move("drain")
+			return c.Move("drain")
 		})
 	}
 }

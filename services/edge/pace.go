@@ -1,0 +1,67 @@
+package edge
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
+	"github.com/skein-mesh/skein/services/edge/internal/pacing"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+)
+
+// admitMove reports whether the handlers have room for a client that connects and joins again.
+func (e *Edge) admitMove(movable drain.Conn) (handler string, ok bool) {
+	c, ok := movable.(conn)
+	if !ok {
+		return "", true
+	}
+	return e.pacer.Admit(e.cost(c, nil))
+}
+
+// admitRejoin reports whether the handlers have room for a client that the rules since before have outdated.
+func (e *Edge) admitRejoin(c conn, before *namespace.Set) bool {
+	s := c.session()
+	if s == nil {
+		return true
+	}
+	standing, _ := e.mountAt(c.Conn.Info().Mount).authorizer.Review(s)
+	if standing == admit.Undecided {
+		before = nil
+	}
+	_, ok := e.pacer.Admit(e.cost(c, before))
+	return ok
+}
+
+// cost returns the calls of a client that reconnects. With before, it returns only those of the
+// channels that must join again because their namespace has changed since then.
+func (e *Edge) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
+	s, info := c.session(), c.Conn.Info()
+	if s == nil || info.Closing {
+		return cost
+	}
+	if before == nil && e.mountAt(info.Mount).current().CallsHandler() {
+		cost = append(cost, pacing.Connect)
+	}
+	names := e.current().names
+	for _, topic := range s.Info().Topics {
+		ns := names.Of(topic)
+		if ns == nil || ns.Join != namespace.JoinHandler {
+			continue
+		}
+		if before == nil || before.Of(topic) == nil || protocol.NeedsJoin(ns, before.Of(topic)) {
+			cost = append(cost, ns.Topics)
+		}
+	}
+	return cost
+}
+
+// pace returns what limits the moves for the load report, or nil.
+func (e *Edge) pace(now time.Time) *fleetv1.Pace {
+	p := e.drain.Pace(now)
+	if p.Limit == drain.Unlimited {
+		return nil
+	}
+	return &fleetv1.Pace{Limit: fleetv1.PaceLimit(p.Limit), Handler: p.Handler, DeadlineMs: millis(p.Left)}
+}

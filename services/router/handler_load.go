@@ -1,0 +1,49 @@
+package router
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// movingTime is how long an edge counts as moving clients after its last call.
+const movingTime = time.Second
+
+// handlerLoad reports the queues of the handlers to edges that move clients.
+type handlerLoad struct {
+	meshv1.UnimplementedHandlerLoadServiceServer
+
+	states func() []*fleetv1.HandlerState
+
+	mu     sync.Mutex           // guards moving
+	moving map[string]time.Time // latest call by edge id
+}
+
+// GetHandlerLoad implements skein.mesh.v1.
+func (s *handlerLoad) GetHandlerLoad(_ context.Context, req *meshv1.GetHandlerLoadRequest) (*meshv1.GetHandlerLoadResponse, error) {
+	if err := cluster.CheckID(req.GetEdge()); err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
+	}
+	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.states(), MovingEdges: s.count(req.GetEdge(), time.Now())}
+	for _, h := range resp.GetHandlers() {
+		h.BusiestTenants = nil
+	}
+	return resp, nil
+}
+
+// count records a call of an edge, and returns the number of edges that move clients.
+func (s *handlerLoad) count(edge string, now time.Time) uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.moving[edge] = now
+	maps.DeleteFunc(s.moving, func(_ string, at time.Time) bool { return now.Sub(at) > movingTime })
+	return uint32(len(s.moving)) //nolint:gosec // the calls of one second
+}
