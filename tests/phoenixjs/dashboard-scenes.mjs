@@ -94,6 +94,22 @@ export function incident(end = Date.now()) {
   ]) };
 }
 
+/** strained has a broken, a saturated and a healthy handler. Users have chosen the names of the tenants. */
+export function strained(end = Date.now()) {
+  const scene = healthy(end);
+  scene.overview.headline = { level: "LEVEL_TROUBLE", title: "Handler dns:///billing:50051 for invoice:* has failed for 40s", since: at(end, 40) };
+  scene.overview.handlerStates = [
+    { target: "dns:///billing:50051", uses: ["invoice:*"], condition: "HANDLER_CONDITION_BROKEN", capacity: 4, ceiling: 3072, rate: 900 },
+    {
+      target: "http://app.production.svc:8000/skein", uses: ["new sockets", "room:*"], condition: "HANDLER_CONDITION_SATURATED", capacity: 6, ceiling: 3072, inFlight: 6, rate: 120,
+      waitingJoins: 40, waitingConnects: 372, oldestWaitMs: 3400, deferred: 218,
+      busiestTenants: [{ tenant: "<b>acme</b>\u202e", callsPerSecond: 310 }, { tenant: "long".repeat(60), callsPerSecond: 12 }, { user: "ada", callsPerSecond: 0.4 }],
+    },
+    { target: "dns:///match:50051", uses: ["match:*"], condition: "HANDLER_CONDITION_OK", capacity: 24.5, ceiling: 3072, inFlight: 1, rate: 2040 },
+  ];
+  return scene;
+}
+
 /** filling is a rebalance after a fifth edge joined. */
 export function filling(end = Date.now()) {
   const { overview } = healthy(end);

@@ -38,6 +38,16 @@ for (const [name, title] of [["healthy", "All is well"], ["incident", "Edge e2 d
   });
 }
 
+test("the page tells a saturated handler from a broken one, and shows names as text", async () => {
+  const page = await open(scenes.strained());
+  assert.deepEqual(await page.locator(".capacity td > b").allTextContents(), ["broken", "saturated", "keeps up"]);
+  const saturated = page.locator(".capacity tbody tr").nth(1);
+  assert.deepEqual(await saturated.locator(".number").allTextContents(), ["6 of 6", "120/s", "412for 3.4 s218 refused"]);
+  assert.equal(await saturated.locator("bdi").first().textContent(), "<b>acme</b>\\u202e");
+  await checkScreens(page, "example-strained");
+  assert.deepEqual(browser.complaints, []);
+});
+
 test("Tab reaches every control, and the focus is visible", async () => {
   await checkTabOrder(await open(scenes.incident()));
 });

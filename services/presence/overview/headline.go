@@ -140,7 +140,7 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	if rollout := r.GetOverrides().GetRollout(); rollout != nil {
 		if left := connections(o, func(e *fleetv1.EdgeOverview) bool { return e.GetGroup() == rollout.GetFrom() }); left > 0 {
 			h.Title = fmt.Sprintf("Clients move from group %s to group %s", rollout.GetFrom(), rollout.GetTo())
-			h.Detail = fmt.Sprintf("%s still in group %s.", counted(left, "client is", "clients are"), rollout.GetFrom())
+			h.Detail = fmt.Sprintf("%s still in group %s.", counted(left, "client is", "clients are"), rollout.GetFrom()) + pace(o)
 			return h
 		}
 	}
@@ -170,7 +170,18 @@ func moving(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	default:
 		return nil
 	}
+	h.Detail += pace(o)
 	return h
+}
+
+// pace returns a further sentence if a handler limits the moves.
+func pace(o *fleetv1.Overview) string {
+	for _, e := range o.GetEdges() {
+		if e.GetWaitsFor() != "" {
+			return " Clients move as fast as handler " + e.GetWaitsFor() + " admits them."
+		}
+	}
+	return ""
 }
 
 // receiver returns the edge with the fewest connections compared with its target.

@@ -59,6 +59,7 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	o := &fleetv1.Overview{
 		Time: timestamppb.New(s.At), Instance: r.self, Planner: s.Planner, Version: r.version, Problems: r.problems.list(),
 		Rebalancing: rebalancing(s.Fleet.Status), BusiestTopics: busiest(s.Fleet.Routers), SlowClients: slowest(s.Fleet.Edges),
+		HandlerStates: handlerStates(s.Fleet.Routers),
 	}
 	for _, m := range s.Members {
 		if m.Role == cluster.RolePresence {

@@ -44,6 +44,9 @@ func edges(s Sample, problems []*fleetv1.Problem) map[string]*fleetv1.EdgeOvervi
 				return p.GetCheck() == string(doctor.EdgeSlow) && p.GetSubject() == e.ID
 			}),
 		}
+		if pace := e.Report.GetPace(); pace.GetLimit() == fleetv1.PaceLimit_PACE_LIMIT_HANDLER {
+			all[e.ID].WaitsFor = pace.GetHandler()
+		}
 	}
 	return all
 }

@@ -2,6 +2,7 @@
 
 import { el } from "../dom";
 import { Edges } from "./edges";
+import { handlersPart } from "./handlers";
 import { problemTable, rolloutPart, sign, summarize } from "./headline";
 import { fleetHead, lists, routersPart } from "./lists";
 import { act, show } from "./show";
@@ -19,6 +20,7 @@ export class FleetPage {
   private readonly head = el("div", { class: "head" });
   private readonly edges = new Edges();
   private readonly routers = el("div", { class: "routers" });
+  private readonly capacity = el("div");
   private readonly lists = el("div", { class: "lists" });
   private readonly inputs = new Map<Element, unknown[]>(); // that each part shows
   private announced = { at: 0, text: "" };
@@ -29,7 +31,7 @@ export class FleetPage {
   ) {
     this.charts = new Charts(state.history);
     box.replaceChildren(this.first, this.spoken, this.problems, this.charts.element,
-      el("section", { "aria-labelledby": "fleet-title" }, this.head, el("div", { class: "fleet" }, this.edges.element, this.routers)), this.lists);
+      el("section", { "aria-labelledby": "fleet-title" }, this.head, el("div", { class: "fleet" }, this.edges.element, this.routers)), this.capacity, this.lists);
   }
 
   /** update shows the current state. Parts whose data is the same are not built again. */
@@ -37,12 +39,13 @@ export class FleetPage {
     const { overview, history } = this.state;
     this.showFirst();
     if (!overview) return;
-    const { problems, edges, routers, presence, planner, rebalancing, busiestTopics, slowClients, handlers } = overview;
+    const { problems, edges, routers, presence, planner, rebalancing, busiestTopics, slowClients, handlers, handlerStates } = overview;
     if (this.changed(this.problems, problems, rebalancing, rebalancing?.overrides?.rollout && edges)) show(this.problems, problemTable(overview), rolloutPart(overview));
     this.charts.update(overview);
     if (this.changed(this.head, rebalancing, edges)) show(this.head, ...fleetHead(overview));
     if (this.changed(this.edges.element, rebalancing, edges)) this.edges.update(overview);
     if (this.changed(this.routers, routers, presence, planner)) show(this.routers, ...routersPart(overview));
+    if (this.changed(this.capacity, handlerStates)) show(this.capacity, ...handlersPart(this.capacity, overview));
     if (this.changed(this.lists, busiestTopics, slowClients, handlers, history.events.at(-1))) show(this.lists, ...lists(this.lists, overview, this.state));
   }
 

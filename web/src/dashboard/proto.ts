@@ -18,8 +18,26 @@ export interface Overview {
   busiestTopics?: { topic: string; messages?: number; deliveries?: number }[];
   slowClients?: { connectionId: string; user?: string; queueBytes?: string }[];
   handlers?: { namespace?: string; calls?: number; failed?: number; p99Ms?: number }[];
+  handlerStates?: HandlerState[];
   latest?: Series;
   latestEvents?: FleetEvent[];
+}
+
+export interface HandlerState {
+  target: string;
+  uses?: string[];
+  condition?: string;
+  capacity?: number;
+  ceiling?: number;
+  inFlight?: number;
+  rate?: number;
+  waitingPushes?: number;
+  waitingJoins?: number;
+  waitingConnects?: number;
+  waitingBackground?: number;
+  oldestWaitMs?: number;
+  deferred?: number;
+  busiestTenants?: { tenant?: string; user?: string; callsPerSecond?: number }[];
 }
 
 export interface Headline {

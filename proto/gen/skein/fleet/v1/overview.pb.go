@@ -282,7 +282,10 @@ type Overview struct {
 	// the edges, a page continues the timeline that it loaded.
 	Latest *Series `protobuf:"bytes,14,opt,name=latest,proto3" json:"latest,omitempty"`
 	// LatestEvents are the events of the last 10 seconds, the earliest first.
-	LatestEvents  []*Event `protobuf:"bytes,15,rep,name=latest_events,json=latestEvents,proto3" json:"latest_events,omitempty"`
+	LatestEvents []*Event `protobuf:"bytes,15,rep,name=latest_events,json=latestEvents,proto3" json:"latest_events,omitempty"`
+	// HandlerStates are the sums of all routers, those in the worst condition first. They omit
+	// the total of refused calls.
+	HandlerStates []*HandlerState `protobuf:"bytes,16,rep,name=handler_states,json=handlerStates,proto3" json:"handler_states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -418,6 +421,13 @@ func (x *Overview) GetLatest() *Series {
 func (x *Overview) GetLatestEvents() []*Event {
 	if x != nil {
 		return x.LatestEvents
+	}
+	return nil
+}
+
+func (x *Overview) GetHandlerStates() []*HandlerState {
+	if x != nil {
+		return x.HandlerStates
 	}
 	return nil
 }
@@ -641,7 +651,9 @@ type EdgeOverview struct {
 	// DeliveryP99Ms is the 99th percentile.
 	DeliveryP99Ms float64 `protobuf:"fixed64,12,opt,name=delivery_p99_ms,json=deliveryP99Ms,proto3" json:"delivery_p99_ms,omitempty"`
 	// Late is true if the edge delivers messages too late.
-	Late          bool `protobuf:"varint,13,opt,name=late,proto3" json:"late,omitempty"`
+	Late bool `protobuf:"varint,13,opt,name=late,proto3" json:"late,omitempty"`
+	// WaitsFor is the handler that limits the moves of the edge; empty if there is none.
+	WaitsFor      string `protobuf:"bytes,14,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,6 +777,13 @@ func (x *EdgeOverview) GetLate() bool {
 		return x.Late
 	}
 	return false
+}
+
+func (x *EdgeOverview) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
 }
 
 // RouterOverview describes one router.
@@ -1445,7 +1464,7 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\boverview\x18\x01 \x01(\v2\x18.skein.fleet.v1.OverviewR\boverview\"\x14\n" +
 	"\x12GetTimelineRequest\"K\n" +
 	"\x13GetTimelineResponse\x124\n" +
-	"\btimeline\x18\x01 \x01(\v2\x18.skein.fleet.v1.TimelineR\btimeline\"\xec\x05\n" +
+	"\btimeline\x18\x01 \x01(\v2\x18.skein.fleet.v1.TimelineR\btimeline\"\xb1\x06\n" +
 	"\bOverview\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x18\n" +
@@ -1462,7 +1481,8 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\fslow_clients\x18\f \x03(\v2\x1a.skein.fleet.v1.SlowClientR\vslowClients\x127\n" +
 	"\bhandlers\x18\r \x03(\v2\x1b.skein.fleet.v1.HandlerRateR\bhandlers\x12.\n" +
 	"\x06latest\x18\x0e \x01(\v2\x16.skein.fleet.v1.SeriesR\x06latest\x12:\n" +
-	"\rlatest_events\x18\x0f \x03(\v2\x15.skein.fleet.v1.EventR\flatestEvents\"\xb6\x01\n" +
+	"\rlatest_events\x18\x0f \x03(\v2\x15.skein.fleet.v1.EventR\flatestEvents\x12C\n" +
+	"\x0ehandler_states\x18\x10 \x03(\v2\x1c.skein.fleet.v1.HandlerStateR\rhandlerStates\"\xb6\x01\n" +
 	"\bHeadline\x12+\n" +
 	"\x05level\x18\x01 \x01(\x0e2\x15.skein.fleet.v1.LevelR\x05level\x12\x14\n" +
 	"\x05title\x18\x02 \x01(\tR\x05title\x12\x16\n" +
@@ -1478,7 +1498,7 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x18\n" +
 	"\ameaning\x18\x06 \x01(\tR\ameaning\x12\x16\n" +
 	"\x06advice\x18\a \x01(\tR\x06advice\x12\x18\n" +
-	"\arunbook\x18\b \x01(\tR\arunbook\"\x8b\x03\n" +
+	"\arunbook\x18\b \x01(\tR\arunbook\"\xa8\x03\n" +
 	"\fEdgeOverview\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x14\n" +
@@ -1493,7 +1513,8 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	" \x01(\x01R\x03cpu\x12&\n" +
 	"\x0fdelivery_p50_ms\x18\v \x01(\x01R\rdeliveryP50Ms\x12&\n" +
 	"\x0fdelivery_p99_ms\x18\f \x01(\x01R\rdeliveryP99Ms\x12\x12\n" +
-	"\x04late\x18\r \x01(\bR\x04late\"\xcd\x01\n" +
+	"\x04late\x18\r \x01(\bR\x04late\x12\x1b\n" +
+	"\twaits_for\x18\x0e \x01(\tR\bwaitsFor\"\xcd\x01\n" +
 	"\x0eRouterOverview\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
@@ -1592,10 +1613,11 @@ var file_skein_fleet_v1_overview_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 	(*BusyTopic)(nil),             // 18: skein.fleet.v1.BusyTopic
 	(*SlowClient)(nil),            // 19: skein.fleet.v1.SlowClient
-	(EdgeState)(0),                // 20: skein.fleet.v1.EdgeState
-	(Phase)(0),                    // 21: skein.fleet.v1.Phase
-	(*Gate)(nil),                  // 22: skein.fleet.v1.Gate
-	(*Overrides)(nil),             // 23: skein.fleet.v1.Overrides
+	(*HandlerState)(nil),          // 20: skein.fleet.v1.HandlerState
+	(EdgeState)(0),                // 21: skein.fleet.v1.EdgeState
+	(Phase)(0),                    // 22: skein.fleet.v1.Phase
+	(*Gate)(nil),                  // 23: skein.fleet.v1.Gate
+	(*Overrides)(nil),             // 24: skein.fleet.v1.Overrides
 }
 var file_skein_fleet_v1_overview_proto_depIdxs = []int32{
 	5,  // 0: skein.fleet.v1.WatchOverviewResponse.overview:type_name -> skein.fleet.v1.Overview
@@ -1611,35 +1633,36 @@ var file_skein_fleet_v1_overview_proto_depIdxs = []int32{
 	11, // 10: skein.fleet.v1.Overview.handlers:type_name -> skein.fleet.v1.HandlerRate
 	13, // 11: skein.fleet.v1.Overview.latest:type_name -> skein.fleet.v1.Series
 	16, // 12: skein.fleet.v1.Overview.latest_events:type_name -> skein.fleet.v1.Event
-	0,  // 13: skein.fleet.v1.Headline.level:type_name -> skein.fleet.v1.Level
-	17, // 14: skein.fleet.v1.Headline.since:type_name -> google.protobuf.Timestamp
-	0,  // 15: skein.fleet.v1.Problem.level:type_name -> skein.fleet.v1.Level
-	17, // 16: skein.fleet.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	20, // 17: skein.fleet.v1.EdgeOverview.state:type_name -> skein.fleet.v1.EdgeState
-	17, // 18: skein.fleet.v1.EdgeOverview.gone:type_name -> google.protobuf.Timestamp
-	17, // 19: skein.fleet.v1.RouterOverview.gone:type_name -> google.protobuf.Timestamp
-	21, // 20: skein.fleet.v1.RebalancingOverview.phase:type_name -> skein.fleet.v1.Phase
-	22, // 21: skein.fleet.v1.RebalancingOverview.gates:type_name -> skein.fleet.v1.Gate
-	17, // 22: skein.fleet.v1.RebalancingOverview.began:type_name -> google.protobuf.Timestamp
-	23, // 23: skein.fleet.v1.RebalancingOverview.overrides:type_name -> skein.fleet.v1.Overrides
-	13, // 24: skein.fleet.v1.Timeline.hour:type_name -> skein.fleet.v1.Series
-	13, // 25: skein.fleet.v1.Timeline.recent:type_name -> skein.fleet.v1.Series
-	16, // 26: skein.fleet.v1.Timeline.events:type_name -> skein.fleet.v1.Event
-	17, // 27: skein.fleet.v1.Series.end:type_name -> google.protobuf.Timestamp
-	14, // 28: skein.fleet.v1.Series.edges:type_name -> skein.fleet.v1.EdgeSeries
-	15, // 29: skein.fleet.v1.Series.closed:type_name -> skein.fleet.v1.ReasonSeries
-	15, // 30: skein.fleet.v1.Series.rejected_joins:type_name -> skein.fleet.v1.ReasonSeries
-	15, // 31: skein.fleet.v1.Series.rejected_sockets:type_name -> skein.fleet.v1.ReasonSeries
-	17, // 32: skein.fleet.v1.Event.time:type_name -> google.protobuf.Timestamp
-	1,  // 33: skein.fleet.v1.OverviewService.WatchOverview:input_type -> skein.fleet.v1.WatchOverviewRequest
-	3,  // 34: skein.fleet.v1.OverviewService.GetTimeline:input_type -> skein.fleet.v1.GetTimelineRequest
-	2,  // 35: skein.fleet.v1.OverviewService.WatchOverview:output_type -> skein.fleet.v1.WatchOverviewResponse
-	4,  // 36: skein.fleet.v1.OverviewService.GetTimeline:output_type -> skein.fleet.v1.GetTimelineResponse
-	35, // [35:37] is the sub-list for method output_type
-	33, // [33:35] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	20, // 13: skein.fleet.v1.Overview.handler_states:type_name -> skein.fleet.v1.HandlerState
+	0,  // 14: skein.fleet.v1.Headline.level:type_name -> skein.fleet.v1.Level
+	17, // 15: skein.fleet.v1.Headline.since:type_name -> google.protobuf.Timestamp
+	0,  // 16: skein.fleet.v1.Problem.level:type_name -> skein.fleet.v1.Level
+	17, // 17: skein.fleet.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	21, // 18: skein.fleet.v1.EdgeOverview.state:type_name -> skein.fleet.v1.EdgeState
+	17, // 19: skein.fleet.v1.EdgeOverview.gone:type_name -> google.protobuf.Timestamp
+	17, // 20: skein.fleet.v1.RouterOverview.gone:type_name -> google.protobuf.Timestamp
+	22, // 21: skein.fleet.v1.RebalancingOverview.phase:type_name -> skein.fleet.v1.Phase
+	23, // 22: skein.fleet.v1.RebalancingOverview.gates:type_name -> skein.fleet.v1.Gate
+	17, // 23: skein.fleet.v1.RebalancingOverview.began:type_name -> google.protobuf.Timestamp
+	24, // 24: skein.fleet.v1.RebalancingOverview.overrides:type_name -> skein.fleet.v1.Overrides
+	13, // 25: skein.fleet.v1.Timeline.hour:type_name -> skein.fleet.v1.Series
+	13, // 26: skein.fleet.v1.Timeline.recent:type_name -> skein.fleet.v1.Series
+	16, // 27: skein.fleet.v1.Timeline.events:type_name -> skein.fleet.v1.Event
+	17, // 28: skein.fleet.v1.Series.end:type_name -> google.protobuf.Timestamp
+	14, // 29: skein.fleet.v1.Series.edges:type_name -> skein.fleet.v1.EdgeSeries
+	15, // 30: skein.fleet.v1.Series.closed:type_name -> skein.fleet.v1.ReasonSeries
+	15, // 31: skein.fleet.v1.Series.rejected_joins:type_name -> skein.fleet.v1.ReasonSeries
+	15, // 32: skein.fleet.v1.Series.rejected_sockets:type_name -> skein.fleet.v1.ReasonSeries
+	17, // 33: skein.fleet.v1.Event.time:type_name -> google.protobuf.Timestamp
+	1,  // 34: skein.fleet.v1.OverviewService.WatchOverview:input_type -> skein.fleet.v1.WatchOverviewRequest
+	3,  // 35: skein.fleet.v1.OverviewService.GetTimeline:input_type -> skein.fleet.v1.GetTimelineRequest
+	2,  // 36: skein.fleet.v1.OverviewService.WatchOverview:output_type -> skein.fleet.v1.WatchOverviewResponse
+	4,  // 37: skein.fleet.v1.OverviewService.GetTimeline:output_type -> skein.fleet.v1.GetTimelineResponse
+	36, // [36:38] is the sub-list for method output_type
+	34, // [34:36] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_skein_fleet_v1_overview_proto_init() }
