@@ -68,6 +68,9 @@ func New[M any](after channel.Position, sink Sink[M]) *Follower[M] {
 // Last returns the position after which the next message follows.
 func (f *Follower[M]) Last() channel.Position { return f.last }
 
+// Reading reports whether a read is in progress.
+func (f *Follower[M]) Reading() bool { return f.reading }
+
 // Add handles an entry that arrived live.
 func (f *Follower[M]) Add(e Entry[M]) {
 	if f.last == (channel.Position{}) {

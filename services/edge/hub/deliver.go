@@ -125,8 +125,12 @@ func (h *Hub) Deliver(b channel.Broadcast) (subscribers int) {
 	}
 	sh := h.shard(b.Topic)
 	sh.mu.RLock()
-	defer sh.mu.RUnlock()
 	t := sh.topics[b.Topic]
+	if t != nil && t.confirmed && t.feed != nil && t.feed.behind() {
+		sh.mu.RUnlock()
+		return h.deliverBehind(sh, b)
+	}
+	defer sh.mu.RUnlock()
 	if t == nil || !t.confirmed || len(t.members) == 0 {
 		h.counts.dropped[reasonNoSubscriber].Add(1)
 		return 0

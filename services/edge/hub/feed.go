@@ -17,6 +17,10 @@ type feed struct {
 	shard     *shard
 	topic     *topic
 	delivered int // subscribers of the latest broadcast
+
+	arrived   channel.Position // the latest one, which may wait for a read
+	held      []held
+	heldBytes int
 }
 
 // deliverInOrder delivers a broadcast with a position, or reads the missing ones before it.
@@ -39,6 +43,9 @@ func (h *Hub) deliverInOrder(b channel.Broadcast) (subscribers int) {
 		defer t.feed.end(func(s *Subscription) bool { return s.AwaitsHistory }) // after b
 	}
 	t.feed.delivered = 0
+	if !reaches(t.feed.arrived, b.Position) {
+		t.feed.arrived = b.Position
+	}
 	t.feed.Add(entryOf(b))
 	t.feed.readMissing()
 	return t.feed.delivered
@@ -86,10 +93,17 @@ func (f *feed) handlePage(p *Page, err error) {
 	}
 	f.EndRead(entries, p.Last)
 	f.readMissing()
+	if !f.Reading() {
+		f.release(len(f.held))
+	}
 }
 
 // Deliver implements [follow.Sink].
-func (f *feed) Deliver(b channel.Broadcast) { f.delivered = f.hub.send(f.topic, b) }
+func (f *feed) Deliver(b channel.Broadcast) {
+	f.releaseUpTo(channel.Position{Epoch: b.Position.Epoch, Offset: b.Position.Offset - 1})
+	f.delivered = f.hub.send(f.topic, b)
+	f.releaseUpTo(b.Position)
+}
 
 // Stray implements [follow.Sink]. Subscribers that resume notice the position.
 func (f *feed) Stray(b channel.Broadcast) { f.Deliver(b) }
