@@ -29,6 +29,7 @@ type memory struct {
 	mayBegin func(topic string) bool // reports whether no earlier log of a topic exists
 	groups   [ring.Groups]group
 	bytes    atomic.Int64
+	spare    atomic.Int64 // the sum of kept.spare
 	epochs   atomic.Uint64
 	evicted  uint64 // messages
 
@@ -48,6 +49,7 @@ type kept struct {
 	topic   string
 	element *list.Element // nil if it is not in byAge
 	bytes   int           // that are counted in the total
+	spare   int           // bytes by which its keys exceed its messages; only keys of expired messages can
 	written time.Time     // when it became the last one of byAge
 	needed  time.Time     // time when a subscriber last received its position
 	sites   siteOrder
@@ -90,6 +92,7 @@ func (m *memory) remove(k *kept) {
 	g.exempt(k)
 	delete(g.logs, k.topic)
 	m.bytes.Add(int64(-k.bytes))
+	m.spare.Add(int64(-k.spare))
 }
 
 func (m *memory) clear(group int) {
@@ -100,6 +103,10 @@ func (m *memory) clear(group int) {
 
 // count updates the total after a change of k.
 func (m *memory) count(k *kept) {
+	if spare := max(k.Memory()-2*k.Bytes(), 0); spare != k.spare {
+		m.spare.Add(int64(spare - k.spare))
+		k.spare = spare
+	}
 	before := k.bytes
 	if k.bytes = topicBytes + len(k.topic) + k.Memory(); k.bytes == before {
 		return
@@ -115,6 +122,13 @@ func (m *memory) excess() int {
 		return 0
 	}
 	return int(m.bytes.Load() - m.c.MemoryBytes)
+}
+
+// congested reports whether keys of expired messages are about to displace the messages of other
+// topics, and k is one of the causes. Such keys cannot be evicted, because they are promised.
+func (m *memory) congested(k *kept) bool {
+	share := m.c.MemoryBytes / 16
+	return k.spare > 0 && share > 0 && m.spare.Load() > share && m.bytes.Load() > m.c.MemoryBytes-share
 }
 
 // open returns the log of a topic. If there is none, a new epoch begins.
@@ -142,6 +156,11 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 	k := m.open(r.Topic(), limits)
 	if r.GetSite() != "" && !k.Has(string(r.GetKey())) && !k.sites.advance(r.Publish) {
 		m.c.Done(r, overtaken())
+		return
+	}
+	// The sender of a chain keeps its messages and repeats them, so it can wait.
+	if r.GetChain() != 0 && r.GetSite() == "" && m.congested(k) && !k.Has(string(r.GetKey())) {
+		m.c.Done(r, publish.Outcome{Error: publish.Overloaded, Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster"})
 		return
 	}
 	m.groups[r.Group].touch(k, m.c.Now())

@@ -177,6 +177,38 @@ func TestMemoryLimitRemovesOldMessagesBeforePositions(t *testing.T) {
 	equal(t, "a position with subscribers", r.after("1", after[1]), "")
 }
 
+func TestBacklogWaitsInsteadOfEvictingOtherTopics(t *testing.T) {
+	f := newFleet(Config{Limits: all, MemoryBytes: 500_000})
+	r := f.routers[0]
+	quiet := r.publish("quiet", "a", 0)
+	r.publish("quiet", "b", 0)
+	start, first := f.now, channel.Position{}
+	for n := 0; n < 10_000; {
+		m := message("bulk", strconv.Itoa(n), 0)
+		m.Chain = 1
+		r.Append(publish.Request{Publish: m, Group: ring.Group("bulk")})
+		if n == 0 {
+			first = r.outcome.Position
+		}
+		if r.outcome.Error == publish.Accepted {
+			n++
+			continue
+		}
+		equal(t, "the error", r.outcome.Error, publish.Overloaded)
+		if f.now.Equal(start) {
+			equal(t, "the oldest key", r.publish("bulk", "0", 0), first)
+			f.run(time.Second)
+			equal(t, "the other topic", r.after("quiet", quiet), "b")
+		}
+		f.run(time.Second)
+		if f.now.Sub(start) > 3*time.Minute {
+			t.Fatalf("only %d messages were accepted", n)
+		}
+	}
+	f.run(tick)
+	equal(t, "evicted messages", r.Stats().Evicted, 0)
+}
+
 func TestSubscribersKeepThePositionOfAQuietTopic(t *testing.T) {
 	f := newFleet(Config{Limits: all})
 	r := f.routers[0]
