@@ -227,6 +227,7 @@ services:
       <<: *operator
       SKEIN_DATABASE: ${SKEIN_DATABASE:-}
       SKEIN_NOTIFY_DATABASE: ${SKEIN_NOTIFY_DATABASE:-}
+      SKEIN_OTLP_ENDPOINT: ${SKEIN_OTLP_ENDPOINT:-}
       SKEIN_ADMIN: ":7001"
     volumes: ["certs:/certs:ro"]
     networks: [mesh, database]

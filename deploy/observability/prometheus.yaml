@@ -11,3 +11,5 @@ scrape_configs:
     dns_sd_configs: [{names: [router], type: A, port: 5001}]
   - job_name: skein-presence
     dns_sd_configs: [{names: [presence], type: A, port: 6001}]
+  - job_name: skein-outbox   # has no targets unless a reader runs
+    dns_sd_configs: [{names: [outbox], type: A, port: 7001}]

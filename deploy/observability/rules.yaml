@@ -176,6 +176,13 @@ groups:
         annotations:
           summary: "rows of {{ $labels.job }} have waited for more than a minute, or their table cannot be read"
           runbook_url: docs/runbook.md#skeinoutboxstalls
+      - alert: SkeinOutboxInvalidRows
+        expr: max by (fleet, job) (skein_outbox_rows{state="invalid"}) > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} committed rows of {{ $labels.job }} are invalid, and no client has received them"
+          runbook_url: docs/runbook.md#skeinoutboxinvalidrows
       # Presence instances compare the processes. Kubernetes needs up to two minutes to update all pods.
       - alert: SkeinRulesDiffer
         expr: max by (fleet, process, key) (max_over_time(skein_fleet_rule_differences[1m])) > 0

@@ -13,6 +13,8 @@ tests:
       - {series: 'skein_edge_agent_checks_total{instance="e21"}', values: '0x80'}
       - {series: 'skein_tls_certificate_expiry_seconds{instance="e1",file="tls.crt"}', values: '90900x320'}
       - {series: 'skein_outbox_oldest_row_age_seconds{job="late",instance="o1"}', values: '0+15x80'}
+      - {series: 'skein_outbox_rows{job="late",instance="o1",state="invalid"}', values: '0x20 2x60'}
+      - {series: 'skein_outbox_rows{job="late",instance="o3",state="invalid"}', values: '0x20 2x60'}   # the same table
       - {series: 'skein_outbox_database_up{job="blind",instance="o2"}', values: '0x80'}
       - {series: 'skein_edge_uplink_ready{instance="e1"}', values: '0x80'}
       - {series: 'skein_edge_uplink_unreachable{instance="e1",router="r3"}', values: '1x80'}
@@ -63,6 +65,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: "e1", file: "tls.crt"}
             exp_annotations: {summary: "tls.crt of e1 expires in 1d 0h 0m 0s", runbook_url: "docs/runbook.md#skeincertificateexpires"}
+      - alertname: SkeinOutboxInvalidRows
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: late}
+            exp_annotations: {summary: "2 committed rows of late are invalid, and no client has received them", runbook_url: "docs/runbook.md#skeinoutboxinvalidrows"}
       - alertname: SkeinOutboxStalls
         eval_time: 15m
         exp_alerts:
@@ -164,6 +171,8 @@ tests:
       - {series: 'skein_edge_agent_checks_total{instance="e2"}', values: '0+15x80'}
       - {series: 'skein_tls_certificate_expiry_seconds{instance="e1",file="tls.crt"}', values: '864000x320'}
       - {series: 'skein_outbox_oldest_row_age_seconds{job="skein-outbox",instance="o1"}', values: '2x80'}
+      - {series: 'skein_outbox_rows{job="skein-outbox",instance="o1",state="waiting"}', values: '50x80'}
+      - {series: 'skein_outbox_rows{job="skein-outbox",instance="o1",state="invalid"}', values: '0x80'}
       - {series: 'skein_outbox_database_up{job="skein-outbox",instance="o1"}', values: '1x80'}
       - {series: 'skein_edge_uplink_ready{instance="e1"}', values: '1x80'}
       - {series: 'skein_edge_uplink_unreachable{instance="e1",router="r3"}', values: '0x80'}
@@ -197,6 +206,7 @@ tests:
       - {alertname: SkeinTooFewProcesses, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinEdgeNotPolled, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinCertificateExpires, eval_time: 75m, exp_alerts: []}
+      - {alertname: SkeinOutboxInvalidRows, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinOutboxStalls, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinBridgeTrafficHigh, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinEdgeNotReady, eval_time: 15m, exp_alerts: []}

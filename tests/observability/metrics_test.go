@@ -89,7 +89,7 @@ bridge: redis://127.0.0.1:1
 		}
 	}
 	// These need PostgreSQL. tests/outbox checks that a reader exports them.
-	there = append(there, "skein_outbox_oldest_row_age_seconds", "skein_outbox_database_up")
+	there = append(there, "skein_outbox_oldest_row_age_seconds", "skein_outbox_database_up", "skein_outbox_rows")
 	check := func(where, query string) {
 		for _, name := range used(query) {
 			// The fleet of this test has no certificates. pkg/tlsfiles tests their metric.
