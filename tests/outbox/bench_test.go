@@ -3,11 +3,14 @@
 package outbox
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -94,4 +97,108 @@ func BenchmarkLatency(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(times[len(times)/2], "p50-ms")
 	b.ReportMetric(times[len(times)*99/100], "p99-ms")
+}
+
+var (
+	deletedRows = flag.Int("deleted-rows", 600_000, "rows that pass behind the snapshot of BenchmarkOldSnapshot")
+	commitTime  = flag.Duration("commit-time", 5*time.Second, "time of each measurement of BenchmarkCommits")
+)
+
+// slowDisk makes each flush of the log take 2 ms longer.
+var slowDisk = []string{"-c", "commit_delay=2000", "-c", "commit_siblings=0"}
+
+// BenchmarkCommits compares the commits of 32 connections that insert a row into the outbox with
+// those that insert it into a plain table, without a reader and with one.
+func BenchmarkCommits(b *testing.B) {
+	d, r := newDatabase(b, slowDisk...), newRouter(b)
+	d.exec("CREATE TABLE plain (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, topic text, event text, payload json)")
+	measure := func(table string) float64 {
+		d.exec("TRUNCATE " + table)
+		var commits atomic.Int64
+		var connections sync.WaitGroup
+		end := time.Now().Add(*commitTime)
+		for n := range 32 {
+			connections.Go(func() {
+				for ; time.Now().Before(end); commits.Add(1) {
+					d.exec(fmt.Sprintf(`INSERT INTO %s (topic, event, payload) VALUES ('room:%d', 'e', '{"n": 1}')`, table, n))
+				}
+			})
+		}
+		connections.Wait()
+		return float64(commits.Load()) / commitTime.Seconds()
+	}
+	var plain, outbox, read, runs float64
+	for b.Loop() {
+		runs++
+		plain += measure("plain")
+		outbox += measure("skein_outbox")
+		reader := d.reader(r.grpc, "--poll", "250ms").ready()
+		read += measure("skein_outbox")
+		reader.end(syscall.SIGTERM)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(plain/runs, "plain-commits/s")
+	b.ReportMetric(outbox/plain, "share")
+	b.ReportMetric(read/plain, "share-with-reader")
+}
+
+// delays returns the sorted milliseconds from the commits of 100 rows until a subscriber has them.
+// The rows are about 30 ms apart.
+func delays(b *testing.B, d *database, r *router, topic string) (times []float64) {
+	stream := r.stream(topic)
+	for n := range 100 {
+		<-time.After(time.Duration(20+n%20) * time.Millisecond)
+		d.insert(topic, 1, 1)
+		committed := time.Now()
+		_, err := stream.Recv()
+		must(b, err)
+		times = append(times, time.Since(committed).Seconds()*1000)
+	}
+	slices.Sort(times)
+	return times
+}
+
+// BenchmarkSteadyTraffic measures the delay of rows while another topic gets 200 a second.
+func BenchmarkSteadyTraffic(b *testing.B) {
+	for _, name := range []string{"direct", "pooler"} {
+		b.Run(name, func(b *testing.B) {
+			d, r := newDatabase(b, slowDisk...), newRouter(b)
+			server := d.address
+			if name == "pooler" {
+				server = d.pooler()
+			}
+			d.reader(r.grpc, "--database", readerURL(server), "--poll", "250ms").ready()
+			var traffic sync.WaitGroup
+			var stop atomic.Bool
+			defer traffic.Wait()
+			defer stop.Store(true)
+			traffic.Go(func() {
+				for tick := time.Tick(5 * time.Millisecond); !stop.Load(); <-tick {
+					d.insert("room:busy", 1, 1)
+				}
+			})
+			for b.Loop() {
+				times := delays(b, d, r, "room:1")
+				b.ReportMetric(times[50], "p50-ms")
+				b.ReportMetric(times[98], "p99-ms")
+			}
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+// BenchmarkOldSnapshot compares the delay of a row before and after many have passed behind an open snapshot.
+func BenchmarkOldSnapshot(b *testing.B) {
+	for b.Loop() {
+		d, r := newDatabase(b), newRouter(b)
+		reader := d.reader(r.grpc, "--poll", "250ms").ready()
+		before := delays(b, d, r, "plain:1")[50]
+		d.begin("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+		d.passRows(reader, *deletedRows)
+		after := delays(b, d, r, "plain:2")[50]
+		b.ReportMetric(before, "before-ms")
+		b.ReportMetric(after, "after-ms")
+		b.ReportMetric(after/before, "times")
+	}
+	b.ReportMetric(0, "ns/op")
 }

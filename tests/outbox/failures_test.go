@@ -4,12 +4,14 @@ package outbox
 
 import (
 	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -134,7 +136,12 @@ func TestRoutersRestart(t *testing.T) {
 	reader := d.reader(address()+","+r.grpc, "--poll", "50ms").ready() // the first router never runs
 	r.end(syscall.SIGKILL)
 	d.insert("room:1", 1, 50)
-	eventually(t, "the first row fails twice", func() bool { return d.count("attempts > 1 AND error LIKE '%Unavailable%'") == 1 })
+	d.exec(`INSERT INTO skein_outbox (topic, event) SELECT 'user:' || n, 'e' FROM generate_series(1, 2000) n`)
+	reader.awaitOutput("no router accepts rows")
+	eventually(t, "several rounds fail", func() bool { return reader.metric("failures_total") >= 4 })
+	if n := d.count("attempts > 0 OR xmax <> '0'"); n > 0 {
+		t.Errorf("the outage has caused writes to %d rows", n)
+	}
 	if ready := reader.get("/readyz"); !strings.HasPrefix(ready, "router:") {
 		t.Errorf("/readyz: %s", ready)
 	}
@@ -205,6 +212,9 @@ func TestRowsOfOneTopicShareACallAndKeepTheirOrder(t *testing.T) {
 		batch: func(ctx context.Context, req *request) (*response, error) { return r.PublishBatch(ctx, req) },
 		inOrder: func(ctx context.Context, req *request) (*response, error) {
 			all := req.GetMessages()
+			if len(all) == 1 { // a retry
+				return r.inOrder(ctx, req)
+			}
 			resp, err := r.inOrder(ctx, &request{Messages: all[:min(len(all), 200)]})
 			if calls.Add(1) == 2 {
 				return nil, status.Error(codes.Unavailable, "the response is lost")
@@ -243,4 +253,17 @@ func TestThroughAPooler(t *testing.T) {
 			reader.end(syscall.SIGTERM)
 		}
 	}
+}
+
+func TestAddressThatIsNoRouter(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	listener, err := net.Listen("tcp", address())
+	must(t, err)
+	server := grpc.NewServer()
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	d.insert("room:1", 1, 1)
+	reader := d.reader(listener.Addr().String())
+	eventually(t, "/readyz names the flag", func() bool { return strings.Contains(reader.get("/readyz"), "--router") })
 }

@@ -15,6 +15,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -148,8 +149,8 @@ const password = "s3cr3t-pw"
 // database is a server with the table. Its user "reader" has only the documented rights.
 type database struct {
 	*program
-	address string
-	pool    *pgxpool.Pool // of the superuser
+	address, dir string
+	pool         *pgxpool.Pool // of the superuser
 }
 
 // initdb needs seconds, so all servers begin with an archive of the first result.
@@ -158,14 +159,15 @@ var (
 	emptyCluster []byte
 )
 
-func newDatabase(tb testing.TB) *database {
+// newDatabase starts a server. args are options of postgres.
+func newDatabase(tb testing.TB, args ...string) *database {
 	dir, owner := unprivileged(tb)
 	initdb := installed(tb, "/usr/lib/postgresql/*/bin/initdb")
 	initialized.Do(func() {
 		if launch(tb, owner, syscall.SIGKILL, initdb, "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "-A", "trust", dir).end(0) != 0 {
 			tb.Fatal("initdb failed")
 		}
-		must(tb, os.WriteFile(dir+"/pg_hba.conf", []byte("host all postgres 127.0.0.0/8 trust\nhost all reader 127.0.0.0/8 scram-sha-256\n"), 0o600))
+		must(tb, os.WriteFile(dir+"/pg_hba.conf", []byte("host all postgres 127.0.0.0/8 trust\nhost replication postgres 127.0.0.0/8 trust\nhost all reader 127.0.0.0/8 scram-sha-256\n"), 0o600))
 		var err error
 		emptyCluster, err = exec.Command("tar", "-cC", dir, ".").Output()
 		must(tb, err)
@@ -173,18 +175,79 @@ func newDatabase(tb testing.TB) *database {
 	unpack := exec.Command("tar", "-xC", dir)
 	unpack.Stdin = bytes.NewReader(emptyCluster)
 	must(tb, unpack.Run())
-	d := &database{address: address()}
-	host, port, _ := net.SplitHostPort(d.address)
-	_, benchmark := tb.(*testing.B)
-	d.program = launch(tb, owner, syscall.SIGQUIT, filepath.Dir(initdb)+"/postgres", "-D", dir, "-h", host, "-p", port, "-k", "", "-c", fmt.Sprint("fsync=", benchmark))
-	var err error
-	d.pool, err = pgxpool.New(context.Background(), "postgres://postgres@"+d.address+"/postgres?pool_max_conns=16&default_query_exec_mode=exec")
-	must(tb, err)
-	tb.Cleanup(d.pool.Close)
-	d.await()
+	d := startDatabase(tb, dir, owner, args...)
 	d.exec("CREATE USER reader PASSWORD '" + password + "'")
 	d.createTable()
 	return d
+}
+
+func startDatabase(tb testing.TB, dir string, owner *syscall.Credential, args ...string) *database {
+	d := &database{address: address(), dir: dir}
+	host, port, _ := net.SplitHostPort(d.address)
+	_, benchmark := tb.(*testing.B)
+	d.program = launch(tb, owner, syscall.SIGQUIT, append([]string{
+		installed(tb, "/usr/lib/postgresql/*/bin/postgres"), "-D", dir, "-h", host, "-p", port, "-k", "", "-c", fmt.Sprint("fsync=", benchmark),
+	}, args...)...)
+	d.connect("postgres")
+	return d
+}
+
+// connect points the pool at a database of the server.
+func (d *database) connect(name string) {
+	var err error
+	d.pool, err = pgxpool.New(context.Background(), "postgres://postgres@"+d.address+"/"+name+"?pool_max_conns=32&client_encoding=UTF8&default_query_exec_mode=exec")
+	must(d.tb, err)
+	d.tb.Cleanup(d.pool.Close)
+	d.await()
+}
+
+// standby starts a server that replicates d.
+func (d *database) standby() *database {
+	dir, owner := unprivileged(d.tb)
+	if launch(d.tb, owner, syscall.SIGKILL, installed(d.tb, "/usr/lib/postgresql/*/bin/pg_basebackup"), "-d", d.ownerURL(), "-D", dir, "-R", "-N", "-c", "fast").end(0) != 0 {
+		d.tb.Fatal("pg_basebackup failed")
+	}
+	return startDatabase(d.tb, dir, owner)
+}
+
+func (d *database) ownerURL() string { return "postgres://postgres@" + d.address + "/postgres" }
+
+// useFormat1 replaces the table with that of 0.3.0.
+func (d *database) useFormat1() *database {
+	schema, err := os.ReadFile("testdata/format1.sql")
+	must(d.tb, err)
+	d.exec("DROP TABLE skein_outbox;" + string(schema) + "GRANT SELECT, UPDATE, DELETE ON skein_outbox TO reader")
+	return d
+}
+
+// inBothFormats runs a test with each format of the table.
+func inBothFormats(t *testing.T, test func(*testing.T, *database)) {
+	t.Parallel()
+	t.Run("format 1", func(t *testing.T) { t.Parallel(); test(t, newDatabase(t).useFormat1()) })
+	t.Run("format 2", func(t *testing.T) { t.Parallel(); test(t, newDatabase(t)) })
+}
+
+// begin runs SQL in a transaction that stays open.
+func (d *database) begin(sql string) pgx.Tx {
+	d.tb.Helper()
+	tx, err := d.pool.Begin(d.tb.Context())
+	must(d.tb, err)
+	d.tb.Cleanup(func() { tx.Rollback(context.Background()) })
+	_, err = tx.Exec(d.tb.Context(), sql, pgx.QueryExecModeSimpleProtocol)
+	must(d.tb, err)
+	return tx
+}
+
+// number returns the result of a query.
+func (d *database) number(sql string) (n int) {
+	d.tb.Helper()
+	must(d.tb, d.pool.QueryRow(d.tb.Context(), sql).Scan(&n))
+	return n
+}
+
+func (p *program) awaitOutput(text string) {
+	p.tb.Helper()
+	eventually(p.tb, "the output has "+text, func() bool { return strings.Contains(p.output.String(), text) })
 }
 
 func (d *database) await() {
@@ -214,10 +277,9 @@ func (d *database) insert(topic string, from, to int) {
 	d.exec(`INSERT INTO skein_outbox (topic, event, payload) SELECT $1, 'e', format('{"n":%s}', n)::json FROM generate_series($2::int, $3::int) n`, topic, from, to)
 }
 
-func (d *database) count(where string) (n int) {
+func (d *database) count(where string) int {
 	d.tb.Helper()
-	must(d.tb, d.pool.QueryRow(d.tb.Context(), "SELECT count(*) FROM skein_outbox WHERE "+where).Scan(&n))
-	return n
+	return d.number("SELECT count(*) FROM skein_outbox WHERE " + where)
 }
 
 func (d *database) awaitNone(where string) {
@@ -225,7 +287,7 @@ func (d *database) awaitNone(where string) {
 	eventually(d.tb, "no row has "+where, func() bool { return d.count(where) == 0 })
 }
 
-// reader starts skein outbox. It polls so rarely that only notifications wake it, and waits so long
+// reader starts skein outbox. It polls ever more rarely while it is idle, and waits so long
 // that a slow machine makes it repeat no call.
 func (d *database) reader(router string, args ...string) *program {
 	return serve(d.tb, "skein", append([]string{"outbox", "--database", readerURL(d.address), "--router", router, "--poll", "1h", "--timeout", "30s"}, args...)...)

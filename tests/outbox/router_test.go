@@ -65,8 +65,8 @@ func (r *router) subscribe() *subscriber {
 	return s
 }
 
-// expect checks all payloads of a topic since the last call. A message of its own marks the end.
-func (s *subscriber) expect(topic string, want ...string) {
+// take returns all payloads of a topic since the last call. A message of its own marks the end.
+func (s *subscriber) take(topic string) []string {
 	tb := s.router.tb
 	tb.Helper()
 	_, err := s.router.Publish(tb.Context(), &routerv1.PublishRequest{Topic: topic, Event: "end"})
@@ -81,7 +81,14 @@ func (s *subscriber) expect(topic string, want ...string) {
 		}
 		return end >= 0
 	})
-	if !slices.Equal(got, want) {
+	return got
+}
+
+// expect checks the result of take.
+func (s *subscriber) expect(topic string, want ...string) {
+	tb := s.router.tb
+	tb.Helper()
+	if got := s.take(topic); !slices.Equal(got, want) {
 		tb.Errorf("%s: got %d messages, want %d:\n%.2000s", topic, len(got), len(want), fmt.Sprint(got))
 	}
 }

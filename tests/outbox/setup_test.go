@@ -40,7 +40,7 @@ func TestCommandsOfTheManual(t *testing.T) {
 func TestWrongSetupEndsWithAdviceAndWithoutThePassword(t *testing.T) {
 	t.Parallel()
 	d, r := newDatabase(t), newRouter(t)
-	s, url := r.subscribe(), readerURL(d.address)
+	s, url, pooled := r.subscribe(), readerURL(d.address), readerURL(d.pooler())
 	d.insert("room:1", 1, 1)
 	for _, c := range []struct {
 		sql, url, want string
@@ -55,6 +55,14 @@ func TestWrongSetupEndsWithAdviceAndWithoutThePassword(t *testing.T) {
 		{"", url + "?sslmode=verify-full&sslrootcert=/missing.crt", "/missing.crt", 2},
 		{"", url + "x", `database "postgresx" does not exist`, 1},
 		{"", strings.Replace(url, password, password+"x", 1), "password authentication failed", 1},
+		{"", url + "?sslmod=require", `"sslmod"`, 1},
+		{"", url + "?statement_timeout=soon", "correct this parameter", 1},
+		{"", url + "?sslmode=require", "the server has no TLS", 1},
+		{"", url + "?channel_binding=require", "channel_binding", 1},
+		{"", url + "?schema=other", "search_path", 1},
+		{"", pooled + "x", "name of the database", 1},
+		{"", pooled + "?sslmod=require", "sslmod", 1},
+		{"", strings.Replace(pooled, password, password+"x", 1), "check the user, the password", 1},
 		{"ALTER TABLE skein_outbox ENABLE ROW LEVEL SECURITY", url, "row security", 1},
 		{"ALTER TABLE skein_outbox DISABLE ROW LEVEL SECURITY; REVOKE DELETE ON skein_outbox FROM reader", url, "GRANT SELECT, UPDATE, DELETE", 1},
 		{"DROP TABLE skein_outbox", url, "skein outbox schema", 1},
@@ -92,21 +100,89 @@ func TestTLSAndAPIKey(t *testing.T) {
 	r := newRouter(t, append([]string{"--tls-cert", dir + "/router.crt", "--tls-key", dir + "/router.key", "--api-keys",
 		fmt.Sprintf(`[{name: outbox, sha256: "%x", scopes: [publish], topics: ["room:*"]}]`, sha256.Sum256([]byte(key)))}, tls...)...)
 	d.insert("room:1", 1, 10)
-	wrong := d.reader(r.grpc, append(tls, "--api-key", "x"+key)...)
-	eventually(t, "the reader reports the key", func() bool { return strings.Contains(wrong.get("/readyz"), "SKEIN_API_KEY") })
-	wrong.end(syscall.SIGTERM)
+	must(t, os.WriteFile(dir+"/key", []byte("x"+key), 0o600))
+	first := d.reader(r.grpc, append(tls, "--api-key-file", dir+"/key")...)
+	eventually(t, "the reader reports the key", func() bool { return strings.Contains(first.get("/readyz"), "SKEIN_API_KEY") })
+	must(t, os.WriteFile(dir+"/key", []byte(key+"\n"), 0o600))
+	d.awaitNone("true")
+	if !strings.Contains(first.ready().get("/metrics"), "skein_tls_certificate_expiry_seconds") {
+		t.Error("no metric has the expiry of the authority")
+	}
+	must(t, os.Rename(dir+"/ca.crt", dir+"/ca.saved"))
+	must(t, os.WriteFile(dir+"/ca.crt", []byte("broken"), 0o600))
+	eventually(t, "the log reports the rejected file", func() bool {
+		first.get("/metrics")
+		return strings.Contains(first.output.String(), "TLS: changed files cannot be used")
+	})
+	must(t, os.Rename(dir+"/ca.saved", dir+"/ca.crt"))
+	first.end(syscall.SIGTERM)
 
-	d.insert("forbidden", 1, 2)
+	// Forbidden topics fail only their own rows, and each is written once.
+	d.exec(`INSERT INTO skein_outbox (topic, event) SELECT 'user:' || n % 300, 'e' FROM generate_series(1, 600) n;
+		CREATE TABLE updates (topic text); GRANT INSERT ON updates TO reader;
+		CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO updates VALUES (NEW.topic); RETURN NULL; END';
+		CREATE TRIGGER note AFTER UPDATE ON skein_outbox FOR EACH ROW EXECUTE FUNCTION note()`)
 	d.insert("room:2", 1, 10)
 	reader := d.reader(r.grpc, append(tls, "--api-key", key, "--poll", "50ms")...).ready()
 	d.awaitNone("topic LIKE 'room:%'")
-	eventually(t, "the forbidden topic waits", func() bool {
-		return d.count("failed_at IS NULL") == 2 && d.count("error LIKE '%PermissionDenied%'") == 1
-	})
+	eventually(t, "the forbidden topics are repeated", func() bool { return reader.metric("failures_total") >= 600 })
+	if d.count("failed_at IS NULL") != 600 || d.count("error LIKE '%PermissionDenied%' AND xmax IN ('0', xmin)") != 300 || d.number("SELECT count(*) FROM updates") != 300 {
+		t.Errorf("%d updates for 300 forbidden topics", d.number("SELECT count(*) FROM updates"))
+	}
 	eventually(t, "the health check passes", func() bool {
 		return exec.Command(built("skein"), "outbox", "healthcheck", "--admin", reader.admin).Run() == nil
 	})
 	if strings.Contains(reader.get("/debug/pprof/cmdline"), key) {
 		t.Error("the admin port shows the API key")
 	}
+}
+
+func TestURLsOfApplications(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	s, pooler := r.subscribe(), d.pooler()
+	d.exec(`CREATE SCHEMA "App"; GRANT USAGE ON SCHEMA "App" TO reader; ALTER TABLE skein_outbox SET SCHEMA "App"; ALTER USER postgres SET search_path = "App"`)
+	d.await()
+	host, port, _ := strings.Cut(d.address, ":")
+	login := "reader:" + password + "@" + d.address + "/postgres"
+	for _, url := range []string{
+		readerURL(pooler) + "?pgbouncer=true&connection_limit=1&schema=App",
+		"postgresql+psycopg2://" + login + "?keepalives=1&keepalives_idle=30&gssencmode=disable&options=-csearch_path%3D%22App%22",
+		"ecto://" + login + "?ssl=false&pool_size=10&search_path=%22App%22",
+		"jdbc:postgresql://" + d.address + "/postgres?user=reader&password=" + password + "&currentSchema=%22App%22&ApplicationName=a@b",
+		"host=" + host + " port=" + port + " dbname=postgres user=reader password=" + password + " schema=App target_session_attrs=standby",
+	} {
+		d.insert("room:1", 1, 1)
+		reader := d.reader(r.grpc, "--database", url)
+		d.awaitNone("true")
+		s.expect("room:1", `{"n":1}`)
+		if reader.metric("database_up") != 1 {
+			t.Errorf("%s: the metrics do not find the table", url)
+		}
+		reader.end(syscall.SIGTERM)
+	}
+}
+
+func TestUnknownAuthorityOfTheDatabase(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	host, _, _ := strings.Cut(d.address, ":")
+	if launch(t, nil, syscall.SIGKILL, built("skein"), "keys", "certs", "server", "--san", host, "--dir", d.dir).end(0) != 0 {
+		t.Fatal("no certificates")
+	}
+	for _, file := range []string{"/server.key", "/server.crt"} {
+		if d.user != nil {
+			must(t, os.Chown(d.dir+file, int(d.user.Uid), int(d.user.Gid)))
+		}
+	}
+	d.exec("ALTER SYSTEM SET ssl = on")
+	d.end(syscall.SIGINT)
+	d.start()
+	d.await()
+	url := readerURL(d.address) + "?sslmode=verify-full"
+	wrong := d.reader(r.grpc, "--database", url)
+	if code := wrong.end(0); code != 1 || !strings.Contains(wrong.output.String(), "set sslrootcert") {
+		t.Errorf("exit code %d", code)
+	}
+	d.reader(r.grpc, "--database", url+"&sslrootcert="+d.dir+"/ca.crt").ready()
 }

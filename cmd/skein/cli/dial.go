@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -15,8 +14,11 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/apikey"
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
 
@@ -102,27 +104,50 @@ type secure struct {
 }
 
 func (s *secure) options(c *common) ([]grpc.DialOption, error) {
-	s.once.Do(func() { s.dial, s.problem = c.protection() })
+	s.once.Do(func() { s.dial, s.problem = c.protection(telemetry.Nop(), "") })
 	return s.dial, s.problem
 }
 
-// protection returns the dial options for TLS and the API key.
-func (c *common) protection() ([]grpc.DialOption, error) {
+// protection returns the dial options for TLS and the API key. tel reports renewals of the
+// certificates. keyFile replaces the option api-key, unless it is empty.
+func (c *common) protection(tel *telemetry.Telemetry, keyFile string) ([]grpc.DialOption, error) {
 	var options []grpc.DialOption
 	if c.Enabled() {
-		files, err := tlsfiles.Load(c.TLS, slog.New(slog.DiscardHandler))
+		files, err := tlsfiles.Load(c.TLS, tel.Log)
 		if err != nil {
+			return nil, err
+		}
+		if err := files.Observe(tel.Meter); err != nil {
 			return nil, err
 		}
 		options = append(options, grpc.WithTransportCredentials(files.ClientCredentials(nil)))
 	}
-	if c.APIKey != "" {
-		options = append(options, apikey.Send(c.APIKey))
-		if !c.Enabled() {
-			options = append(options, grpc.WithTransportCredentials(tlsfiles.Plaintext(c.Insecure, nil)))
+	switch {
+	case keyFile != "":
+		if _, err := keyfile.Secret(keyFile); err != nil {
+			return nil, &conf.Error{Problems: []string{"api-key-file: " + err.Error()}}
 		}
+		options = append(options, grpc.WithUnaryInterceptor(sendKeyOf(keyFile)))
+	case c.APIKey != "":
+		options = append(options, apikey.Send(c.APIKey))
+	default:
+		return options, nil
+	}
+	if !c.Enabled() {
+		options = append(options, grpc.WithTransportCredentials(tlsfiles.Plaintext(c.Insecure, nil)))
 	}
 	return options, nil
+}
+
+// sendKeyOf sends the API key that a file contains at the time of each call.
+func sendKeyOf(file string) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		key, err := keyfile.Secret(file)
+		if err != nil {
+			return status.Errorf(codes.Unauthenticated, "api-key-file: %v", err)
+		}
+		return invoke(apikey.With(ctx, key), method, req, reply, conn, options...)
+	}
 }
 
 // callContext bounds the time of one call.

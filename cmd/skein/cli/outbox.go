@@ -51,6 +51,19 @@ func (a *app) outboxCommand() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return healthcheck.Check(cmd.Context(), cfg.Admin) },
 	}
 	check.Flags().AddFlag(flags.Lookup("admin"))
+	migrate := &cobra.Command{
+		Use:   "migrate",
+		Short: "Create the table, or bring it to the current format while it is in use",
+		Long: "Creates the table skein_outbox, or brings it to the current format. Run it as the owner of the table. The application\n" +
+			"and the readers continue meanwhile. It can run again after any failure.",
+		Example: "  skein outbox migrate --database postgres://localhost/app",
+		Args:    exactly(),
+		PreRunE: resolve,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return outbox.Migrate(cmd.Context(), cfg.Database, a.Stdout)
+		},
+	}
+	migrate.Flags().AddFlag(flags.Lookup("database"))
 	cmd.AddCommand(&cobra.Command{
 		Use:   "schema",
 		Short: "Print the SQL that creates the table",
@@ -59,24 +72,23 @@ func (a *app) outboxCommand() *cobra.Command {
 			_, err := fmt.Fprint(a.Stdout, outbox.Schema)
 			return err
 		},
-	}, check)
+	}, migrate, check)
 	return cmd
 }
 
 func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
-	secure, err := a.secure.options(a.common)
-	if err != nil {
-		return err
-	}
 	a.serve()
-	signal.Ignore(syscall.SIGHUP) // it has no file to reload
+	signal.Ignore(syscall.SIGHUP) // it reads its files again without a signal
 	host, _ := os.Hostname()      // only a label
-	tel, err := telemetry.New(ctx, telemetry.Config{LogLevel: cfg.LogLevel, AllowedHosts: cfg.AllowedHosts},
-		telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, a.Stderr)
+	tel, err := telemetry.New(ctx, cfg.Telemetry(), telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, a.Stderr)
 	if err != nil {
 		return err
 	}
-	deps := outbox.Deps{Timeout: a.common.Timeout, Telemetry: tel}
+	secure, err := a.common.protection(tel, cfg.APIKeyFile)
+	if err != nil {
+		return err
+	}
+	deps := outbox.Deps{Timeout: a.common.Timeout, Telemetry: tel, Restartable: true}
 	defer func() {
 		for _, conn := range deps.Routers {
 			_ = conn.Close() // the calls are complete

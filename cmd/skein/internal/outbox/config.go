@@ -2,23 +2,19 @@ package outbox
 
 import (
 	"errors"
-	"io/fs"
 	"log/slog"
-	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
 // Options are the options of a reader, in every command that can run one.
 type Options struct {
 	Database       string        `conf:"database"        usage:"URL of the PostgreSQL database, such as postgres://skein@db/app; use SKEIN_DATABASE instead to hide its password from other users of this machine" secret:"true"`
 	NotifyDatabase string        `conf:"notify-database" usage:"URL of the same database for LISTEN; set it to a direct connection if database is a pooler, so that rows do not wait for poll" secret:"true"`
-	Poll           time.Duration `conf:"poll"            usage:"time after which the table is read without a notification; lower it if no connection can use LISTEN"`
+	Poll           time.Duration `conf:"poll"            usage:"longest time between two reads of an idle table; while rows arrive, it is read every 20ms. Lower it if no connection can use LISTEN"`
 }
 
 // DefaultOptions returns the options of a reader without a database.
@@ -41,6 +37,8 @@ type Config struct {
 
 	Admin        string          `conf:"admin"         usage:"host:port for /healthz, /readyz and /metrics; empty opens no port"`
 	AllowedHosts hostcheck.Names `conf:"allowed-hosts" usage:"public host names in URLs of the admin port, such as metrics.example.com"`
+	APIKeyFile   string          `conf:"api-key-file" usage:"file with the API key for routers, instead of api-key; a new key in it applies without a restart"`
+	OTLPEndpoint string          `conf:"otlp-endpoint" usage:"URL of an OTLP collector for traces, such as http://127.0.0.1:4317; if it is empty, the OTEL_* variables decide"`
 	LogLevel     slog.Level      `conf:"log-level"     usage:"minimum level of log lines: debug, info, warn or error"`
 }
 
@@ -48,37 +46,11 @@ type Config struct {
 func Default() Config { return Config{Options: DefaultOptions()} }
 
 // Validate returns all errors in c.
-func (c *Config) Validate() error {
-	return errors.Join(c.Options.Validate(), c.AllowedHosts.Validate())
-}
+func (c *Config) Validate() error { return errors.Join(c.Options.Validate(), c.Telemetry().Validate()) }
 
-// parseURL returns the settings of a database. Its errors quote no part of the URL, because
-// any part of a malformed URL can be the password.
-func parseURL(url string) (*pgxpool.Config, error) {
-	const example = "postgres://USER:PASSWORD@HOST:5432/DATABASE?sslmode=verify-full" //nolint:gosec // placeholders
-	scheme, rest, _ := strings.Cut(url, "://")
-	if scheme != "postgres" && scheme != "postgresql" {
-		return nil, errors.New("must be a URL such as " + example)
-	}
-	// The rest of such a password would become the host or the database, which errors name.
-	if at := strings.LastIndex(rest, "@"); at >= 0 && strings.ContainsAny(rest[:at], "@/?#") {
-		return nil, errors.New("the URL is ambiguous; in names and passwords, write @ as %40, / as %2F, ? as %3F and # as %23")
-	}
-	config, err := pgxpool.ParseConfig(url)
-	if file, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, file
-	}
-	if err != nil {
-		return nil, errors.New("the URL has an invalid port, parameter or % escape; write it like " + example)
-	}
-	conn := config.ConnConfig
-	conn.DefaultQueryExecMode = pgx.QueryExecModeExec // poolers lose prepared statements
-	conn.RuntimeParams["client_encoding"] = "UTF8"
-	if conn.RuntimeParams["application_name"] == "" {
-		conn.RuntimeParams["application_name"] = "skein outbox"
-	}
-	if conn.ConnectTimeout == 0 {
-		conn.ConnectTimeout = 5 * time.Second
-	}
-	return config, nil
+// Telemetry returns the options for logs, traces and the admin port.
+func (c *Config) Telemetry() telemetry.Config {
+	t := telemetry.Default()
+	t.LogLevel, t.AllowedHosts, t.OTLPEndpoint = c.LogLevel, c.AllowedHosts, c.OTLPEndpoint
+	return t
 }

@@ -1,11 +1,14 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // pingAfter is the time without a notification after which the connection is checked.
@@ -15,39 +18,48 @@ var errPooler = errors.New("the connection leads to a pooler")
 
 // listen wakes the worker for fresh rows at each notification, until ctx ends.
 func (r *Reader) listen(ctx context.Context) error {
+	var retries backoff
 	for {
+		began := time.Now()
 		err := r.listenOnce(ctx)
-		var again <-chan time.Time
 		if errors.Is(err, errPooler) {
-			r.log.InfoContext(ctx, "the database is behind a pooler, so rows wait for the next poll; set notify-database to avoid that", "poll", r.config.Poll.String())
-		} else if ctx.Err() == nil {
-			r.log.WarnContext(ctx, "cannot listen for notifications, polling meanwhile", "error", explain(err))
-			again = time.After(reconnectPause)
+			r.log.InfoContext(ctx, "the database is behind a pooler, so rows wait for the next poll; set notify-database to avoid that", "poll", r.options.Poll.String())
+			<-ctx.Done()
 		}
-		select {
-		case <-again:
-		case <-ctx.Done():
-			return nil
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // the stop has caused it
 		}
+		r.log.WarnContext(ctx, "cannot listen for notifications, polling meanwhile", "error", explain(err))
+		r.fresh.wake()
+		if time.Since(began) > pingAfter {
+			retries = backoff{}
+		}
+		wait.Sleep(ctx, 2*retries.next())
 	}
 }
 
 func (r *Reader) listenOnce(ctx context.Context) error {
-	conn, err := pgx.ConnectConfig(ctx, r.notify)
+	to, err := parseURL(cmp.Or(r.options.NotifyDatabase, r.options.Database))
+	if err != nil {
+		return err
+	}
+	conn, err := pgx.ConnectConfig(ctx, to.ConnConfig)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(ctx) //nolint:errcheck // it closes the socket in any case
 	// A pooler invents the process id of a connection. LISTEN would stay on one of its server
 	// connections, and send the notifications to its other clients.
+	call, cancel := context.WithTimeout(ctx, pingAfter)
+	defer cancel()
 	var pid uint32
-	if err := conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&pid); err != nil {
+	if err := conn.QueryRow(call, "SELECT pg_backend_pid()").Scan(&pid); err != nil {
 		return err
 	}
-	if pid != conn.PgConn().PID() && r.config.NotifyDatabase == "" {
+	if pid != conn.PgConn().PID() && r.options.NotifyDatabase == "" {
 		return errPooler
 	}
-	for {
+	for news := true; ; news = false { // rows may have arrived before the first LISTEN
 		// Repeating LISTEN has no effect, but finds a dead connection.
 		call, cancel := context.WithTimeout(ctx, pingAfter)
 		_, err := conn.Exec(call, "LISTEN skein_outbox")
@@ -55,8 +67,10 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for err == nil {
-			r.fresh.wake()
+		for ; err == nil; news = true {
+			if news {
+				r.fresh.wake()
+			}
 			call, cancel := context.WithTimeout(ctx, pingAfter)
 			_, err = conn.WaitForNotification(call)
 			cancel()

@@ -1,20 +1,18 @@
-// Package outbox publishes the rows of the PostgreSQL table skein_outbox, and deletes them.
+// Package outbox sends the rows of the PostgreSQL table skein_outbox to routers, and deletes them.
 //
-// Two workers share the topics. One publishes fresh rows, many topics in each call. If a row
-// fails, its topic belongs to the other worker, which repeats only this row until it succeeds.
-// All state is in the table, and each worker holds an advisory lock during a transaction, so any
-// number of processes can run. No worker remembers a position, so a late commit is not skipped.
+// The finder tells the schedule which topics have new rows. Two workers take topics from there, in
+// rounds. One publishes fresh rows, many topics in each call. If a row fails, or closes channels,
+// its topic belongs to the other worker until this row is done. Each worker holds an advisory lock
+// during a round, and the schedule is only a cache of the table, so any number of processes can run.
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
@@ -24,25 +22,29 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
-const (
-	reconnectPause = 500 * time.Millisecond
-	probeTimeout   = 1500 * time.Millisecond // of a health check, and of the query for metrics
-)
+// probeTimeout is the timeout of a health check, and of the query for metrics.
+const probeTimeout = 1500 * time.Millisecond
 
 // Deps are the connections of a reader.
 type Deps struct {
 	Routers   []*grpc.ClientConn // at least one
 	Timeout   time.Duration      // of a call of a router
 	Telemetry *telemetry.Telemetry
+
+	// Restartable lets [Reader.Run] end when the password in the URL has been replaced, so that a
+	// supervisor starts the process with the new one.
+	Restartable bool
 }
 
-// Reader publishes the rows of one table.
+// Reader sends the rows of one table.
 type Reader struct {
 	// Static after construction.
-	config       Options
+	options      Options
+	restartable  bool
 	log          *slog.Logger
-	pool         *pgxpool.Pool
-	notify       *pgx.ConnConfig
+	tracer       telemetry.Tracer
+	db           *database
+	schedule     *schedule
 	routers      *routers
 	fresh, retry *worker
 
@@ -51,38 +53,43 @@ type Reader struct {
 
 // New returns a reader. It does not connect yet.
 func New(o Options, d Deps) (*Reader, error) {
-	database, err := parseURL(o.Database)
+	tel, ctx := d.Telemetry, context.Background()
+	db, err := openDatabase(ctx, o.Database)
 	if err != nil {
 		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
-	notify, err := parseURL(cmp.Or(o.NotifyDatabase, o.Database))
-	if err != nil {
-		return nil, &conf.Error{Problems: []string{"notify-database: " + err.Error()}}
+	r := &Reader{
+		options: o, restartable: d.Restartable, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
+		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
-	tel, ctx := d.Telemetry, context.Background()
-	r := &Reader{config: o, log: tel.Log, notify: notify.ConnConfig, routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log}}
-	if r.pool, err = pgxpool.NewWithConfig(ctx, database); err != nil {
-		return nil, explain(err)
-	}
-	r.fresh, r.retry = newWorker(r, freshLock, inTurns(), r.routers.together), newWorker(r, retryLock, readRetries, r.routers.separately)
+	r.fresh, r.retry = newWorker(r, freshLane), newWorker(r, retryLane)
 	r.fresh.other, r.retry.other = r.retry, r.fresh
+	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, doubt: make(chan struct{}, 1)}
 	return r, r.observe(ctx, tel.Meter)
 }
 
-// Run publishes rows until ctx ends. It waits for a database or a router that is unreachable.
+// Run sends rows until ctx ends. It waits for a database or a router that is unreachable. It
+// returns an error if the URL or the table is wrong from the start; see also [Deps.Restartable].
 func (r *Reader) Run(ctx context.Context) error {
-	defer r.pool.Close()
-	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.retry, r.fresh)
+	defer r.db.pool.Close()
+	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)
 }
 
 // Ready returns the reason why rows cannot be published now, or nil.
 func (r *Reader) Ready(ctx context.Context) error {
-	if problem := cmp.Or(r.fresh.problem.Load(), r.retry.problem.Load()); problem != nil {
+	if problem := r.fresh.problem.Load(); problem != nil {
 		return *problem
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	return r.routers.ready(ctx)
+}
+
+// measure returns the numbers of waiting and invalid rows, and the age of the oldest waiting one in seconds.
+func (r *Reader) measure(ctx context.Context) (waiting, aside int64, oldest float64, err error) {
+	begin := pgx.TxOptions{BeginQuery: beginSQL(r.db.current.Load().searchPath) + "SET LOCAL max_parallel_workers_per_gather = 0; SET LOCAL jit = off"}
+	err = pgx.BeginTxFunc(ctx, r.db.pool, begin, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, backlogSQL).Scan(&waiting, &aside, &oldest)
+	})
+	return waiting, aside, oldest, err
 }
 
 // observe registers the metrics. Those of the table are absent while it cannot be read.
@@ -100,9 +107,7 @@ func (r *Reader) observe(ctx context.Context, meter metric.Meter) error {
 		metrics.Int(o, failures, r.failures.Load())
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 		defer cancel()
-		var waiting, aside int64
-		var oldest float64
-		err := r.pool.QueryRow(ctx, backlogSQL).Scan(&waiting, &aside, &oldest)
+		waiting, aside, oldest, err := r.measure(ctx)
 		metrics.Bool(o, up, err == nil)
 		if err != nil {
 			r.log.WarnContext(ctx, "cannot measure the outbox", "error", explain(err))

@@ -18,39 +18,56 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/limits"
-	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-// roundTime is the time after which a round starts no further call. It bounds how long a busy
-// topic delays the others.
-const roundTime = 100 * time.Millisecond
+const (
+	// roundTime is the time after which a round starts no further call. It bounds how long a busy
+	// topic delays the others.
+	roundTime = 100 * time.Millisecond
+	// maxCalls is the number of concurrent calls for single topics.
+	maxCalls = 256
+)
 
-// routers publishes rows, and sets their outcomes. All methods may be called concurrently.
+// routers sends rows, and sets their outcomes. Its methods return an error only if no router accepts
+// any row, and leave the rows untried then. All methods may be called concurrently.
 type routers struct {
 	conns   []*grpc.ClientConn
 	timeout time.Duration
 	log     *slog.Logger
 
 	current   atomic.Uint64         // modulo len(conns), the index of the router in use
-	refusal   atomic.Pointer[error] // of the API key; nil after a successful call
+	refusal   atomic.Pointer[error] // of the API key or the whole API; nil after a successful call
 	published atomic.Int64
 }
 
 // together publishes rows that are sorted by rank. After a row has failed, the later rows of its
 // topic stay untried.
-func (p *routers) together(ctx context.Context, rows []*row) {
-	rows = slices.DeleteFunc(slices.Clone(rows), (*row).malformed)
+func (p *routers) together(ctx context.Context, rows []*row) error {
+	rows = slices.Clone(rows)
 	stopped, noHistory := map[int64]bool{}, map[string]bool{}
 	ordered := true // until a router of an earlier version responds
-	for end := time.Now().Add(roundTime); len(rows) > 0 && time.Now().Before(end); {
+	for end := time.Now().Add(roundTime); len(rows) > 0; {
 		n := min(len(rows), limits.List)
-		if ordered = ordered && p.inOrder(ctx, rows[:n]); !ordered {
-			// PublishBatch can reject the first row of a topic and accept the second.
-			if next := slices.IndexFunc(rows, func(r *row) bool { return r.rank != rows[0].rank }); next > 0 {
-				n = next
-			}
-			p.publish(ctx, rows[:n], noHistory)
+		var err error
+		if ordered {
+			err = p.inOrder(ctx, rows[:n])
+			ordered = status.Code(err) != codes.Unimplemented
+		}
+		if !ordered {
+			n = distinctTopics(rows[:n]) // PublishBatch can reject the first row of a topic and accept the second
+			err = p.batch(ctx, rows[:n], noHistory)
+		}
+		code := status.Code(err)
+		switch {
+		case err == nil:
+		case code == codes.PermissionDenied && slices.ContainsFunc(rows, func(r *row) bool { return r.topicHash != rows[0].topicHash }):
+			// One forbidden topic fails the whole call.
+			return p.separately(ctx, slices.DeleteFunc(rows, (*row).done))
+		case code == codes.Unavailable || p.down(ctx, err):
+			return p.explain(err)
+		default:
+			failAll(rows[:n], status.Convert(err))
 		}
 		for _, r := range rows[:n] {
 			if r.outcome == failed && stopped[r.topicHash] {
@@ -59,49 +76,97 @@ func (p *routers) together(ctx context.Context, rows []*row) {
 				stopped[r.topicHash] = true
 			}
 		}
+		if time.Now().After(end) {
+			break
+		}
 		rows = slices.DeleteFunc(rows[n:], func(r *row) bool { return stopped[r.topicHash] })
+	}
+	return nil
+}
+
+// distinctTopics returns the number of rows before the first repetition of a topic.
+func distinctTopics(rows []*row) int {
+	seen := map[int64]bool{}
+	for i, r := range rows {
+		if seen[r.topicHash] {
+			return i
+		}
+		seen[r.topicHash] = true
+	}
+	return len(rows)
+}
+
+// failAll gives the error of a whole call to its rows.
+func failAll(rows []*row, s *status.Status) {
+	code := s.Code()
+	if code == codes.InvalidArgument && len(rows) > 1 { // the retries show which row is invalid
+		code = codes.Aborted
+	}
+	for _, r := range rows {
+		if r.outcome == untried {
+			r.fail(code, s.Message())
+		}
 	}
 }
 
-// inOrder publishes rows with one call. It returns false if the router does not have this method.
-func (p *routers) inOrder(ctx context.Context, rows []*row) bool {
+// separately sends each topic with its own calls, so that no topic shares the fate of another.
+func (p *routers) separately(ctx context.Context, rows []*row) error {
+	topics := map[int64][]*row{}
+	for _, r := range rows {
+		topics[r.topicHash] = append(topics[r.topicHash], r)
+	}
+	var calls sync.WaitGroup
+	var outage atomic.Pointer[error]
+	slots := make(chan struct{}, maxCalls)
+	for _, rows := range topics {
+		slots <- struct{}{}
+		calls.Go(func() {
+			defer func() { <-slots }()
+			var err error
+			if rows[0].action == publishAction {
+				err = p.together(ctx, rows)
+			} else {
+				err = p.act(ctx, rows[0])
+			}
+			if err != nil {
+				outage.Store(&err)
+			}
+		})
+	}
+	calls.Wait()
+	return *cmp.Or(outage.Load(), new(error))
+}
+
+// inOrder publishes rows with one call, and returns the error of the call.
+func (p *routers) inOrder(ctx context.Context, rows []*row) error {
 	req := &routerv1.PublishInOrderRequest{}
 	for _, r := range rows {
 		req.Messages = append(req.Messages, r.message(true))
 	}
-	results := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+	results, err := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 		return routerv1.NewOutboxServiceClient(conn).PublishInOrder(ctx, req)
 	})
-	if codeOf(results[0]) == codes.Unimplemented {
-		return false
-	}
 	for i, result := range results {
 		p.conclude(ctx, rows[i], result)
 	}
-	return true
+	return err
 }
 
-// separately publishes each row with its own call, so that no row shares the fate of another.
-func (p *routers) separately(ctx context.Context, rows []*row) {
-	var calls sync.WaitGroup
-	for _, r := range rows {
-		calls.Go(func() { p.publish(ctx, []*row{r}, map[string]bool{}) })
-	}
-	calls.Wait()
-}
-
-// publish sends rows of different topics. Routers reject a key if no history stores the message,
-// so those rows are sent again without one. noHistory collects topics that need no first attempt.
-func (p *routers) publish(ctx context.Context, rows []*row, noHistory map[string]bool) {
-	rows = slices.DeleteFunc(slices.Clone(rows), (*row).malformed)
+// batch is inOrder for routers of earlier versions, and for rows of different topics. These routers
+// reject a key if no history stores the message, so those rows are sent again without one.
+// noHistory collects topics that need no first attempt.
+func (p *routers) batch(ctx context.Context, rows []*row, noHistory map[string]bool) error {
 	for keys := true; len(rows) > 0; keys = false {
 		messages := make([]*routerv1.PublishRequest, len(rows))
 		for i, r := range rows {
 			messages[i] = r.message(keys && !noHistory[r.topic])
 		}
-		results := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
+		results, err := p.call(ctx, len(rows), func(conn *grpc.ClientConn) (response, error) {
 			return routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
 		})
+		if err != nil {
+			return err
+		}
 		var again []*row
 		for i, result := range results {
 			r := rows[i]
@@ -114,6 +179,7 @@ func (p *routers) publish(ctx context.Context, rows []*row, noHistory map[string
 		}
 		rows = again
 	}
+	return nil
 }
 
 func codeOf(result *routerv1.PublishResult) codes.Code {
@@ -122,17 +188,14 @@ func codeOf(result *routerv1.PublishResult) codes.Code {
 
 // conclude sets the outcome of a row.
 func (p *routers) conclude(ctx context.Context, r *row, result *routerv1.PublishResult) {
-	switch code, reason := codeOf(result), result.GetError().GetMessage(); {
-	case result.GetError() == nil:
-		r.outcome = published
-		p.published.Add(1)
-		if warning := result.GetWarning(); warning != "" {
-			p.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
-		}
-	case code == codes.InvalidArgument:
-		r.outcome, r.reason = invalid, reason
-	default:
-		r.outcome, r.reason = failed, fmt.Sprintf("%s (%s)", reason, code)
+	if result.GetError() != nil {
+		r.fail(codeOf(result), result.GetError().GetMessage())
+		return
+	}
+	r.outcome = published
+	p.published.Add(1)
+	if warning := result.GetWarning(); warning != "" {
+		p.log.WarnContext(ctx, "probably no client receives the row", "row", r.id, "warning", warning)
 	}
 }
 
@@ -140,27 +203,21 @@ type response interface {
 	GetResults() []*routerv1.PublishResult
 }
 
-// call sends n messages, and returns one result for each, also if the whole call fails.
-func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) []*routerv1.PublishResult {
+// call sends n messages, and returns one result for each.
+func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (response, error)) ([]*routerv1.PublishResult, error) {
 	var resp response
 	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {
 		resp, err = send(conn)
 		return err
 	})
-	s := status.Convert(err)
-	switch {
-	case err == nil && len(resp.GetResults()) == n:
-		p.refusal.Store(nil)
-		return resp.GetResults()
-	case err == nil:
-		s = status.Newf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), n)
-	case s.Code() == codes.Unauthenticated:
-		p.refusal.Store(new(fmt.Errorf("router: %s; check SKEIN_API_KEY and the certificate", s.Message())))
-	case s.Code() == codes.InvalidArgument && n > 1: // the retries show which row is invalid
-		s = status.New(codes.Aborted, s.Message())
+	if err != nil {
+		return nil, err
 	}
-	result := &routerv1.PublishResult{Error: &routerv1.PublishError{Code: s.Proto().GetCode(), Message: s.Message()}}
-	return slices.Repeat([]*routerv1.PublishResult{result}, n)
+	if len(resp.GetResults()) != n {
+		return nil, status.Errorf(codes.Internal, "the router returned %d results for %d messages", len(resp.GetResults()), n)
+	}
+	p.refusal.Store(nil)
+	return resp.GetResults(), nil
 }
 
 // try calls f with each router in turn, until one responds.
@@ -183,45 +240,48 @@ func unresponsive(err error) bool {
 	return status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded
 }
 
+// down reports whether the error of a call would be the same for every row. A call without a
+// response can also wait for the owner of one topic, or for one edge.
+func (p *routers) down(ctx context.Context, err error) bool {
+	if unresponsive(err) {
+		return p.ping(context.WithoutCancel(ctx)) != nil
+	}
+	return status.Code(err) == codes.Unauthenticated || status.Code(err) == codes.Unimplemented
+}
+
+// explain adds the remedy to an error for all rows, and keeps it if a health check would not show it.
+func (p *routers) explain(err error) error {
+	s := status.Convert(err)
+	switch s.Code() {
+	case codes.Unauthenticated:
+		err = fmt.Errorf("router: %s; check SKEIN_API_KEY and the certificate", s.Message())
+	case codes.Unimplemented:
+		err = fmt.Errorf("router: %s; set --router to the gRPC address of a router", s.Message())
+	default:
+		return errors.New("router: " + s.Message())
+	}
+	p.current.Add(1) // the next address may be right
+	p.refusal.Store(&err)
+	return err
+}
+
 // ready returns the reason why no router would accept a row, or nil.
 func (p *routers) ready(ctx context.Context) error {
 	if refusal := p.refusal.Load(); refusal != nil {
 		return *refusal
 	}
+	return p.ping(ctx)
+}
+
+func (p *routers) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
 	err := p.try(ctx, func(conn *grpc.ClientConn) error {
 		_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
 		return err
 	})
 	if unresponsive(err) {
-		return errors.New("router: " + status.Convert(err).Message())
+		return p.explain(err)
 	}
 	return nil
-}
-
-// malformed marks a row as invalid if it cannot become a message, and reports whether it did.
-// Routers check everything else.
-func (r *row) malformed() bool {
-	switch {
-	case r.size > maxRowBytes:
-		r.outcome, r.reason = invalid, fmt.Sprintf("the row has %d bytes, and a payload can have %d; publish a link to the data instead", r.size, limits.Payload)
-	case r.payload != nil && r.binary != nil:
-		r.outcome, r.reason = invalid, "payload and binary_payload are both set; set only one"
-	}
-	return r.outcome == invalid
-}
-
-func (r *row) message(withKey bool) *routerv1.PublishRequest {
-	m := &routerv1.PublishRequest{
-		Topic: r.topic, Event: r.event, ExcludeUser: r.excludeUser, ExcludeConnectionId: r.excludeConnection, SkipHistory: r.skipHistory,
-		LatestKey: r.latestKey,
-	}
-	if withKey && !r.skipHistory && r.latestKey == "" {
-		m.IdempotencyKey = cmp.Or(r.key, r.uuid)
-	}
-	if r.payload != nil {
-		m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: *r.payload}}
-	} else if r.binary != nil {
-		m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: r.binary}}
-	}
-	return m
 }

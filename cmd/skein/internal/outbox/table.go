@@ -2,179 +2,270 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-
-	"github.com/skein-mesh/skein/internal/limits"
 )
 
-// Limits of one round.
-const (
-	maxTopics   = limits.List // the rows of one rank fit into a call
-	maxRows     = 5000
-	maxPerTopic = 1000
-	maxRetries  = 256     // each has its own call
-	maxBytes    = 4 << 20 // a larger row has a round of its own
-	maxRowBytes = limits.Payload + limits.Text
-)
+// table is the table as one transaction sees it.
+type table struct {
+	tx pgx.Tx
 
-// row is a row of the table, and the result of its publish.
-type row struct {
-	id, topicHash, size int64
-	rank                int // 1 for the first row of its topic in this round
-	uuid                string
-
-	topic, event, key, latestKey   string
-	payload                        *string
-	binary                         []byte
-	excludeUser, excludeConnection string
-	skipHistory                    bool
-
-	outcome outcome
-	reason  string // of a row that failed or is invalid
+	identity string // changes with the server and with the table
+	snapshot string // the transactions that had ended when tx began
+	horizon  int64  // the first transaction after all of these
+	extended bool   // it has the columns of format 2
+	indexed  bool   // it also has the index, so new rows can be found by their transaction
+	readOnly bool   // transactions of this server or role are read-only by default
 }
 
-type outcome int
+const describeSQL = `
+SELECT extract(epoch FROM pg_postmaster_start_time()) || ' ' || t::oid, s::text, pg_snapshot_xmax(s)::text::bigint,
+  EXISTS (SELECT FROM pg_attribute WHERE attrelid = t AND attname = 'xact_id'),
+  EXISTS (SELECT FROM pg_index WHERE indrelid = t AND indexrelid = to_regclass('skein_outbox_commits') AND indisvalid),
+  current_setting('default_transaction_read_only')::boolean, $1::int <> 0 AND pg_try_advisory_xact_lock($1::int, t::oid::int)
+FROM CAST('skein_outbox' AS regclass) t, pg_current_snapshot() s`
 
-const (
-	untried outcome = iota
-	published
-	failed  // a later attempt can succeed
-	invalid // no attempt can succeed
-)
+// describe returns the table of tx, and reports whether tx got the advisory lock with this number.
+// 0 requests no lock.
+func describe(ctx context.Context, tx pgx.Tx, lock int32) (t *table, locked bool, err error) {
+	t = &table{tx: tx}
+	err = tx.QueryRow(ctx, describeSQL, lock).Scan(&t.identity, &t.snapshot, &t.horizon, &t.extended, &t.indexed, &t.readOnly, &locked)
+	t.identity = fmt.Sprint(t.identity, " ", t.indexed)
+	return t, locked, err
+}
 
-// lockSQL takes the lock of a worker. All its settings end with the transaction, as poolers
-// require. The statistics of a queue are always out of date, so the planner gets no choice.
-// Row security would hide rows without an error.
-const lockSQL = `
-SELECT pg_try_advisory_xact_lock($1::int, 'skein_outbox'::regclass::oid::int),
-  set_config('idle_in_transaction_session_timeout', $2, true), set_config('statement_timeout', $2, true),
-  set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
-  set_config('enable_sort', 'off', true), set_config('jit', 'off', true), set_config('row_security', 'off', true)`
-
-// freshSQL selects the first rows of the topics after the hash $3 that have no failed row. It
-// skips from topic to topic in the index, so a long backlog of one topic costs nothing.
-// BETWEEN, unlike =, keeps the planner from searching the primary key for a topic.
-const freshSQL = `
-WITH RECURSIVE hashes AS (
-  (SELECT topic_hash FROM skein_outbox WHERE failed_at IS NULL AND topic_hash >= $3 ORDER BY topic_hash LIMIT 1)
+// commitsSQL returns the topics of the transactions that ended between two snapshots. It visits
+// each row once, however many deleted rows an old snapshot keeps, and however late a commit is.
+const commitsSQL = `
+SELECT topic_hash, min(id), count(*) FROM (
+  SELECT topic_hash, id FROM skein_outbox
+  WHERE xact_id >= pg_snapshot_xmax($1::pg_snapshot) AND xact_id < pg_snapshot_xmax($2::pg_snapshot)
   UNION ALL
-  SELECT next.topic_hash FROM hashes, LATERAL (
-    SELECT topic_hash FROM skein_outbox WHERE failed_at IS NULL AND topic_hash > hashes.topic_hash ORDER BY topic_hash LIMIT 1
-  ) next
-), topics AS (
-  SELECT topic_hash FROM hashes WHERE topic_hash NOT IN (SELECT topic_hash FROM skein_outbox WHERE retry_at IS NOT NULL) LIMIT $4
-), chosen AS (
-  SELECT first.*, row_number() OVER (PARTITION BY first.topic_hash ORDER BY id) AS rank FROM topics, LATERAL (
-    SELECT * FROM skein_outbox WHERE failed_at IS NULL AND topic_hash BETWEEN topics.topic_hash AND topics.topic_hash
-    ORDER BY topic_hash, id LIMIT (SELECT least($5::int, $6::int / greatest(count(*), 1)) FROM topics)
-  ) first
-)` + boundedSQL
+  SELECT topic_hash, id FROM skein_outbox
+  WHERE xact_id = ANY(ARRAY(SELECT x FROM pg_snapshot_xip($1::pg_snapshot) x WHERE pg_visible_in_snapshot(x, $2::pg_snapshot)))
+  LIMIT $3
+) new GROUP BY topic_hash`
 
-// retriesSQL selects the failed rows whose pause has ended. A topic has at most one.
-//
-//nolint:unqueryvet // the outermost query names its columns
-const retriesSQL = `
-WITH chosen AS (
-  SELECT *, 1 AS rank FROM skein_outbox WHERE retry_at <= now() ORDER BY retry_at LIMIT $3
-)` + boundedSQL
+// maxCommitted is the number of new rows after which a sweep finds the others.
+const maxCommitted = 250_000
 
-// boundedSQL returns the first of the chosen rows, and further ones up to $1 bytes. It omits the
-// payload of a row with more than $2 bytes.
-//
-//nolint:unqueryvet // the outermost query names its columns
-const boundedSQL = `
-SELECT id, topic_hash, size, rank, uuid::text, topic, event, coalesce(idempotency_key, ''),
-  CASE WHEN size <= $2 THEN payload::text END, CASE WHEN size <= $2 THEN binary_payload END,
-  coalesce(exclude_user, ''), coalesce(exclude_connection_id, ''), skip_history, coalesce(latest_key, '')
-FROM (SELECT *, sum(size) OVER (ORDER BY rank, topic_hash, id) AS total FROM chosen) summed
-WHERE total <= $1 OR total = size ORDER BY rank, topic_hash, id`
-
-// deleteSQL also compares the UUIDs, because a recreated table has the same ids.
-const deleteSQL = `DELETE FROM skein_outbox WHERE id = ANY($1::bigint[]) AND uuid = ANY($2::text[]::uuid[])`
-
-// failSQL sets invalid rows aside, and schedules the others. The first retry is immediate. The
-// longest pause is far below the 30 s for which routers remember every key.
-const failSQL = `
-UPDATE skein_outbox SET attempts = attempts + 1, error = f.reason,
-  failed_at = CASE WHEN f.invalid THEN clock_timestamp() END,
-  retry_at = CASE WHEN NOT f.invalid THEN clock_timestamp() + least(attempts, 10) * interval '200 ms' END
-FROM unnest($1::bigint[], $2::text[], $3::boolean[]) AS f(id, reason, invalid)
-WHERE skein_outbox.id = f.id AND skein_outbox.id = ANY($1::bigint[])`
-
-const backlogSQL = `
-SELECT count(*) FILTER (WHERE failed_at IS NULL), count(failed_at),
-  coalesce(extract(epoch FROM clock_timestamp() - min(created_at) FILTER (WHERE failed_at IS NULL)), 0)::float8
-FROM skein_outbox`
-
-// lock reports whether tx got the lock with this number. The database ends tx, and so releases
-// the lock, if this process sends nothing for the given time.
-func lock(ctx context.Context, tx pgx.Tx, number int32, idle time.Duration) (locked bool, err error) {
-	err = tx.QueryRow(ctx, lockSQL, number, fmt.Sprintf("%dms", idle.Milliseconds())).Scan(&locked, nil, nil, nil, nil, nil, nil, nil)
-	return locked, err
-}
-
-// read runs freshSQL or retriesSQL. args are the parameters from $3.
-func read(ctx context.Context, tx pgx.Tx, query string, args ...any) ([]*row, error) {
-	rows, err := tx.Query(ctx, query, append([]any{maxBytes, maxRowBytes}, args...)...)
-	if err != nil {
-		return nil, err
+// committed returns the topics that got rows since an earlier snapshot, and whether these are all.
+func (t *table) committed(ctx context.Context, since string) (found []position, all bool, err error) {
+	if since == t.snapshot {
+		return nil, true, nil
 	}
-	return pgx.CollectRows(rows, func(from pgx.CollectableRow) (*row, error) {
-		r := &row{}
-		return r, from.Scan(&r.id, &r.topicHash, &r.size, &r.rank, &r.uuid, &r.topic, &r.event, &r.key,
-			&r.payload, &r.binary, &r.excludeUser, &r.excludeConnection, &r.skipHistory, &r.latestKey)
+	rows, err := t.tx.Query(ctx, commitsSQL, since, t.snapshot, maxCommitted)
+	if err != nil {
+		return nil, false, err
+	}
+	var p position
+	var n, total int
+	_, err = pgx.ForEachRow(rows, []any{&p.hash, &p.from, &n}, func() error {
+		found, total = append(found, p), total+n
+		return nil
 	})
+	return found, total < maxCommitted, err
 }
 
-// record writes the outcomes of rows to the table. Even without rows, it fails if the user may
-// not do that.
-func record(ctx context.Context, tx pgx.Tx, rows []*row) error {
+// topicsSQL returns the first row of each topic from the hash $1. It skips from topic to topic in
+// the index, so a long backlog of one topic costs nothing, but it passes all deleted rows.
+const topicsSQL = `
+WITH RECURSIVE topics AS (
+  (SELECT topic_hash, id FROM skein_outbox WHERE failed_at IS NULL AND topic_hash >= $1 ORDER BY topic_hash, id LIMIT 1)
+  UNION ALL
+  SELECT next.topic_hash, next.id FROM topics, LATERAL (
+    SELECT topic_hash, id FROM skein_outbox WHERE failed_at IS NULL AND topic_hash > topics.topic_hash ORDER BY topic_hash, id LIMIT 1
+  ) next
+)
+SELECT topic_hash, id FROM topics LIMIT $2`
+
+// topics returns one page of the topics with waiting rows, and the start of the next page. After
+// the last page, that is [beginning].
+func (t *table) topics(ctx context.Context, start int64) (found []position, next int64, err error) {
+	rows, err := t.tx.Query(ctx, topicsSQL, start, maxTopics)
+	if err != nil {
+		return nil, start, err
+	}
+	found, err = pgx.CollectRows(rows, func(from pgx.CollectableRow) (p position, err error) {
+		err = from.Scan(&p.hash, &p.from)
+		return p, err
+	})
+	if len(found) < maxTopics {
+		return found, beginning, err
+	}
+	return found, found[len(found)-1].hash + 1, err
+}
+
+// lockedSQL is true if another transaction has locked the row o. Taking a lock writes to the log,
+// so it does that only for rows that somebody has touched since their last change.
+const lockedSQL = `CASE WHEN o.xmax = '0' OR o.xmax = o.xmin THEN false
+  ELSE NOT EXISTS (SELECT FROM skein_outbox WHERE id = o.id FOR UPDATE SKIP LOCKED) END`
+
+// headsSQL lists the first rows of some topics. Comparing both columns at once keeps the planner
+// from searching the primary key for a topic.
+const headsSQL = `
+SELECT t.n, r.id, r.size, r.marked, r.locked FROM unnest($1::bigint[], $2::bigint[]) WITH ORDINALITY t(hash, start, n), LATERAL (
+  SELECT id, size, retry_at IS NOT NULL %s AS marked, ` + lockedSQL + ` AS locked FROM skein_outbox o
+  WHERE failed_at IS NULL AND (topic_hash, id) >= (t.hash, t.start) AND topic_hash <= t.hash %s
+  ORDER BY topic_hash, id LIMIT $3
+) r`
+
+// seenSQL hides the transactions after the snapshot $4, because their first rows can precede the
+// start of a topic. A restored row can name a transaction that this server has not had.
+const seenSQL = `AND (xact_id IS NULL OR pg_visible_in_snapshot(xact_id, $4::pg_snapshot) OR xact_id >= (SELECT pg_snapshot_xmax(pg_current_snapshot())))`
+
+// heads adds up to limit rows to each turn, without their content. seen is "" to show all rows.
+func (t *table) heads(ctx context.Context, turns []*turn, limit int, seen string) error {
+	hashes, starts := make([]int64, len(turns)), make([]int64, len(turns))
+	for i, turn := range turns {
+		hashes[i], starts[i] = turn.hash, turn.from
+	}
+	args, marked, filter := []any{hashes, starts, limit}, "", ""
+	if t.extended {
+		marked = "OR action <> 'publish'"
+	}
+	if seen != "" {
+		args, filter = append(args, seen), seenSQL
+	}
+	rows, err := t.tx.Query(ctx, fmt.Sprintf(headsSQL, marked, filter), args...)
+	if err != nil {
+		return err
+	}
+	var n int
+	var r row
+	_, err = pgx.ForEachRow(rows, []any{&n, &r.id, &r.size, &r.marked, &r.locked}, func() error {
+		turn := turns[n-1]
+		r.topicHash, r.rank = turn.hash, len(turn.rows)+1
+		turn.rows = append(turn.rows, new(r))
+		turn.more = len(turn.rows) == limit
+		return nil
+	})
+	return err
+}
+
+const contentSQL = `
+SELECT id, uuid::text, topic, event, coalesce(idempotency_key, ''), coalesce(latest_key, ''), payload::text, binary_payload,
+  coalesce(exclude_user, ''), coalesce(exclude_connection_id, ''), skip_history, coalesce(right(error, 30), ''),
+  CASE WHEN isfinite(created_at) THEN extract(epoch FROM now() - created_at)::float8 ELSE 0 END, %s
+FROM skein_outbox WHERE id = ANY($1::bigint[])`
+
+// The columns of format 2, and their replacements in format 1.
+const (
+	extendedColumns = `coalesce(left(traceparent, 256), ''), coalesce(left(tracestate, 1024), ''), action,
+  coalesce(target_user, ''), coalesce(target_connection_id, ''), coalesce(reason, ''), all_users`
+	defaultColumns = `'', '', 'publish', '', '', '', false`
+)
+
+// load reads the content of rows. One row that the server cannot read or convert to UTF-8 fails the
+// whole statement, so load then halves the list until it can set that row aside.
+func (t *table) load(ctx context.Context, rows []*row) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	err := t.loadAll(ctx, rows)
+	if code := sqlState(err); !strings.HasPrefix(code, "22") && code != "XX001" { // errors of data, and damaged data
+		return err
+	}
+	if _, err := t.tx.Exec(ctx, "ROLLBACK TO content; RELEASE content", pgx.QueryExecModeSimpleProtocol); err != nil {
+		return err
+	}
+	if len(rows) == 1 {
+		rows[0].setAside("the row cannot be read: " + err.Error())
+		return nil
+	}
+	if err := t.load(ctx, rows[:len(rows)/2]); err != nil {
+		return err
+	}
+	return t.load(ctx, rows[len(rows)/2:])
+}
+
+func (t *table) loadAll(ctx context.Context, rows []*row) error {
+	ids, byID := make([]int64, len(rows)), make(map[int64]*row, len(rows))
+	for i, r := range rows {
+		ids[i], byID[r.id] = r.id, r
+	}
+	columns := defaultColumns
+	if t.extended {
+		columns = extendedColumns
+	}
+	batch := &pgx.Batch{}
+	batch.Queue("SAVEPOINT content")
+	batch.Queue(fmt.Sprintf(contentSQL, columns), ids).Query(func(found pgx.Rows) error {
+		var id int64
+		var c content
+		_, err := pgx.ForEachRow(found, []any{
+			&id, &c.uuid, &c.topic, &c.event, &c.key, &c.latestKey, &c.payload, &c.binary, &c.excludeUser, &c.excludeConnection, &c.skipHistory,
+			&c.lastError, &c.waited, &c.traceparent, &c.tracestate, &c.action, &c.user, &c.connection, &c.reason, &c.allUsers,
+		}, func() error {
+			byID[id].content, c = c, content{}
+			return nil
+		})
+		return err
+	})
+	batch.Queue("RELEASE content")
+	return t.tx.SendBatch(ctx, batch).Close()
+}
+
+// deleteSQL also compares the UUIDs, because a recreated table has the same ids. It returns the
+// rows that it had to leave.
+const deleteSQL = `
+WITH found AS MATERIALIZED (
+  SELECT id, ` + lockedSQL + ` AS locked FROM skein_outbox o WHERE id = ANY($1::bigint[]) AND uuid = ANY($2::uuid[])
+), deleted AS (
+  DELETE FROM skein_outbox WHERE id = ANY(ARRAY(SELECT id FROM found WHERE NOT locked))
+)
+SELECT id FROM found WHERE locked`
+
+// failSQL sets invalid rows aside, and passes the others to the worker for retries.
+const failSQL = `
+UPDATE skein_outbox o SET attempts = attempts + 1, error = f.problem,
+  failed_at = CASE WHEN f.invalid THEN clock_timestamp() END,
+  retry_at = CASE WHEN NOT f.invalid THEN coalesce(retry_at, clock_timestamp()) END
+FROM unnest($1::bigint[], $2::text[], $3::boolean[]) AS f(id, problem, invalid)
+WHERE o.id = f.id AND o.id = ANY($1::bigint[]) AND NOT ` + lockedSQL
+
+// record writes the outcomes of rows, and returns the published ones that are locked. Even without
+// rows, it fails if the user may not do that.
+func (t *table) record(ctx context.Context, rows []*row) (undeleted []*row, err error) {
 	var (
-		deleted, kept  []int64
-		uuids, reasons []string
-		aside          []bool
+		deleted, kept, left []int64
+		uuids, problems     []string
+		aside               []bool
 	)
 	for _, r := range rows {
 		if r.outcome == published {
 			deleted, uuids = append(deleted, r.id), append(uuids, r.uuid)
-		} else if r.outcome != untried {
-			kept, reasons, aside = append(kept, r.id), append(reasons, r.reason), append(aside, r.outcome == invalid)
+		} else if r.changed() {
+			kept, problems, aside = append(kept, r.id), append(problems, ascii(r.problem)), append(aside, r.outcome == invalid)
 		}
 	}
 	batch := &pgx.Batch{}
-	batch.Queue(deleteSQL, deleted, uuids)
-	batch.Queue(failSQL, kept, reasons, aside)
-	return tx.SendBatch(ctx, batch).Close()
+	batch.Queue(deleteSQL, deleted, uuids).Query(func(found pgx.Rows) (err error) {
+		left, err = pgx.CollectRows(found, pgx.RowTo[int64])
+		return err
+	})
+	if len(kept) > 0 || len(rows) == 0 {
+		batch.Queue(failSQL, kept, problems, aside)
+	}
+	err = t.tx.SendBatch(ctx, batch).Close()
+	return slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return !slices.Contains(left, r.id) }), err
 }
 
-// advice returns the remedy for an error that does not end by itself, or else "".
-func advice(err error) string {
-	e, ok := errors.AsType[*pgconn.PgError](err)
-	switch {
-	case !ok:
-		return ""
-	case e.Code == "42P01":
-		return "create the table with the SQL that skein outbox schema prints, in the search_path of this user"
-	case e.Code == "42703":
-		return "the table skein_outbox has other columns than skein outbox schema prints; recreate it"
-	case e.Code == "42501":
-		return "run GRANT SELECT, UPDATE, DELETE ON skein_outbox TO this user, who must also be exempt from row security"
-	case strings.HasPrefix(e.Code, "28") || e.Code == "3D000":
-		return "check the user, the password and the name of the database in the URL"
-	}
-	return ""
+// ascii replaces the characters that some encoding of a database lacks.
+func ascii(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, text)
 }
 
-// explain adds the remedy to an error of the database.
-func explain(err error) error {
-	if remedy := advice(err); remedy != "" {
-		return fmt.Errorf("database: %w; %s", err, remedy)
-	}
-	return fmt.Errorf("database: %w", err)
-}
+// backlogSQL measures the table. Unlike a round, it reads all rows.
+const backlogSQL = `
+SELECT count(*) FILTER (WHERE failed_at IS NULL), count(failed_at),
+  coalesce(extract(epoch FROM clock_timestamp() - min(created_at) FILTER (WHERE failed_at IS NULL)), 0)::float8
+FROM skein_outbox`

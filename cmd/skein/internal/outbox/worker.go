@@ -4,159 +4,207 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"slices"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5"
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
-// Numbers of the advisory locks. The first one is "skob" in ASCII.
+// lane is the part of the rows that belongs to one worker.
+type lane struct {
+	lock             int32 // number of the advisory lock
+	marked           bool  // its rows have retry_at
+	first, last      queue
+	topics, perTopic int // in one round
+}
+
+// The first lock is "skob" in ASCII, and the trigger uses the number after the second. Readers of
+// all releases use these numbers.
+var (
+	freshLane = lane{lock: 0x736b6f62, first: arrivals, last: backlog, topics: maxTopics, perTopic: 1000}
+	retryLane = lane{lock: 0x736b6f63, marked: true, first: firstRetry, last: forbidden, topics: maxCalls, perTopic: 1}
+)
+
 const (
-	freshLock int32 = 0x736b6f62 + iota
-	retryLock
+	// busyPoll is the time between two rounds while rows arrive, because not every commit notifies.
+	busyPoll = 20 * time.Millisecond
+	// After a round with manyRows, the next ones gather for some time, so that they share a commit.
+	manyRows   = 8
+	gatherTime = 10 * time.Millisecond
+	// failingPause follows a full round of retries without a success. It bounds their rate.
+	failingPause = 250 * time.Millisecond
+	// minPatience is the time after which a server without a response counts as lost.
+	minPatience = 4 * time.Second
+	// rejectionTime is the time after which a rejected password counts as replaced.
+	rejectionTime = 5 * time.Second
+	// readOnlyLifetime is the lifetime of connections that are read-only by default.
+	readOnlyLifetime = 5 * time.Second
 )
 
-// lockMargin is the time for which a lock outlasts the calls of its round.
-const lockMargin = 5 * time.Second
+// backoff yields pauses that double from 100 ms to 2 s.
+type backoff struct{ pause time.Duration }
 
-// worker publishes rows in rounds. A round is a transaction that takes the lock of the worker,
-// reads rows, publishes them and records the outcomes.
+func (b *backoff) next() time.Duration {
+	b.pause = min(max(2*b.pause, 100*time.Millisecond), 2*time.Second)
+	return b.pause - rand.N(b.pause/4) //nolint:gosec // jitter
+}
+
+// worker sends the rows of one lane, in rounds.
 type worker struct {
 	// Static after construction.
 	*Reader
-	lock    int32
-	read    func(context.Context, pgx.Tx) ([]*row, error)
-	publish func(context.Context, []*row)
-	other   *worker       // takes over topics after a round
-	wakeup  chan struct{} // has room for one
+	lane
+	finder *finder       // nil in the worker for retries
+	other  *worker       // takes over topics after a round
+	wakeup chan struct{} // has room for one
 
-	problem atomic.Pointer[error] // of the last round; nil if it succeeded
+	problem atomic.Pointer[error] // of the database in the last round; nil if it succeeded
 
 	// Owned by the goroutine of Run.
-	undeleted []*row // published in a round that could not commit
+	undeleted []*row        // published, but locked or in a round that could not commit
+	patience  time.Duration // for the reads of a round, and for its writes
+	worked    bool          // a round has succeeded
+	active    time.Time     // of the last sign of new rows
+	rejected  time.Time     // since which the password is rejected
+	connected time.Time     // of the last reset of read-only connections
+	searching time.Duration // spent in rounds without rows since the last pause
+	retries   backoff
 }
 
-func newWorker(r *Reader, lock int32, read func(context.Context, pgx.Tx) ([]*row, error), publish func(context.Context, []*row)) *worker {
-	w := &worker{Reader: r, lock: lock, read: read, publish: publish, wakeup: make(chan struct{}, 1)}
+func newWorker(r *Reader, l lane) *worker {
+	w := &worker{Reader: r, lane: l, wakeup: make(chan struct{}, 1), patience: minPatience, connected: time.Now()}
 	w.problem.Store(new(errors.New("database: not read yet")))
 	return w
 }
 
 // wake starts a round, after the current one if there is one.
-func (w *worker) wake() {
-	select {
-	case w.wakeup <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) wake() { wait.Wake(w.wakeup) }
 
-// Run works until ctx ends, and finishes its round, so that a stop repeats no row. It returns an
-// error only if the settings or the table were wrong from the start.
+// Run works until ctx ends, and finishes its round, so that a stop repeats no row.
 func (w *worker) Run(ctx context.Context) error {
-	poll := time.NewTicker(w.config.Poll)
-	defer poll.Stop()
-	for worked := false; ctx.Err() == nil; {
-		rows, err := w.round(context.WithoutCancel(ctx))
-		wakeup, next := w.wakeup, poll.C
-		switch {
-		case err == nil:
-			worked = true
-			if w.problem.Swap(nil) != nil && w.lock == freshLock {
-				w.log.InfoContext(ctx, "reading the outbox")
-			}
-			w.report(ctx, rows)
-		case !worked && advice(err) != "" && w.lock == freshLock: // one worker reports it
-			return explain(err)
-		default:
-			w.problem.Store(new(explain(err)))
-			w.log.WarnContext(ctx, "cannot use the outbox, trying again", "error", explain(err))
-			wakeup, next = nil, time.After(reconnectPause)
+	for ctx.Err() == nil {
+		if w.finder == nil && len(w.undeleted) == 0 && w.until(time.Hour) > 0 {
+			w.rest(ctx, time.Hour)
+			continue
 		}
-		if len(rows) == 0 {
-			select {
-			case <-wakeup:
-			case <-next:
-			case <-ctx.Done():
+		began := time.Now()
+		r, err := w.round(context.WithoutCancel(ctx))
+		if err != nil {
+			if err := w.handleFailure(ctx, err); err != nil {
+				return err
 			}
+			wait.Sleep(ctx, w.retries.next())
+			continue
 		}
+		sent := w.handleSuccess(ctx, r)
+		w.pause(ctx, r, sent, time.Since(began))
 	}
 	return nil
 }
 
-// round returns the rows that it read. There are none while another process has the lock.
-func (w *worker) round(ctx context.Context) ([]*row, error) {
-	lease := w.routers.timeout + roundTime
-	ctx, cancel := context.WithTimeout(ctx, lease+2*lockMargin)
-	defer cancel()
-	var rows []*row
-	// Each statement needs a new snapshot, to see what the last holder of the lock did.
-	err := pgx.BeginTxFunc(ctx, w.pool, pgx.TxOptions{IsoLevel: pgx.ReadCommitted, AccessMode: pgx.ReadWrite}, func(tx pgx.Tx) error {
-		locked, err := lock(ctx, tx, w.lock, lease+lockMargin)
-		if err != nil {
-			return err
-		}
-		// This also keeps a user who cannot delete rows from publishing them.
-		if err := record(ctx, tx, w.undeleted); err != nil || !locked {
-			return err
-		}
-		// The calls end before the lock can, even if this process is suspended.
-		calls, cancel := context.WithTimeout(ctx, lease)
-		defer cancel()
-		if rows, err = w.read(calls, tx); err != nil || len(rows) == 0 {
-			return err
-		}
-		w.publish(calls, rows)
-		return record(ctx, tx, rows)
-	})
-	if err != nil {
-		// Routers may have forgotten the keys when the database returns.
-		w.undeleted = append(w.undeleted, slices.DeleteFunc(rows, func(r *row) bool { return r.outcome != published })...)
-		return nil, err
+// handleFailure closes all connections, so that the next round resolves the name of the server and
+// reads the credentials again. It returns an error if that cannot help.
+func (w *worker) handleFailure(ctx context.Context, err error) error {
+	w.db.pool.Reset()
+	if errors.Is(err, context.DeadlineExceeded) && w.problem.Load() != nil {
+		w.patience = min(w.patience+time.Second, 8*minPatience) // the server may only be slow
 	}
-	w.undeleted = nil
-	return rows, nil
+	if !wrongPassword(err) {
+		w.rejected = time.Time{}
+	} else if w.rejected.IsZero() {
+		w.rejected = time.Now()
+	}
+	if w.finder != nil { // only one worker ends the process
+		w.finder.forget()
+		replaced := !w.rejected.IsZero() && time.Since(w.rejected) > rejectionTime && w.db.current.Load().fixedPassword
+		switch {
+		case !w.worked && advice(err) != "":
+			return explain(err)
+		case replaced && w.restartable:
+			return fmt.Errorf("database: %w; start again with the new password, or use password_file in the URL", err)
+		}
+	}
+	w.problem.Store(new(explain(err)))
+	w.log.WarnContext(ctx, "cannot use the outbox, trying again", "error", explain(err))
+	return nil
 }
 
-// report logs and counts the rows of a round that were not published.
-func (w *worker) report(ctx context.Context, rows []*row) {
-	for _, r := range rows {
-		switch r.outcome {
-		case failed:
+// handleSuccess logs and counts a round, and returns the number of rows that are done.
+func (w *worker) handleSuccess(ctx context.Context, r report) (done int) {
+	w.worked, w.rejected = true, time.Time{}
+	if w.problem.Swap(nil) != nil && w.finder != nil {
+		w.log.InfoContext(ctx, "reading the outbox")
+		w.active = time.Now()
+	}
+	// A switchover can leave the old primary running, and only make it read-only by default.
+	if r.table.readOnly && time.Since(w.connected) > readOnlyLifetime {
+		w.db.pool.Reset()
+		w.connected = time.Now()
+	}
+	for _, row := range r.rows {
+		switch {
+		case row.outcome == invalid:
+			w.log.ErrorContext(ctx, "invalid row set aside", "row", row.id, "topic", fmt.Sprintf("%.200s", row.topic), "error", row.problem)
+		case row.changed():
+			w.log.WarnContext(ctx, "publish failed, trying again", "row", row.id, "topic", fmt.Sprintf("%.200s", row.topic), "error", row.problem)
+		}
+		if row.done() {
+			done++
+		} else if row.outcome == failed {
 			w.failures.Add(1)
-			w.log.WarnContext(ctx, "publish failed, trying again", "row", r.id, "topic", fmt.Sprintf("%.200s", r.topic), "error", r.reason)
-		case invalid:
-			w.log.ErrorContext(ctx, "invalid row set aside", "row", r.id, "topic", fmt.Sprintf("%.200s", r.topic), "error", r.reason)
-		case untried, published:
 		}
-		if (r.outcome == failed) == (w.lock == freshLock) { // the topic now belongs to the other worker
-			w.other.wake()
-		}
+	}
+	if r.topics > 0 && w.other.until(time.Hour) < time.Hour { // it may have taken over a topic
+		w.other.wake()
+	}
+	return done
+}
+
+// pause waits for the next round.
+func (w *worker) pause(ctx context.Context, r report, done int, took time.Duration) {
+	if r.outage != nil {
+		w.failures.Add(1)
+		w.log.WarnContext(ctx, "no router accepts rows, trying again", "error", r.outage)
+		wait.Sleep(ctx, w.retries.next())
+		return
+	}
+	w.retries = backoff{}
+	if took < minPatience/4 {
+		w.patience = minPatience
+	}
+	if done > 0 {
+		w.active = time.Now()
+	} else if !r.table.indexed {
+		w.searching += took
+	}
+	switch due := w.until(time.Hour) == 0; {
+	case due && r.topics == 0: // another process has the lock, or the table has just changed
+		wait.Sleep(ctx, busyPoll)
+	case w.marked && done == 0 && r.topics == w.topics:
+		wait.Sleep(ctx, failingPause)
+	case due || r.more:
+	case done >= manyRows:
+		wait.Sleep(ctx, gatherTime)
+	default:
+		// In format 1, a round without rows can be expensive.
+		poll := min(max(time.Since(w.active)/50, busyPoll), w.options.Poll)
+		w.rest(ctx, max(poll, min(4*w.searching, 5*time.Second)))
+		w.searching = 0
 	}
 }
 
-// inTurns returns a function that reads fresh rows. Each call continues after the topics of the
-// previous one, so that every topic gets its turn.
-func inTurns() func(context.Context, pgx.Tx) ([]*row, error) {
-	from := int64(math.MinInt64)
-	return func(ctx context.Context, tx pgx.Tx) ([]*row, error) {
-		for {
-			start := from
-			rows, err := read(ctx, tx, freshSQL, start, maxTopics, maxPerTopic, maxRows)
-			from = math.MinInt64
-			for _, r := range rows {
-				if r.rank == 1 {
-					from = r.topicHash + 1 // wraps around after the largest hash
-				}
-			}
-			if err != nil || len(rows) > 0 || start == math.MinInt64 {
-				return rows, err
-			}
-		}
-	}
+// until returns the time until a topic of this worker is due, which is at most limit.
+func (w *worker) until(limit time.Duration) time.Duration {
+	return w.schedule.until(w.lane, time.Now(), limit)
 }
 
-func readRetries(ctx context.Context, tx pgx.Tx) ([]*row, error) {
-	return read(ctx, tx, retriesSQL, maxRetries)
+// rest waits until a topic is due, somebody wakes the worker, or limit has passed.
+func (w *worker) rest(ctx context.Context, limit time.Duration) {
+	select {
+	case <-w.wakeup:
+		w.active = time.Now()
+	case <-time.After(w.until(limit)):
+	case <-ctx.Done():
+	}
 }

@@ -200,6 +200,8 @@ outbox:
   poll: false
   admin: false
   allowed_hosts: false
+  api_key_file: false
+  otlp_endpoint: false
   log_level: false
   router: false
   presence: false

@@ -1,0 +1,71 @@
+package outbox
+
+import (
+	"context"
+	"strings"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// attachTries is the number of attempts, about four seconds, after which an edge that is not
+// attached counts as gone. A router that has just started does not know its edges yet.
+const attachTries = 6
+
+// act sends a row that closes channels or disconnects clients.
+func (p *routers) act(ctx context.Context, r *row) error {
+	if trace.SpanContextFromContext(telemetry.FromTraceparent(ctx, r.traceparent)).IsValid() {
+		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", r.traceparent)
+	}
+	var edges uint32
+	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {
+		edges, err = r.act(ctx, routerv1.NewRouterServiceClient(conn))
+		return err
+	})
+	absent := err == nil && edges == 0 || status.Code(err) == codes.NotFound
+	switch {
+	case absent && r.tries < attachTries:
+		r.fail(codes.NotFound, "the edge of the clients is not attached to the router")
+	case absent || err == nil:
+		r.outcome = published
+		p.published.Add(1)
+		p.refusal.Store(nil)
+	case p.down(ctx, err):
+		return p.explain(err)
+	default:
+		r.fail(status.Code(err), status.Convert(err).Message())
+	}
+	return nil
+}
+
+// act makes the call of r, and returns the number of edges that responded.
+func (r *row) act(ctx context.Context, router routerv1.RouterServiceClient) (edges uint32, err error) {
+	switch r.action {
+	case disconnectAction:
+		req := &routerv1.DisconnectRequest{Target: &routerv1.DisconnectRequest_User{User: r.user}, Reason: r.reason}
+		if r.connection != "" {
+			req.Target = &routerv1.DisconnectRequest_ConnectionId{ConnectionId: r.connection}
+		}
+		resp, err := router.Disconnect(ctx, req)
+		return resp.GetEdges(), err
+	case closeAction:
+		req := &routerv1.CloseChannelsRequest{Topic: r.topic, Target: &routerv1.CloseChannelsRequest_User{User: r.user}, Reason: r.reason}
+		if r.connection != "" {
+			req.Target = &routerv1.CloseChannelsRequest_ConnectionId{ConnectionId: r.connection}
+		} else if r.allUsers {
+			req.Target = &routerv1.CloseChannelsRequest_AllUsers{AllUsers: true}
+		}
+		resp, err := router.CloseChannels(ctx, req)
+		if err == nil && strings.HasSuffix(r.topic, "*") && !resp.GetPrefix() {
+			return 0, status.Error(codes.FailedPrecondition, "the router is too old to close channels by prefix; update it")
+		}
+		return resp.GetEdges(), err
+	}
+	return 0, status.Error(codes.InvalidArgument, "action must be publish, close_channels or disconnect")
+}

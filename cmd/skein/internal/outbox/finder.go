@@ -1,0 +1,171 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
+)
+
+const (
+	// sweepInterval is the least time between two sweeps without a reason. They find rows that were
+	// copied or corrected while the triggers were disabled.
+	sweepInterval = time.Minute
+	// sweepTimeout is long, because a sweep passes all deleted rows that an old snapshot keeps.
+	sweepTimeout = 10 * time.Minute
+)
+
+var errOtherTable = errors.New("the server or the table has changed")
+
+// finder adds the topics with waiting rows to the schedule. In format 2, each round asks for the
+// rows of the transactions that have ended since the last one, and a sweep of the whole table finds
+// the earlier rows. In format 1, each round sweeps a part of the table.
+type finder struct {
+	// Static after construction.
+	db       *database
+	schedule *schedule
+	log      *slog.Logger
+	found    func()        // wakes the worker
+	doubt    chan struct{} // wakes the sweep; has room for one
+
+	abort atomic.Pointer[context.CancelFunc] // ends the current sweep
+
+	// Owned by the worker for fresh rows.
+	last     *table // of the previous round; nil after a failure
+	next     int64  // the start of the next page in format 1
+	reported bool   // that the table has format 1
+}
+
+// find runs in each round for fresh rows. It reports whether another round should follow at once.
+func (f *finder) find(ctx context.Context, t *table) (more bool, err error) {
+	last := f.last
+	f.last = t
+	// After a crash, a server can give the number of a lost transaction to a new one.
+	if last == nil || last.identity != t.identity || last.horizon > t.horizon {
+		f.restart(ctx, t)
+		last = t
+	}
+	if !t.indexed {
+		return f.page(ctx, t)
+	}
+	found, all, err := t.committed(ctx, last.snapshot)
+	if err != nil {
+		return false, err
+	}
+	f.schedule.advance(t.snapshot, found, all)
+	if f.schedule.doubtful() {
+		wait.Wake(f.doubt)
+	}
+	return false, nil
+}
+
+func (f *finder) restart(ctx context.Context, t *table) {
+	f.next = beginning
+	if abort := f.abort.Load(); abort != nil {
+		(*abort)() // its connection may be dead
+	}
+	if t.indexed {
+		f.schedule.restart(t.identity, t.snapshot)
+		return
+	}
+	f.schedule.restart(t.identity, "")
+	if !f.reported {
+		f.log.WarnContext(ctx, "the table has format 1, which slows commits down; run skein outbox migrate")
+	}
+	f.reported = true
+}
+
+// forget makes the next round start anew, because it may reach another server.
+func (f *finder) forget() { f.last = nil }
+
+func (f *finder) page(ctx context.Context, t *table) (more bool, err error) {
+	if f.schedule.crowded() {
+		return false, nil
+	}
+	found, next, err := t.topics(ctx, f.next)
+	if err != nil {
+		return false, err
+	}
+	f.schedule.add(found)
+	f.next = next
+	return next != beginning, nil
+}
+
+// Run sweeps a table of format 2 until ctx ends. Sweeps have their own connection, so that no new
+// row waits for one, and they pause in proportion to their cost.
+func (f *finder) Run(ctx context.Context) error {
+	var retries backoff
+	for idle := sweepInterval; ctx.Err() == nil; {
+		select {
+		case <-ctx.Done():
+		case <-time.After(idle):
+		case <-f.doubt:
+			if !f.schedule.doubtful() {
+				continue
+			}
+		}
+		cost, err := f.sweep(ctx)
+		switch {
+		case err == nil:
+			retries, idle = backoff{}, max(sweepInterval, 1000*cost)
+			if f.schedule.doubtful() {
+				wait.Sleep(ctx, min(4*cost, 2*time.Second))
+			}
+		case !errors.Is(err, context.Canceled):
+			f.log.WarnContext(ctx, "cannot search the outbox for earlier rows, trying again", "error", explain(err))
+			wait.Sleep(ctx, retries.next())
+		}
+		if err != nil {
+			f.found() // its round wakes the next sweep, if the database works
+		}
+	}
+	return nil
+}
+
+// sweep adds all topics with waiting rows, and returns the time that it spent in the database.
+func (f *finder) sweep(ctx context.Context) (cost time.Duration, err error) {
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
+	f.abort.Store(&abort)
+	identity, doubts := f.schedule.beginSweep()
+	for start, more := beginning, identity != ""; more; more = start != beginning {
+		for f.schedule.crowded() {
+			if !wait.Sleep(ctx, 100*time.Millisecond) {
+				return cost, ctx.Err()
+			}
+		}
+		began := time.Now()
+		if start, err = f.sweepPage(ctx, identity, start); err != nil {
+			return cost, err
+		}
+		cost += time.Since(began)
+	}
+	f.schedule.endSweep(doubts)
+	return cost, nil
+}
+
+func (f *finder) sweepPage(ctx context.Context, identity string, start int64) (next int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	tx, err := f.db.begin(ctx, sweepTimeout)
+	if err != nil {
+		return start, err
+	}
+	defer release(ctx, tx)
+	t, _, err := describe(ctx, tx, 0)
+	if err != nil {
+		return start, err
+	}
+	if t.identity != identity {
+		return start, errOtherTable
+	}
+	found, next, err := t.topics(ctx, start)
+	if err == nil && len(found) > 0 {
+		f.schedule.add(found)
+		f.found()
+	}
+	return next, err
+}

@@ -1,0 +1,164 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/skein-mesh/skein/internal/limits"
+)
+
+// Limits of one round.
+const (
+	maxTopics   = limits.List // the rows of one rank fit into a call
+	maxRows     = 5000
+	maxBytes    = 4 << 20 // a larger row has a round of its own
+	maxRowBytes = limits.Payload + limits.Text
+)
+
+// report describes a round.
+type report struct {
+	table  *table
+	more   bool   // the search for topics is incomplete
+	topics int    // that had a turn
+	rows   []*row // that were chosen
+	outage error  // why no router accepts rows
+
+	undeleted []*row // of earlier rounds, which are still locked
+}
+
+// round is a transaction that takes the lock of the worker, reads rows, sends them and records the
+// outcomes. Its errors are those of the database.
+func (w *worker) round(ctx context.Context) (r report, err error) {
+	// The reads and the calls end before the lock can, even if this process is suspended.
+	callTime := w.routers.timeout + roundTime
+	whole, cancel := context.WithTimeout(ctx, w.patience+callTime)
+	defer cancel()
+	reads, cancel := context.WithTimeout(whole, w.patience)
+	defer cancel()
+	tx, err := w.db.begin(reads, w.patience+callTime+probeTimeout)
+	if err != nil {
+		return r, err
+	}
+	defer release(ctx, tx)
+	turns, err := w.read(reads, tx, &r)
+	if err == nil && len(r.rows) > 0 {
+		calls, cancel := context.WithTimeout(whole, callTime)
+		defer cancel()
+		r.outage = w.send(calls, r.rows)
+	}
+	writes, cancel := context.WithTimeout(ctx, w.patience)
+	defer cancel()
+	var locked []*row
+	if err == nil && slices.ContainsFunc(r.rows, func(r *row) bool { return r.outcome == published || r.changed() }) {
+		locked, err = r.table.record(writes, r.rows)
+	}
+	if err == nil {
+		err = tx.Commit(writes)
+	}
+	if err != nil {
+		// Routers may have forgotten the keys when the database returns.
+		w.undeleted = append(w.undeleted, slices.DeleteFunc(r.rows, func(r *row) bool { return r.outcome != published })...)
+		w.schedule.cancel(turns, time.Now())
+		return report{}, err
+	}
+	w.undeleted = append(r.undeleted, locked...)
+	w.schedule.settle(turns, time.Now())
+	return r, nil
+}
+
+// read fills r up to its rows. The caller must end the turns, also after an error.
+func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn, err error) {
+	t, locked, err := describe(ctx, tx, w.lock)
+	if err != nil {
+		return nil, err
+	}
+	r.table = t
+	// This also keeps a user who cannot delete rows from publishing them.
+	if len(w.undeleted) > 0 || w.problem.Load() != nil {
+		if r.undeleted, err = t.record(ctx, w.undeleted); err != nil {
+			return nil, err
+		}
+	}
+	if w.finder != nil {
+		if r.more, err = w.finder.find(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	if !locked {
+		return nil, nil
+	}
+	turns, seen := w.schedule.take(w.lane, t.identity, time.Now())
+	r.topics = len(turns)
+	if len(turns) == 0 {
+		return nil, nil
+	}
+	// One further row shows which worker continues the topic.
+	perTopic := min(w.perTopic, maxRows/len(turns))
+	if err := t.heads(ctx, turns, perTopic+1, seen); err != nil {
+		return turns, err
+	}
+	r.rows = w.choose(turns, perTopic)
+	if err := t.load(ctx, slices.DeleteFunc(slices.Clone(r.rows), (*row).done)); err != nil {
+		return turns, err
+	}
+	for _, row := range r.rows {
+		row.check()
+	}
+	return turns, nil
+}
+
+// choose returns the first rows of each topic that belong to this worker, sorted by rank, up to maxBytes.
+func (w *worker) choose(turns []*turn, perTopic int) (rows []*row) {
+	sent := make(map[int64]bool, len(w.undeleted))
+	for _, r := range w.undeleted {
+		sent[r.id] = true
+	}
+	for _, turn := range turns {
+		for _, r := range turn.rows {
+			r.locked = r.locked || sent[r.id]
+			if r.locked || r.marked != w.marked || r.rank > perTopic {
+				break
+			}
+			if r.rank == 1 {
+				r.tries = turn.failures
+			}
+			rows = append(rows, r)
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b *row) int { return cmp.Compare(a.rank, b.rank) })
+	var bytes int64
+	for i, r := range rows {
+		if r.size > maxRowBytes {
+			r.setAside(fmt.Sprintf("the row has %d bytes, and a payload can have %d; publish a link to the data instead", r.size, limits.Payload))
+			continue
+		}
+		if bytes > 0 && bytes+r.size > maxBytes {
+			return rows[:i]
+		}
+		bytes += r.size
+	}
+	return rows
+}
+
+// send passes rows to the routers. It returns an error if no router accepts any row.
+func (w *worker) send(ctx context.Context, rows []*row) error {
+	// A row without content was deleted after its id was read.
+	rows = slices.DeleteFunc(slices.Clone(rows), func(r *row) bool { return r.done() || r.uuid == "" })
+	for _, r := range rows {
+		r.beginSpan(ctx, w.tracer)
+	}
+	defer func() {
+		for _, r := range rows {
+			r.endSpan()
+		}
+	}()
+	if w.marked {
+		return w.routers.separately(ctx, rows)
+	}
+	return w.routers.together(ctx, rows)
+}

@@ -1,0 +1,146 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	tracecodes "go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/codes"
+
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+// Values of the column action.
+const (
+	publishAction    = "publish"
+	closeAction      = "close_channels"
+	disconnectAction = "disconnect"
+)
+
+// row is a row of the table, and the result of its call.
+type row struct {
+	// These fields can always be read.
+	id, topicHash, size int64
+	rank                int  // 1 for the first row of its topic in this round
+	marked              bool // it belongs to the worker for retries
+	locked              bool // by another transaction
+	tries               int  // earlier failures that this process has seen
+
+	content
+
+	span    trace.Span // nil if none is recorded
+	outcome outcome
+	code    codes.Code // of a row that failed
+	problem string     // of a row that failed or is invalid
+}
+
+// content contains the columns that are read only for rows that are sent.
+type content struct {
+	uuid, topic, event, key, latestKey string
+	payload                            *string
+	binary                             []byte
+	excludeUser, excludeConnection     string
+	skipHistory                        bool
+	lastError                          string
+	waited                             float64 // seconds in the table
+
+	traceparent, tracestate          string
+	action, user, connection, reason string
+	allUsers                         bool
+}
+
+type outcome int
+
+const (
+	untried outcome = iota
+	published
+	failed  // a later attempt can succeed
+	invalid // no attempt can succeed
+)
+
+// setAside marks r as invalid.
+func (r *row) setAside(problem string) { r.outcome, r.problem = invalid, problem }
+
+// fail records the error of a router.
+func (r *row) fail(code codes.Code, message string) {
+	if code == codes.InvalidArgument {
+		r.setAside(message)
+		return
+	}
+	r.outcome, r.code, r.problem = failed, code, fmt.Sprintf("%s (%s)", message, code)
+}
+
+func (r *row) done() bool { return r.outcome == published || r.outcome == invalid }
+
+func (r *row) denied() bool { return r.code == codes.PermissionDenied }
+
+// changed reports whether the table lacks the error of r. A repeated failure writes nothing.
+func (r *row) changed() bool {
+	return r.outcome == invalid || r.outcome == failed && (!r.marked || !strings.HasSuffix(r.lastError, "("+r.code.String()+")"))
+}
+
+// check sets r aside if it cannot become a call. Routers check everything else.
+func (r *row) check() {
+	var start string
+	if r.payload != nil {
+		start = strings.TrimLeft(*r.payload, " \t\r\n")
+	}
+	switch {
+	case strings.HasPrefix(start, "null"):
+		r.payload = nil
+	case strings.HasPrefix(start, `"`):
+		r.setAside("payload must be a JSON object, got a string; the driver has probably encoded it twice")
+	case r.payload != nil && r.binary != nil:
+		r.setAside("payload and binary_payload are both set; set only one")
+	}
+}
+
+// beginSpan starts the span of r if its trace is recorded, and makes it the parent of the router's span.
+func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
+	if !tracer.Records() {
+		return
+	}
+	ctx = telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
+	ctx, r.span = tracer.Begin(ctx, r.topic, "outbox "+r.action, trace.SpanKindProducer)
+	if r.span == nil {
+		return
+	}
+	r.span.SetAttributes(attribute.Int64("skein.outbox.row", r.id), attribute.Float64("skein.outbox.wait_seconds", r.waited), attribute.Int("skein.outbox.retries", r.tries))
+	carrier := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(ctx, carrier)
+	r.traceparent, r.tracestate = carrier["traceparent"], carrier["tracestate"]
+}
+
+func (r *row) endSpan() {
+	if r.span == nil {
+		return
+	}
+	if r.outcome != published {
+		r.span.SetStatus(tracecodes.Error, cmp.Or(r.problem, "the row waits for another round"))
+	}
+	r.span.End()
+}
+
+func (r *row) message(withKey bool) *routerv1.PublishRequest {
+	m := &routerv1.PublishRequest{
+		Topic: r.topic, Event: r.event, ExcludeUser: r.excludeUser, ExcludeConnectionId: r.excludeConnection, SkipHistory: r.skipHistory,
+		LatestKey: r.latestKey, Traceparent: r.traceparent, Tracestate: r.tracestate,
+	}
+	if withKey && !r.skipHistory && r.latestKey == "" {
+		m.IdempotencyKey = cmp.Or(r.key, r.uuid)
+	}
+	if r.payload != nil {
+		m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: *r.payload}}
+	} else if r.binary != nil {
+		m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: r.binary}}
+	}
+	return m
+}

@@ -1,0 +1,270 @@
+package outbox
+
+import (
+	"math"
+	"sync"
+	"time"
+)
+
+// Bounds of ids and hashes.
+const (
+	beginning int64 = math.MinInt64
+	nothing   int64 = math.MaxInt64
+)
+
+// position names a topic by its hash, and an id before which it has no waiting row.
+type position struct{ hash, from int64 }
+
+// queue is a reason why topics wait. All topics of a queue wait equally long, so it is sorted by
+// time. A worker prefers its earlier queues.
+type queue int
+
+const (
+	arrivals queue = iota // a few new topics, which need not wait for a backlog
+	blocked               // another transaction has locked the first row
+	backlog
+	firstRetry
+	secondRetry
+	_
+	_
+	_
+	lastRetry
+	forbidden // the API key does not allow the row
+	queues
+)
+
+// delays are far below the 30 s for which routers remember every key.
+var delays = [queues]time.Duration{
+	blocked: time.Second, secondRetry: 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second,
+	forbidden: 5 * time.Second,
+}
+
+// Numbers of topics. Those that do not fit into memory stay in the table, where a sweep finds them.
+const (
+	fewTopics  = 100     // that count as arrivals
+	maxSwept   = 100_000 // fresh ones, at which a sweep pauses
+	maxFailing = 100_000
+	maxKnown   = 500_000
+)
+
+// topic is the state of a topic that may have waiting rows. It is in one queue, or has a turn.
+type topic struct {
+	position // during a turn, only the rows that were found since it began
+
+	due      time.Time
+	failures int // of its first row
+}
+
+// turn is the share of one topic in a round.
+type turn struct {
+	position
+
+	queue    queue // from which it came
+	failures int
+	rows     []*row // in the order of their ids
+	more     bool   // the table may have further rows
+}
+
+// schedule knows which topics have waiting rows, where these begin, and whose turn it is. It is
+// only a cache of the table, and does no I/O. All methods may be called concurrently.
+type schedule struct {
+	mu     sync.Mutex
+	topics map[int64]*topic
+	queues [queues][]*topic
+
+	// Unless doubts exceeds swept, topics covers all rows of the transactions in the snapshot seen.
+	// Otherwise, each turn starts at the beginning of its topic.
+	identity      string // of the table
+	seen          string // "" for format 1
+	doubts, swept int
+}
+
+func newSchedule() *schedule { return &schedule{topics: map[int64]*topic{}} }
+
+// restart records that the rows up to a snapshot are unknown.
+func (s *schedule) restart(identity, seen string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.identity, s.seen = identity, seen
+	s.doubts++
+}
+
+// advance adds the topics of the transactions up to a snapshot.
+func (s *schedule) advance(seen string, found []position, all bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.seen = seen
+	if len(s.topics) >= maxKnown {
+		found, all = nil, all && len(found) == 0
+	}
+	if !all {
+		s.doubts++
+	}
+	s.insert(found)
+}
+
+// add adds the topics that a sweep has found.
+func (s *schedule) add(found []position) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.insert(found)
+}
+
+func (s *schedule) insert(found []position) {
+	q := backlog
+	if len(found) <= fewTopics {
+		q = arrivals
+	}
+	for _, p := range found {
+		if t := s.topics[p.hash]; t != nil {
+			t.from = min(t.from, p.from)
+			continue
+		}
+		t := &topic{position: p}
+		s.topics[p.hash], s.queues[q] = t, append(s.queues[q], t)
+	}
+}
+
+// beginSweep returns the table to sweep, or "" if it has format 1, and the argument for endSweep.
+func (s *schedule) beginSweep() (identity string, doubts int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.seen == "" {
+		return "", 0
+	}
+	return s.identity, s.doubts
+}
+
+// endSweep removes the doubts that arose before the sweep began.
+func (s *schedule) endSweep(doubts int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.swept = doubts
+}
+
+func (s *schedule) doubtful() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.doubts > s.swept
+}
+
+// crowded reports whether a sweep should wait for the worker.
+func (s *schedule) crowded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.count(arrivals, backlog) >= maxSwept
+}
+
+func (s *schedule) count(first, last queue) (n int) {
+	for _, topics := range s.queues[first : last+1] {
+		n += len(topics)
+	}
+	return n
+}
+
+// until returns the time until a topic of a lane is due, which is at most limit.
+func (s *schedule) until(l lane, now time.Time, limit time.Duration) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, topics := range s.queues[l.first : l.last+1] {
+		if len(topics) > 0 {
+			limit = min(limit, max(topics[0].due.Sub(now), 0))
+		}
+	}
+	return limit
+}
+
+// take begins the turns of the due topics of a lane, and returns the snapshot for which their
+// positions hold. The caller must pass each turn to settle or cancel.
+func (s *schedule) take(l lane, identity string, now time.Time) (turns []*turn, seen string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for q := l.first; q <= l.last && identity == s.identity; q++ {
+		for len(turns) < l.topics && len(s.queues[q]) > 0 && !s.queues[q][0].due.After(now) {
+			t := s.pop(q)
+			if s.doubts > s.swept {
+				t.from = beginning
+			}
+			turns = append(turns, &turn{position: t.position, queue: q, failures: t.failures})
+			t.from = nothing
+		}
+	}
+	return turns, s.seen
+}
+
+func (s *schedule) pop(q queue) *topic {
+	t := s.queues[q][0]
+	s.queues[q][0], s.queues[q] = nil, s.queues[q][1:]
+	return t
+}
+
+// cancel ends turns that had no effect on the table.
+func (s *schedule) cancel(turns []*turn, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, turn := range turns {
+		s.put(turn.position, turn.queue, turn.failures, now)
+	}
+}
+
+// settle ends turns whose outcomes are in the table.
+func (s *schedule) settle(turns []*turn, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, served := range []bool{false, true} { // a round can end before it has reached all topics
+		for _, turn := range turns {
+			if turn.served() == served {
+				from, q, failures := turn.rest()
+				s.put(position{turn.hash, from}, q, failures, now)
+			}
+		}
+	}
+	for q := forbidden; s.count(firstRetry, forbidden) > maxFailing; {
+		if len(s.queues[q]) == 0 {
+			q--
+			continue
+		}
+		delete(s.topics, s.pop(q).hash)
+		s.doubts++
+	}
+}
+
+func (s *schedule) put(p position, q queue, failures int, now time.Time) {
+	t := s.topics[p.hash]
+	t.from, t.failures, t.due = min(t.from, p.from), failures, now.Add(delays[q])
+	if t.from == nothing {
+		delete(s.topics, p.hash)
+		return
+	}
+	s.queues[q] = append(s.queues[q], t)
+}
+
+func (t *turn) served() bool { return len(t.rows) > 0 && t.rows[0].done() }
+
+// rest returns where a topic continues, its next queue, and the failures of that row.
+func (t *turn) rest() (from int64, q queue, failures int) {
+	if !t.served() {
+		failures = t.failures
+	}
+	for _, r := range t.rows {
+		switch {
+		case r.done():
+		case r.outcome == failed && r.denied():
+			return r.id, forbidden, failures + 1
+		case r.outcome == failed:
+			return r.id, min(firstRetry+queue(failures), lastRetry), failures + 1
+		case r.locked:
+			return r.id, blocked, failures
+		case r.marked && t.queue >= firstRetry:
+			return r.id, firstRetry, failures
+		case r.marked: // the pause lets the last messages reach clients before their channels close
+			return r.id, secondRetry, 0
+		default:
+			return r.id, backlog, 0
+		}
+	}
+	if t.more {
+		return t.rows[len(t.rows)-1].id + 1, backlog, 0
+	}
+	return nothing, arrivals, 0
+}

@@ -1,0 +1,152 @@
+package outbox
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
+)
+
+const (
+	exampleURL     = "postgres://USER:PASSWORD@HOST:5432/DATABASE?sslmode=verify-full" //nolint:gosec // placeholders
+	connectTimeout = 3 * time.Second
+)
+
+var (
+	// schemes are those of libpq, JDBC, SQLAlchemy, Django, Ecto and others.
+	schemes = regexp.MustCompile(`^(?:jdbc:)?(?:postgres|postgresql|postgis|pgsql|psql|ecto)(?:\+\w+)?://`)
+	// keywords recognizes the form "host=db dbname=app" of libpq.
+	keywords = regexp.MustCompile(`^(?:\w+\s*=.*\s)?(?:host|dbname|service)\s*=`)
+	// atInQuery recognizes a URL such as //db/app?user=ada@server.
+	atInQuery      = regexp.MustCompile(`^([^@/?#]*@)?[^@/?#]*/[^@?#]*\?\w+=`)
+	inlinePassword = regexp.MustCompile(`^\w+://[^/@:]*:[^/@]+@|[?&\s]password\s*=|^password\s*=`)
+)
+
+// foreign lists the parameters that only tune another client or its pool, in lower case and without
+// underscores. All other unknown ones go to the server, which rejects a misspelled sslmode.
+var foreign = strings.Fields(`
+	keepalives keepalivesidle keepalivesinterval keepalivescount tcpusertimeout fallbackapplicationname
+	gssencmode gsslib gssdelegation sslcompression loadbalancehosts
+	pgbouncer connectionlimit pooltimeout sockettimeout statementcachesize maxidleconnectionlifetime maxconnectionlifetime
+	sslaccept uselibpqcompat querytimeout connectiontimeoutmillis idletimeoutmillis idletimeout maxlifetime max min prepare supa
+	pool poolsize maxoverflow poolrecycle poolpreping timeout commandtimeout checkouttimeout reapingfrequency queuetarget queueinterval
+	preparedstatements preparedstatementcachesize preparethreshold preparedstatementcachequeries advisorylocks connmaxage connhealthchecks
+	encoding charset serverversion binaryparameters applicationname connecttimeout logintimeout tcpkeepalive targetservertype
+	rewritebatchedinserts stringtype defaultrowfetchsize preferquerymode useunicode characterencoding`)
+
+// endpoint contains the settings of a database.
+type endpoint struct {
+	*pgxpool.Config
+
+	searchPath    string // "" for that of the user
+	fixedPassword bool   // only a restart can replace it
+}
+
+// parseURL reads a URL, and the files that it names. Its errors quote no part of the URL, because
+// any part of a malformed URL can be the password.
+func parseURL(text string) (endpoint, error) {
+	text, err := libpqForm(strings.TrimSpace(text))
+	if err != nil {
+		return endpoint{}, err
+	}
+	config, err := pgxpool.ParseConfig(text)
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
+		return endpoint{}, file
+	}
+	if err != nil {
+		return endpoint{}, errors.New("the URL has an invalid port, parameter or % escape; write it like " + exampleURL)
+	}
+	e := endpoint{Config: config, fixedPassword: inlinePassword.MatchString(text) || os.Getenv("PGPASSWORD") != ""}
+	if err := e.takeParameters(); err != nil {
+		return endpoint{}, err
+	}
+	conn := config.ConnConfig
+	conn.DefaultQueryExecMode = pgx.QueryExecModeExec // poolers lose prepared statements
+	conn.RuntimeParams["client_encoding"] = "UTF8"
+	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "skein outbox")
+	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, connectTimeout)
+	conn.ValidateConnect = requirePrimary(strings.Contains(text, "target_session_attrs=read-write"))
+	return e, nil
+}
+
+// libpqForm translates the scheme and the TLS parameters of other clients.
+func libpqForm(text string) (string, error) {
+	scheme := schemes.FindString(text)
+	if scheme == "" && keywords.MatchString(text) {
+		return text, nil
+	}
+	if scheme == "" {
+		return "", errors.New("must be a URL such as " + exampleURL)
+	}
+	rest := text[len(scheme):]
+	// The rest of such a password would become the host or the database, which errors name.
+	at := strings.LastIndex(rest, "@")
+	if at >= 0 && strings.ContainsAny(rest[:at], "@/?#") && !atInQuery.MatchString(rest) {
+		return "", errors.New("the URL is ambiguous; in names and passwords, write @ as %40, / as %2F, ? as %3F and # as %23")
+	}
+	rest, query, found := strings.Cut(rest, "?")
+	if !found {
+		return "postgres://" + rest, nil
+	}
+	parameters := strings.Split(query, "&")
+	values, _ := url.ParseQuery(query) // pgx reports what is malformed
+	mode := values.Get("sslmode")
+	switch ssl := strings.ToLower(values.Get("ssl")); {
+	case mode == "no-verify":
+		mode = "require"
+	case values.Get("sslaccept") == "strict" && mode != "disable":
+		mode = "verify-full"
+	case mode != "":
+	case ssl == "true" || ssl == "1" || ssl == "no-verify":
+		mode = "require"
+	case ssl == "false" || ssl == "0":
+		mode = "disable"
+	default:
+		mode = ssl // asyncpg names the mode there
+	}
+	parameters = slices.DeleteFunc(parameters, func(p string) bool {
+		return p == "" || strings.HasPrefix(p, "ssl=") || strings.HasPrefix(p, "sslmode=")
+	})
+	if mode != "" {
+		parameters = append(parameters, "sslmode="+url.QueryEscape(mode))
+	}
+	return strings.TrimSuffix("postgres://"+rest+"?"+strings.Join(parameters, "&"), "?"), nil
+}
+
+// takeParameters removes the parameters that are not meant for the server.
+func (e *endpoint) takeParameters() error {
+	conn := e.ConnConfig
+	for name, value := range conn.RuntimeParams {
+		switch plain := strings.ReplaceAll(strings.ToLower(name), "_", ""); {
+		case name == "application_name":
+			continue
+		case plain == "schema":
+			e.searchPath = pgx.Identifier{value}.Sanitize()
+		case plain == "searchpath" || plain == "currentschema":
+			e.searchPath = value
+		case plain == "passwordfile":
+			password, err := keyfile.Secret(value)
+			if err != nil {
+				return fmt.Errorf("password_file: %w", err)
+			}
+			conn.Password, e.fixedPassword = password, false
+		case plain == "gssencmode" && value == "require":
+			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
+		case !slices.Contains(foreign, plain):
+			continue
+		}
+		delete(conn.RuntimeParams, name)
+	}
+	return nil
+}
