@@ -16,7 +16,7 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 	{"Client authentication", "token-* filter-params explain-rejections"},
 	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins max-pending-pushes
 		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime join-rejection-delay rejection-*`},
-	{"Topics and backends", "namespaces connect-* handler-* events-* history-* presence-interval"},
+	{"Topics and backends", "namespaces tenant-claim connect-* handler-* events-* history-* presence-interval"},
 	{"Reloading", "watch-config"},
 	{"Fleet", "cluster site bridge redis-fleet gossip-* discovery-interval *-bytes"},
 	{"TLS", "tls-* public-tls-* insecure"},

@@ -276,7 +276,7 @@ func (c Config) draining() drain.Config {
 func (c Config) callouts() callout.Config {
 	return callout.Config{
 		Edge: c.ID, ConnectInfo: c.ConnectInfo, ConnectTimeout: c.ConnectTimeout,
-		Calls: c.HandlerCalls, WaitBytes: int(c.HandlerWaitBytes),
+		Calls: c.HandlerCalls, WaitBytes: int(c.HandlerWaitBytes), TenantClaim: c.TenantClaim,
 	}
 }
 

@@ -41,12 +41,13 @@ type Config struct {
 
 // Limits has the maximum sizes of queues and the maximum number of concurrent calls.
 type Limits struct {
-	EdgeBytes       conf.Size `conf:"edge-bytes" usage:"maximum size of the queue of messages for each edge; further messages are dropped"`
-	PeerBytes       conf.Size `conf:"peer-bytes" usage:"maximum size of the queue of messages for each other router; further publishes are rejected, and further messages for its backends are dropped"`
-	SubscriberBytes conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
-	BufferBytes     conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
-	HistoryMemory   conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
-	HandlerCalls    int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; further calls are rejected"`
+	EdgeBytes        conf.Size `conf:"edge-bytes" usage:"maximum size of the queue of messages for each edge; further messages are dropped"`
+	PeerBytes        conf.Size `conf:"peer-bytes" usage:"maximum size of the queue of messages for each other router; further publishes are rejected, and further messages for its backends are dropped"`
+	SubscriberBytes  conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
+	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
+	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
+	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; the router finds the capacity of the handler below this ceiling by itself"`
+	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }
 
 // Default returns a configuration that works on one machine.
@@ -59,7 +60,7 @@ func Default() Config {
 		Limits: Limits{
 			EdgeBytes: attach.DefaultQueueBytes, PeerBytes: mesh.DefaultQueueBytes,
 			SubscriberBytes: defaultSubscriberBytes, BufferBytes: exchange.DefaultBufferBytes,
-			HandlerCalls: handlers.DefaultCalls,
+			HandlerCalls: handlers.DefaultCalls, HandlerWaitBytes: handlers.DefaultWaitBytes,
 		},
 	}
 }
@@ -115,6 +116,9 @@ func (l Limits) Validate() error {
 	check("buffer-bytes", l.BufferBytes)
 	if l.HistoryMemory != 0 {
 		check("history-memory", l.HistoryMemory)
+	}
+	if l.HandlerWaitBytes < 0 {
+		errs = append(errs, fmt.Errorf("handler-wait-bytes: must be positive, got %d", l.HandlerWaitBytes))
 	}
 	if l.HandlerCalls < 1 {
 		errs = append(errs, fmt.Errorf("handler-calls: must be at least 1, got %d", l.HandlerCalls))

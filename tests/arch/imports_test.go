@@ -130,7 +130,7 @@ var pure = []string{
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",
 	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
-	"internal/occupancy/", "services/presence/internal/events/census/",
+	"internal/occupancy/", "internal/turns/", "services/router/internal/schedule/", "services/presence/internal/events/census/",
 }
 
 func TestPurePackagesDoNoIO(t *testing.T) {

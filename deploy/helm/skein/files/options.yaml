@@ -76,6 +76,7 @@ edge:
   namespaces: true
   connect_handler: true
   connect_timeout: true
+  tenant_claim: true
   supabase: false
   events_handler: true
   events_grace: true
@@ -125,6 +126,7 @@ router:
   namespaces: true
   connect_handler: true
   connect_timeout: true
+  tenant_claim: true
   supabase: true
   events_handler: true
   events_grace: true
@@ -136,6 +138,7 @@ router:
   buffer_bytes: false
   history_memory: false
   handler_calls: true
+  handler_wait_bytes: true
   history_store: false
   history_wait: false
   site: false

@@ -5,6 +5,9 @@
 // Worker goroutines make the calls, and exist only while there are calls. Each namespace
 // has its own workers and its own queue, so that a slow backend does not delay other
 // namespaces. Leave events have separate workers, because no client waits for them.
+//
+// The routers decide how many calls a backend gets. The queues here only bound memory, and have the
+// order of the routers' queues.
 package callout
 
 import (
@@ -18,9 +21,12 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/live"
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/turns"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -38,6 +44,7 @@ type Config struct {
 	ConnectTimeout time.Duration // timeout of calls about connections and origins
 	Calls          int           // maximum number of concurrent calls for each namespace
 	WaitBytes      int           // maximum size of the queue for each namespace, in bytes
+	TenantClaim    string        // names the tenant of a caller; may be empty
 }
 
 // Default limits.
@@ -201,7 +208,7 @@ func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params sessi
 	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) {
 		return to.Join(meshcall.InNamespace(ctx, ns.Topics, ns.Handler), req, opts...)
 	}
-	send(c, c.spec("join", ns, who, params), req, join, converted(joinResponse, done))
+	send(c, c.spec(turns.Join, "join", ns, who, req), req, join, converted(joinResponse, done))
 }
 
 // converted returns a callback that converts the response for sessions.
@@ -222,46 +229,85 @@ type callSpec struct {
 	namespace string // for metrics; empty for connections
 	topic     string // empty for connections
 	pool      *workerPool
+	class     turns.Class
+	caller    turns.Caller
+	latest    time.Time       // when it must leave the queue
 	ctx       context.Context // of the waiting caller; nil if the call must complete without it
 	deadline  time.Time
-	timeout   time.Duration // of the call without its time in the queue; 0 for none
+	timeout   time.Duration // of one attempt of a call that is repeated after a refusal; else 0
 	cost      int           // in bytes
 	trace     []byte        // trace context; may be nil
 }
 
-// overhead is the approximate size of a queued call without its payload, in bytes.
-const overhead = 512
+const (
+	// overhead is the approximate size of a queued call without its request, in bytes.
+	overhead = 512
+	// maxEntryWait limits the wait of joins and connects, because phoenix.js gives up after 10 s.
+	maxEntryWait = 3 * time.Second
+)
 
-func (c *Callout) spec(method string, ns *namespace.Namespace, who session.Caller, p session.Payload) callSpec {
-	return callSpec{
-		method: method, namespace: ns.Topics, topic: who.Topic, pool: c.poolsOf(ns).calls,
-		deadline: time.Now().Add(ns.Timeout), trace: who.Trace, cost: overhead + len(p.Data) + len(who.Assigns) + len(who.Claims),
+// channelRequest is the request of a join, a push or a leave.
+type channelRequest interface {
+	proto.Message
+	GetCaller() *handlerv1.Caller
+}
+
+func (c *Callout) spec(class turns.Class, method string, ns *namespace.Namespace, who session.Caller, req channelRequest) callSpec {
+	o := callSpec{
+		method: method, namespace: ns.Topics, topic: who.Topic, pool: c.poolsOf(ns).calls, trace: who.Trace,
+		class: class, caller: turns.CallerOf(req.GetCaller(), c.cfg().TenantClaim), cost: overhead + proto.Size(req),
 	}
+	return o.lasting(ns.Timeout)
+}
+
+// lasting sets the deadline. The last third of the time is kept for the router and the backend.
+func (o callSpec) lasting(timeout time.Duration) callSpec {
+	now, patience := time.Now(), timeout/3*2
+	if o.class == turns.Join || o.class == turns.Connect {
+		patience = min(patience, maxEntryWait)
+	}
+	o.deadline, o.latest = now.Add(timeout), now.Add(patience)
+	return o
 }
 
 // send queues a call. done receives the response, or one of the errors of
 // [session.Backend].
 func send[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp], done func(*Resp, error)) {
 	watch := c.metrics.begin(c.runCtx, o)
-	err := o.pool.run(o.cost, func() {
+	o.pool.submit(&turns.Entry[job]{Class: o.class, Caller: o.caller, Bytes: o.cost, Latest: o.latest, Value: func(err error) {
+		if err != nil {
+			watch.refused(outcomeOf(err))
+			done(nil, err)
+			return
+		}
 		watch.starts()
-		ctx, cancel := c.within(o)
-		defer cancel()
-		resp, err := callRouter(ctx, c.routers, o.topic, req, call)
+		resp, err := attempt(c, o, req, call)
 		outcome := outcomeOf(err)
 		watch.ends(outcome)
 		if outcome == unconfigured {
-			c.warnMisconfigured(ctx, o, err)
+			c.warnMisconfigured(c.runCtx, o, err)
 		}
-		if outcome == unconfigured && o.method == historyMethod {
+		switch {
+		case outcome == unconfigured && o.method == historyMethod:
 			done(resp, channel.ErrNoHistory)
-			return
+		case outcome == overloaded:
+			done(resp, o.pool.refusedByRouter(retryAfter(err)))
+		default:
+			done(resp, outcome.err())
 		}
-		done(resp, outcome.err())
-	})
-	if err != nil {
-		watch.refused(outcomeOf(err))
-		done(nil, err)
+	}})
+}
+
+// attempt makes a call. If no client waits for it, a refusal only delays it.
+func attempt[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp]) (*Resp, error) {
+	for backoff := leavePause; ; backoff = min(2*backoff, maxLeavePause) {
+		ctx, cancel := c.within(o)
+		resp, err := callRouter(ctx, c.routers, o.topic, req, call)
+		cancel()
+		pause := max(retryAfter(err), backoff)
+		if o.timeout == 0 || outcomeOf(err) != overloaded || time.Until(o.latest) < pause || !wait.Sleep(c.runCtx, pause) {
+			return resp, err
+		}
 	}
 }
 

@@ -193,7 +193,7 @@ func TestCallWaitsForTheFirstRouter(t *testing.T) {
 
 func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 	cfg := defaults()
-	cfg.Calls, cfg.WaitBytes = 4, 5*(overhead+2)
+	cfg.Calls, cfg.WaitBytes = 4, 5*(overhead+100)
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: func(ctx context.Context, topic string) error {
 			if strings.HasPrefix(topic, "stuck:") {
@@ -213,10 +213,13 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 		if got := w.outcomes(); got["in_flight"] != 4 || got["waiting"] != 5 {
 			t.Errorf("counted %v", got)
 		}
-		for _, came := range waiting { // the time in the queue counts
+		for _, came := range waiting[4:] { // they could not finish any more
+			expect(t, came, channel.ErrOverloaded, 2*time.Second/3*2)
+		}
+		for _, came := range waiting[:4] {
 			expect(t, came, channel.ErrTimeout, 2*time.Second)
 		}
-		want := map[string]int64{"push timeout": 9, "push overloaded": 1, "push answered": 10, "join answered": 10}
+		want := map[string]int64{"push timeout": 4, "push overloaded": 6, "push answered": 10, "join answered": 10}
 		if got := w.outcomes(); !maps.Equal(got, want) {
 			t.Errorf("counted %v", got)
 		}

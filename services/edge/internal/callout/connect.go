@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 )
@@ -43,7 +45,7 @@ type ConnectResponse struct {
 // timeout.
 func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []byte) (ConnectResponse, error) {
 	req := &handlerv1.ConnectRequest{ConnectionId: c.connectionID(r.Connection), Params: params(r), Info: c.info(r), Claims: clean(string(claims))}
-	resp, err := await(ctx, c, "connect", req, client.Connect)
+	resp, err := await(c, c.connectSpec(ctx, "connect", turns.CallerOf(req, c.cfg().TenantClaim), req), req, client.Connect)
 	if err != nil {
 		return ConnectResponse{}, err
 	}
@@ -61,29 +63,32 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 // are those of [Callout.Connect].
 func (c *Callout) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, error) {
 	req := &handlerv1.CheckOriginRequest{Origin: clean(r.Origin), Info: c.info(r)}
-	resp, err := await(ctx, c, "check_origin", req, client.CheckOrigin)
+	resp, err := await(c, c.connectSpec(ctx, "check_origin", turns.Caller{}, req), req, client.CheckOrigin)
 	return err == nil && resp.GetRejection() == nil, err
 }
 
+func (c *Callout) connectSpec(ctx context.Context, method string, who turns.Caller, req proto.Message) callSpec {
+	o := callSpec{method: method, pool: c.connect, ctx: ctx, class: turns.Connect, caller: who, cost: requestCost + proto.Size(req)}
+	return o.lasting(c.cfg().ConnectTimeout)
+}
+
 // await makes a call about a connection, and waits for the response.
-func await[Req, Resp any](ctx context.Context, c *Callout, name string, req *Req, call method[Req, Resp]) (*Resp, error) {
+func await[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp]) (*Resp, error) {
 	type result struct {
 		resp *Resp
 		err  error
 	}
 	came := make(chan result, 1)
-	o := callSpec{method: name, pool: c.connect, ctx: ctx, deadline: time.Now().Add(c.cfg().ConnectTimeout), cost: requestCost}
 	send(c, o, req, call, func(resp *Resp, err error) { came <- result{resp, err} })
 	select {
 	case r := <-came:
 		return r.resp, r.err
-	case <-ctx.Done():
-		return nil, outcomeOf(ctx.Err()).err()
+	case <-o.ctx.Done():
+		return nil, outcomeOf(o.ctx.Err()).err()
 	}
 }
 
-// requestCost is the approximate size of a queued connection request, in bytes. The size
-// of its headers was limited when they were read.
+// requestCost is the approximate size of a waiting handshake without its request, in bytes.
 const requestCost = 4096
 
 // params returns the parameters of the client. If a name is repeated, the last value is

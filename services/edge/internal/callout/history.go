@@ -19,6 +19,7 @@ const (
 // ReadHistory reads a part of the history of a topic. done is called once, from any
 // goroutine, with [channel.ErrNoHistory] or an error of [session.Backend] if the call failed.
 func (c *Callout) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
-	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, deadline: time.Now().Add(historyTimeout), cost: overhead}
+	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, cost: overhead}.lasting(historyTimeout)
+	o.latest = o.deadline // a router needs no time for it
 	send(c, o, req, client.ReadHistory, done)
 }

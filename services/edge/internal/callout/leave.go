@@ -1,14 +1,11 @@
 package callout
 
 import (
-	"context"
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
+	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -22,6 +19,7 @@ const (
 	minLeaveCalls = 16 // concurrent calls
 	maxLeaveWait  = 5 * time.Minute
 	leavePause    = 200 * time.Millisecond // before a call is repeated
+	maxLeavePause = 5 * time.Second
 )
 
 func (c *Callout) newLeavePool() *workerPool {
@@ -31,32 +29,18 @@ func (c *Callout) newLeavePool() *workerPool {
 	}}
 }
 
-// Leave implements [session.Backend]. The timeout of the namespace begins when the event
-// leaves the queue. Events that may not have reached the handler are counted and logged.
+// Leave implements [session.Backend]. The timeout of the namespace begins when a router
+// sends the event. Events that may not have reached the handler are counted and logged.
 func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
-	o := c.spec("leave", ns, who, session.Payload{})
-	o.pool, o.deadline, o.timeout = c.poolsOf(ns).leaves, time.Now().Add(maxLeaveWait), ns.Timeout
 	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
-	send(c, o, req, leavePatiently, func(_ *handlerv1.LeaveResponse, err error) {
+	o := c.spec(turns.Background, "leave", ns, who, req)
+	o.pool, o.timeout, o.latest = c.poolsOf(ns).leaves, meshcall.LeaveWait+ns.Timeout, time.Now().Add(maxLeaveWait)
+	o.deadline = o.latest.Add(ns.Timeout)
+	send(c, o, req, client.Leave, func(_ *handlerv1.LeaveResponse, err error) {
 		if err != nil {
 			c.lost.add(lostLeaves{ns.Topics, err.Error()})
 		}
 	})
-}
-
-// leavePatiently repeats a call that the router or the backend rejects as overloaded.
-func leavePatiently(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) { //nolint:revive // the order of [method]
-	for pause := leavePause; ; pause *= 2 {
-		resp, err := c.Leave(ctx, req, opts...)
-		if status.Code(err) != codes.ResourceExhausted {
-			return resp, err
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return resp, err
-		}
-	}
 }
 
 // lostLeaves is a group of leave events that failed.

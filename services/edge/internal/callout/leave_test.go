@@ -9,8 +9,10 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/live"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -70,13 +72,14 @@ func TestLostLeavesAreBoundedAndLogged(t *testing.T) {
 	cfg.Calls, cfg.WaitBytes = 1, 256<<10
 	inWorld(t, cfg, func(t *testing.T, w *world) {
 		w.serve("a", &router{before: stuck})
-		const fit = minLeaveCalls + 1<<20/overhead
-		w.leave(fit + 10)
+		size := overhead + proto.Size(&handlerv1.LeaveRequest{Caller: w.caller(session.Caller{Topic: "room:1"}), Reason: reasonOf(session.LeftClosed)})
+		fit := int64(minLeaveCalls + 1<<20/size)
+		w.leave(int(fit) + 10)
 		if got := w.outcomes(); got["leave overloaded"] != 10 || got["waiting"]+got["in_flight"] != fit {
 			t.Errorf("counted %v", got)
 		}
-		time.Sleep(maxLeaveWait + time.Second) // virtual time
-		if got := w.outcomes(); got["leave timeout"] != fit || w.running() != 0 {
+		time.Sleep(maxLeaveWait + time.Minute) // virtual time
+		if got := w.outcomes(); got["leave timeout"]+got["leave overloaded"] != fit+10 || w.running() != 0 {
 			t.Errorf("counted %v", got)
 		}
 		w.stop()

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -19,11 +20,11 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 ) {
 	req := &handlerv1.PushRequest{Caller: c.caller(who), Event: clean(event), Ref: clean(ref), Key: clean(who.Key), Payload: payloadTo(p)}
 	if c.flush == nil {
-		send(c, c.spec("push", ns, who, p), req, client.Push, converted(pushResponse, done))
+		send(c, c.spec(turns.Push, "push", ns, who, req), req, client.Push, converted(pushResponse, done))
 		return
 	}
 	call := &delegatedPush{stopped: c.runCtx, scopedKey: who.ScopedKey}
-	send(c, c.spec("push", ns, who, p), req, call.invoke, converted(pushResponse, func(r session.PushResponse, err error) {
+	send(c, c.spec(turns.Push, "push", ns, who, req), req, call.invoke, converted(pushResponse, func(r session.PushResponse, err error) {
 		r.Failed = call.receipt.Failed
 		c.flush(call.receipt.Owners, func() { done(r, err) })
 	}))

@@ -124,48 +124,26 @@ type client struct {
 // errStopping is the error of calls that arrive after Finish, or after Run has returned.
 var errStopping = status.Error(codes.Unavailable, "this router is stopping")
 
-// backend is one target. The limit of concurrent calls is separate for each backend,
-// so that a backend that does not respond cannot block calls to other backends.
+// backend is one target. Each has its own scheduler, so that a backend that does not respond
+// cannot block calls to other backends.
 type backend struct {
 	// Static after construction.
 	target string // without passwords
 	dial   func() (transport, error)
-	limit  func() int
 	health *backendHealth
+	queue  *queue
 
-	mu       sync.Mutex // guards the fields below
-	conn     transport  // nil until the first call
-	inFlight int
-	closed   bool
+	leaves missingRoute
+
+	mu     sync.Mutex // guards the fields below
+	conn   transport  // nil until the first call
+	closed bool
 }
 
-// enter begins a call. The caller must call leave after the call, unless enter returns
-// an error.
-func (b *backend) enter() (transport, error) {
-	limit := b.limit()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.inFlight >= limit {
-		return nil, status.Errorf(codes.ResourceExhausted, "handler %s: limit of %d concurrent calls reached; add backend instances or raise handler-calls", b.target, limit)
-	}
-	conn, err := b.openConn()
-	if err != nil {
-		return nil, err
-	}
-	b.inFlight++
-	return conn, nil
-}
-
-// connection returns the connection for health checks, which have no limit.
+// connection returns the connection, and creates it for the first call.
 func (b *backend) connection() (transport, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.openConn()
-}
-
-// openConn returns the connection, and creates it for the first call. The caller holds
-// mu.
-func (b *backend) openConn() (transport, error) {
 	switch {
 	case b.closed:
 		return nil, errStopping
@@ -177,12 +155,6 @@ func (b *backend) openConn() (transport, error) {
 		b.conn = conn
 	}
 	return b.conn, nil
-}
-
-func (b *backend) leave() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.inFlight--
 }
 
 func (b *backend) close() {

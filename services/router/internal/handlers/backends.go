@@ -9,7 +9,9 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
 // backends has the connections and the health of the targets. They outlive a change of the routes.
@@ -65,7 +67,7 @@ func (bs *backends) newBackend(target string) *backend {
 		return grpcTransport{conn, routes}, err
 	}
 	return &backend{
-		target: shown, dial: dial, limit: func() int { return deps.Routes().requests.Calls }, closed: bs.closed,
+		target: shown, dial: dial, queue: newQueue(func() schedule.Limits { return deps.Routes().limits }), closed: bs.closed,
 		health: &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
 	}
 }
@@ -121,13 +123,21 @@ func (bs *backends) follow(ctx context.Context, watches *sync.WaitGroup) (remove
 	return removed
 }
 
-// findings describes the configured backends that fail.
+// configured returns the backend of a target of the routes.
+func (bs *backends) configured(target string) *backend {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	return bs.open(target).backend
+}
+
+// findings describes the configured backends that fail or are saturated.
 func (bs *backends) findings() (all []*adminv1.Finding) {
 	for _, target := range slices.Sorted(maps.Keys(bs.deps.Routes().uses)) {
-		bs.mu.Lock()
-		b := bs.open(target).backend
-		bs.mu.Unlock()
+		b := bs.configured(target)
 		all = append(all, b.health.findings()...)
+		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
+			all = append(all, saturated(state))
+		}
 		if f := b.blocked(); f != nil {
 			all = append(all, f)
 		}

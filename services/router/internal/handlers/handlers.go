@@ -6,7 +6,7 @@
 // from the routers, which are fewer than the edges, and timeouts, retries, the circuit
 // breaker and the validation of responses are in one place.
 //
-// Each backend has its own connection and its own limit of concurrent calls, so that a
+// Each backend has its own connection and its own scheduler (package schedule), so that a
 // slow backend does not delay calls to other backends.
 //
 // The router publishes the broadcasts of a response, so that they survive the sender's edge.
@@ -19,8 +19,6 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -31,14 +29,18 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
-// DefaultCalls is the default of [Config.Calls].
-const DefaultCalls = 1024
+// Defaults of [Config].
+const (
+	DefaultCalls     = 1024
+	DefaultWaitBytes = 32 << 20
+)
 
 // Config of a proxy.
 type Config struct {
 	namespace.Settings
 
-	Calls      int      // maximum number of concurrent calls to one target; further calls are rejected
+	Calls      int      // maximum number of concurrent calls to one target
+	WaitBytes  int      // maximum size of the calls that wait for one target; 0 for the default
 	Secrets    []string // sign the requests to HTTP handlers
 	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith] or [Config.DialOptions]
 	FinalSlash bool     // the paths of HTTP handlers end with a slash
@@ -104,10 +106,12 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Proxy{
+	p := &Proxy{
 		routes: deps.Routes, backends: &backends{deps: deps, byTarget: map[string]*held{}}, metrics: m,
 		publish: deps.Publish, log: deps.Log, certificates: deps.Certificates,
-	}, nil
+	}
+	p.calls.stopping = make(chan struct{})
+	return p, p.observe(deps.Meter)
 }
 
 // Run checks the health of the backends until ctx ends, and then closes the connections
@@ -149,20 +153,6 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 	return resp, err
 }
 
-// Leave implements skein.handler.v1.
-func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	return forward(ctx, call{p, p.routes().topic("leave", req.GetCaller().GetTopic())}, req, optionalLeave, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
-}
-
-// optionalLeave accepts a backend that has no use for the call.
-func optionalLeave(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) { //nolint:revive // the order of a method expression
-	resp, err := c.Leave(ctx, req, opts...)
-	if status.Code(err) == codes.Unimplemented {
-		return &handlerv1.LeaveResponse{}, nil
-	}
-	return resp, err
-}
-
 // CheckOrigin implements skein.handler.v1.
 func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
 	return forward(ctx, call{p, p.routes().connect("check_origin")}, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
@@ -175,64 +165,4 @@ func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginReque
 // HandleEvents implements skein.handler.v1. Presence instances call it.
 func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
 	return forward(ctx, call{p, p.routes().events()}, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
-}
-
-// call is one call of a proxy.
-type call struct {
-	*Proxy
-	route
-}
-
-// response defines how to handle the response of a method. Both fields may be nil.
-type response[Req, Resp any] struct {
-	check  func(*Req, *Resp) error          // reports why a response is invalid
-	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
-}
-
-// forward calls the backend of a route. The call ends at the timeout of the route or at
-// the deadline of ctx, whichever is earlier.
-func forward[Req, Resp any](
-	ctx context.Context, r call, req *Req,
-	invoke func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
-	handle response[Req, Resp],
-) (*Resp, error) {
-	if r.target == "" {
-		r.metrics.count(ctx, r.method, "", unconfigured)
-		return nil, status.Errorf(codes.FailedPrecondition,
-			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
-	}
-	if !r.calls.enter() {
-		return nil, errStopping
-	}
-	defer r.calls.leave()
-	b, release := r.backends.hold(r.target)
-	defer release()
-	conn, err := b.enter()
-	if err != nil {
-		outcome := outcomeOf(ctx, err)
-		r.metrics.count(ctx, r.method, b.target, outcome)
-		b.health.called(ctx, outcome, err)
-		return nil, err
-	}
-	defer b.leave()
-	done := r.metrics.begin(ctx, r.method, b.target)
-	within, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	resp, err := invoke(client{handlerv1.NewChannelHandlerClient(resending{conn, r.timeout}), handlerv1.NewEventServiceClient(conn)}, within, req)
-	if r := rejectionOf(err); r != nil && handle.reject != nil {
-		resp, err = handle.reject(r), nil
-	}
-	if err == nil && handle.check != nil {
-		err = handle.check(req, resp)
-	}
-	outcome := outcomeOf(ctx, err)
-	done(outcome)
-	b.health.called(ctx, outcome, err)
-	if (outcome == crashed || outcome == invalidResponse) && handle.reject != nil { // no client waits for the other methods
-		b.health.crashed(err)
-	}
-	if err != nil {
-		return nil, outcome.explain(b.target, err)
-	}
-	return resp, nil
 }

@@ -93,6 +93,7 @@ func TestTimeouts(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		took(ctx, "push", time.Millisecond)
+		time.Sleep(5 * time.Second) // virtual time, in which the calls give up their places
 		ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, cancel)
 		w.expect(w.call(ctx, "leave", "room:1"), codes.Canceled)
@@ -172,9 +173,9 @@ func TestHangingBackendDoesNotBlockOthers(t *testing.T) {
 		for range 4 {
 			go func() { failed <- w.call(context.Background(), "push", "room:1") }()
 		}
-		time.Sleep(time.Millisecond) // virtual time
-		began := time.Now()
+		time.Sleep(600 * time.Millisecond) // virtual time, in which a silent backend gets all four
 		w.expect(w.call(t.Context(), "push", "room:2"), codes.ResourceExhausted)
+		began := time.Now()
 		for range 10 {
 			w.expect(w.call(t.Context(), "push", "game:1"), codes.OK)
 		}
@@ -188,7 +189,7 @@ func TestHangingBackendDoesNotBlockOthers(t *testing.T) {
 			w.expect(<-failed, codes.DeadlineExceeded)
 		}
 		calls, _ := w.outcomes()
-		if want := map[string]int64{"push timeout": 4, "push overloaded": 1, "push answered": 10}; !maps.Equal(calls, want) {
+		if want := map[string]int64{"push timeout": 4, "push refused": 1, "push answered": 10}; !maps.Equal(calls, want) {
 			t.Errorf("counted %v", calls)
 		}
 	})

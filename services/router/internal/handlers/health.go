@@ -42,6 +42,7 @@ type backendHealth struct {
 	unchecked bool      // the latest health check failed
 	since     time.Time // when the backend began to fail; zero while it does not
 	problem   string    // of the latest failed call
+	busy      bool      // the backend has refused that call because of its load
 
 	// A crash repeats with the same input, so it is reported however many other calls succeed.
 	crashes   int       // without a pause of crashTime
@@ -59,8 +60,8 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 		h.current.succeeded++
 	case timeout, unavailable, overloaded, crashed, invalidResponse:
 		h.current.failed++
-		h.problem = reasonOf(err)
-	case cancelled, unconfigured:
+		h.problem, h.busy = reasonOf(err), o == overloaded
+	case cancelled, unconfigured, skipped, refused:
 		return
 	}
 	h.update(ctx)
@@ -85,7 +86,7 @@ func (h *backendHealth) checked(ctx context.Context, err error) {
 	switch {
 	case err != nil:
 		h.current.failed++
-		h.problem = reasonOf(err)
+		h.problem, h.busy = reasonOf(err), false
 	case h.unchecked: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
 	}
@@ -120,12 +121,20 @@ func (h *backendHealth) update(ctx context.Context) {
 	}
 }
 
+// failing reports whether the backend fails, and whether it says that its load is the reason.
+func (h *backendHealth) failing() (fails, busy bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	fails = !h.since.IsZero() && (!h.busy || time.Since(h.ends) < tallyTime)
+	return fails, fails && h.busy
+}
+
 // findings describes the failure of the backend, or else its latest crashes.
 func (h *backendHealth) findings() []*adminv1.Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case !h.since.IsZero():
+	case !h.since.IsZero() && !h.busy:
 		return []*adminv1.Finding{h.down()}
 	case time.Since(h.crashedAt) >= crashTime:
 		return nil

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 )
 
 // outcome is the result of a call, and a metric label.
@@ -21,7 +22,9 @@ const (
 	answered        outcome = "answered"
 	timeout         outcome = "timeout"      // no response within the timeout
 	unavailable     outcome = "unavailable"  // no instance accepted the call, or its connection broke
-	overloaded      outcome = "overloaded"   // too many concurrent calls at the router or the backend
+	overloaded      outcome = "overloaded"   // the backend has refused it because of its load
+	refused         outcome = "refused"      // the scheduler has not sent it
+	skipped         outcome = "skipped"      // the backend has no route for it
 	crashed         outcome = "crashed"      // the backend failed
 	invalidResponse outcome = "invalid"      // the response was invalid
 	cancelled       outcome = "cancelled"    // the edge cancelled the call
@@ -32,6 +35,9 @@ const (
 func outcomeOf(ctx context.Context, err error) outcome {
 	if errors.As(err, new(responseError)) {
 		return invalidResponse
+	}
+	if errors.Is(err, errSkipped) {
+		return skipped
 	}
 	switch status.Code(err) { //nolint:exhaustive // all other codes are failures of the backend
 	case codes.OK:
@@ -60,33 +66,43 @@ func tooLarge(err error) bool {
 	return strings.HasPrefix(message, "grpc: ") && strings.Contains(message, "larger than max")
 }
 
-// explain returns the error that the edge receives for a failed call to target.
-func (o outcome) explain(target string, err error) error {
+// explain returns the error that the edge receives for a failed call to target. retryAfter may be 0.
+func (o outcome) explain(target string, err error, retryAfter time.Duration) error {
 	code := codes.Internal
 	switch o {
 	case timeout:
 		code = codes.DeadlineExceeded
 	case unavailable:
 		code = codes.Unavailable
-	case overloaded:
+	case overloaded, refused:
 		code = codes.ResourceExhausted
 	case cancelled:
 		code = codes.Canceled
-	case answered, crashed, invalidResponse, unconfigured:
+	case answered, crashed, invalidResponse, unconfigured, skipped:
 	}
 	if bad := (responseError{}); errors.As(err, &bad) {
 		return status.Errorf(code, "handler %s: invalid response: %v", target, bad)
 	}
 	s := status.Convert(err)
-	explained := status.Newf(code, "handler %s: %s: %s", target, s.Code(), quoted(s.Message()))
-	for _, detail := range s.Details() {
-		if pause, ok := detail.(*errdetails.RetryInfo); ok { // the sender of events waits for it
-			if detailed, err := explained.WithDetails(pause); err == nil {
-				return detailed.Err()
-			}
+	return withRetry(status.Newf(code, "handler %s: %s: %s", target, s.Code(), quoted(s.Message())), retryAfter)
+}
+
+// withRetry adds the time after which the caller should try again, unless it is 0.
+func withRetry(s *status.Status, after time.Duration) error {
+	if detailed, err := s.WithDetails(&errdetails.RetryInfo{RetryDelay: durationpb.New(after)}); err == nil && after > 0 {
+		return detailed.Err()
+	}
+	return s.Err()
+}
+
+// askedPause returns the pause that the error of a backend asks for, or 0.
+func askedPause(err error) time.Duration {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.RetryInfo); ok {
+			return max(info.GetRetryDelay().AsDuration(), 0)
 		}
 	}
-	return explained.Err()
+	return 0
 }
 
 // maxQuote is the maximum length of a backend's message in errors and logs, in bytes.

@@ -23,12 +23,13 @@ const (
 type resending struct {
 	grpc.ClientConnInterface
 
-	timeout time.Duration // of the namespace; the push may have spent a part of it in a queue of the edge
+	timeout time.Duration // of the namespace; the push may have spent a part of it in queues
+	resent  bool
 }
 
 // Invoke implements [grpc.ClientConnInterface]. ctx must have a deadline. No push is repeated in the
 // last tenth of its timeout. Otherwise the edge would report a timeout, which leaves open whether it arrived.
-func (r resending) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (r *resending) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	deadline, _ := ctx.Deadline()
 	last := deadline.Add(-r.timeout / 10)
 	for backoff := firstResend; ; backoff = min(2*backoff, maxResend) {
@@ -37,6 +38,7 @@ func (r resending) Invoke(ctx context.Context, method string, args, reply any, o
 		if method != handlerv1.ChannelHandler_Push_FullMethodName || !errors.As(err, new(webhook.UnsentError)) || time.Until(last) < pause {
 			return err
 		}
+		r.resent = true
 		select {
 		case <-ctx.Done():
 			return err

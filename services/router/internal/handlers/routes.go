@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
 const (
@@ -29,6 +31,7 @@ type Routes struct {
 	patterns map[string]bool     // of the namespaces
 	uses     map[string][]string // by target
 	requests webhook.Settings
+	limits   schedule.Limits
 	metadata map[string]string // the headers for gRPC
 
 	former []*Routes // the latest first; they have no former ones
@@ -49,6 +52,7 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	r := &Routes{
 		settings: cfg.Settings, topics: topics, patterns: map[string]bool{}, uses: cfg.uses(), metadata: metadataOf(headers),
 		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls},
+		limits:   schedule.Limits{Calls: cfg.Calls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes)},
 	}
 	for _, n := range topics.All() {
 		r.patterns[n.Topics] = true
@@ -99,6 +103,7 @@ type route struct {
 	target  string // empty if none is configured
 	missing string // the missing setting, if target is empty
 	timeout time.Duration
+	topics  string // of the namespace; empty for other calls
 }
 
 func (r *Routes) connect(method string) route {
@@ -122,7 +127,7 @@ func (r *Routes) topic(method, topic string) route {
 		return n != nil && n.CallsHandler()
 	}
 	if r.latest(handles) != nil {
-		return route{method: method, target: n.Handler, timeout: n.Timeout}
+		return route{method: method, target: n.Handler, timeout: n.Timeout, topics: n.Topics}
 	}
 	return route{method: method, missing: fmt.Sprintf("handler for topic %q", topic)}
 }

@@ -1,21 +1,110 @@
 package handlers
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"strings"
+	"time"
 
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/skein-mesh/skein/internal/turns"
+	gauges "github.com/skein-mesh/skein/pkg/metrics"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // States describes the configured handlers, sorted by target.
 func (p *Proxy) States() (all []*fleetv1.HandlerState) {
 	for _, target := range slices.Sorted(maps.Keys(p.routes().uses)) {
-		b, release := p.backends.hold(target)
-		b.mu.Lock()
-		state := &fleetv1.HandlerState{Target: b.target, Uses: b.health.topics(), Capacity: float64(b.limit()), InFlight: uint32(b.inFlight)}
-		b.mu.Unlock()
-		release()
-		all = append(all, state)
+		all = append(all, p.backends.configured(target).state())
 	}
 	return all
+}
+
+func (b *backend) state() *fleetv1.HandlerState {
+	s, limits := b.queue.state()
+	state := &fleetv1.HandlerState{
+		Target: b.target, Uses: b.health.topics(), Condition: fleetv1.HandlerCondition_HANDLER_CONDITION_OK,
+		Capacity: s.Capacity, Ceiling: count(limits.Calls), InFlight: count(s.InFlight), Rate: s.Rate, LatencyMs: milliseconds(s.Latency),
+		WaitingPushes: count(s.Waiting[turns.Push]), WaitingJoins: count(s.Waiting[turns.Join]),
+		WaitingConnects: count(s.Waiting[turns.Connect]), WaitingBackground: count(s.Waiting[turns.Background]),
+		WaitingBytes: uint64(max(s.Bytes, 0)), OldestWaitMs: milliseconds(s.Oldest), Deferred: count(s.Deferred), Refused: s.Refused,
+	}
+	if fails, busy := b.health.failing(); fails && !busy {
+		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN
+	} else if s.Saturated || busy {
+		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED
+	}
+	for _, t := range s.Busiest {
+		state.BusiestTenants = append(state.BusiestTenants, &fleetv1.BusyTenant{Tenant: t.Tenant, User: t.User, CallsPerSecond: t.Rate, Waiting: count(t.Waiting)})
+	}
+	return state
+}
+
+func count(n int) uint32 { return uint32(min(max(int64(n), 0), math.MaxUint32)) } //nolint:gosec // it is in range
+
+func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
+
+// saturated describes a handler that works, but has too many calls.
+func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
+	waiting := s.GetWaitingPushes() + s.GetWaitingJoins() + s.GetWaitingConnects() + s.GetWaitingBackground()
+	f := &adminv1.Finding{
+		Check: "handler-saturated", Subject: s.GetTarget(),
+		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity at this router is %.3g calls at a time or %.0f per second; %d calls wait, and %d were told to try again later",
+			s.GetTarget(), strings.Join(s.GetUses(), ", "), s.GetCapacity(), s.GetRate(), waiting, s.GetDeferred()),
+		Meaning: "The backend works, and gets as many calls as it can serve. Pushes go first. New clients wait, or receive overloaded and try again.",
+		Advice:  "After a restart or an outage, this ends by itself. If it lasts, add workers to the backend, or admit clients with tokens.",
+	}
+	if s.GetCapacity() >= float64(s.GetCeiling()) {
+		f.Advice = fmt.Sprintf("The capacity has reached handler_calls, which is %d. Raise it if the backend can serve more calls at a time.", s.GetCeiling())
+	}
+	var busiest []string
+	for _, t := range s.GetBusiestTenants()[:min(len(s.GetBusiestTenants()), 3)] {
+		kind := "tenant"
+		if t.GetTenant() == "" {
+			kind = "user"
+		}
+		busiest = append(busiest, fmt.Sprintf("%s %s (%.1f/s)", kind, quoted(cmp.Or(t.GetTenant(), t.GetUser())), t.GetCallsPerSecond()))
+	}
+	if len(busiest) > 0 {
+		f.Text += "; the most calls come from " + strings.Join(busiest, ", ")
+	}
+	return f
+}
+
+// observe registers the metrics of the schedulers.
+func (p *Proxy) observe(meter metric.Meter) error {
+	all := gauges.New(meter)
+	capacity := all.Gauge("skein.router.handler.capacity", "", "concurrent calls that the router allows for a handler now, by target")
+	rate := all.Gauge("skein.router.handler.rate", "", "calls per second that this capacity allows, by target")
+	waiting := all.Gauge("skein.router.handler.waiting", "", "calls in the queue of a handler, by target and class: push, join, connect or background")
+	bytes := all.Gauge("skein.router.handler.waiting.bytes", "", "bytes of the calls in the queue of a handler, by target")
+	wait := all.Seconds("skein.router.handler.wait", "longest time for which a client has been in the queue of a handler, by target")
+	full := all.Gauge("skein.router.handler.saturated", "", "1 if a handler responds but has more calls than it can serve, by target")
+	broken := all.Gauge("skein.router.handler.broken", "", "1 if a handler is unreachable or fails at least half of its calls, by target")
+	tenants := all.Gauge("skein.router.handler.tenant.calls", "", "calls per second of the five busiest tenants of a handler, by target and tenant")
+	return all.Observe(func(o metric.Observer) {
+		for _, s := range p.States() {
+			target := s.GetTarget()
+			gauges.Int(o, capacity, int(math.Ceil(s.GetCapacity())), "target", target)
+			gauges.Int(o, rate, int(math.Round(s.GetRate())), "target", target)
+			for class, n := range [turns.Classes]uint32{s.GetWaitingPushes(), s.GetWaitingJoins(), s.GetWaitingConnects(), s.GetWaitingBackground()} {
+				gauges.Int(o, waiting, int64(n), "target", target, "class", turns.Class(class).String())
+			}
+			gauges.Int(o, bytes, s.GetWaitingBytes(), "target", target)
+			o.ObserveFloat64(wait, s.GetOldestWaitMs()/1000, metric.WithAttributes(attribute.String("target", target)))
+			gauges.Bool(o, full, s.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED, "target", target)
+			gauges.Bool(o, broken, s.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN, "target", target)
+			for _, t := range s.GetBusiestTenants() {
+				if t.GetTenant() != "" { // users would be too many series
+					gauges.Int(o, tenants, int(math.Ceil(t.GetCallsPerSecond())), "target", target, "tenant", t.GetTenant())
+				}
+			}
+		}
+	})
 }

@@ -6,6 +6,9 @@ import "sync"
 // response or have timed out, and their broadcasts have an outcome. It may be called repeatedly.
 func (p *Proxy) Finish() {
 	p.calls.mu.Lock()
+	if !p.calls.refusing {
+		close(p.calls.stopping)
+	}
 	p.calls.refusing = true
 	p.calls.mu.Unlock()
 	p.calls.running.Wait()
@@ -15,6 +18,7 @@ func (p *Proxy) Finish() {
 type gate struct {
 	mu       sync.Mutex // guards refusing, and orders Add before Wait
 	refusing bool
+	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
 }
 

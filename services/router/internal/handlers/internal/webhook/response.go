@@ -43,7 +43,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	}
 	switch {
 	case at.optional && resp.StatusCode == http.StatusNotFound:
-		return nil
+		return status.Errorf(codes.Unimplemented, "POST %s returned status 404", at.path)
 	case !success:
 		return failure(at, resp, body, decides(into))
 	case err != nil:

@@ -1,0 +1,85 @@
+package handlers
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+const leaveMethod = "leave"
+
+// Leave implements skein.handler.v1. It accepts a backend that has no use for the call.
+func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
+	to, invoke := p.routes().topic(leaveMethod, req.GetCaller().GetTopic()), client.Leave
+	if to.target != "" {
+		b, release := p.backends.hold(to.target)
+		defer release()
+		if b.leaves.skips(to.topics) {
+			p.metrics.count(ctx, leaveMethod, b.target, skipped)
+			return &handlerv1.LeaveResponse{}, nil
+		}
+		invoke = func(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {
+			if b.leaves.skips(to.topics) { // that became known while it waited
+				return &handlerv1.LeaveResponse{}, errSkipped
+			}
+			resp, err := c.Leave(ctx, req, opts...)
+			if b.leaves.missing(to.topics, err) {
+				return &handlerv1.LeaveResponse{}, nil
+			}
+			return resp, err
+		}
+	}
+	return forward(ctx, call{p, to}, req, invoke, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+}
+
+// errSkipped ends a call that has waited for a route that does not exist.
+var errSkipped = errors.New("the backend has no route for the call")
+
+const (
+	missesToSkip = 10               // responses with 404 in a row
+	skipTime     = time.Minute      // after which the route is tried again
+	foundTime    = 10 * time.Minute // after a success, in which 404 is about a room and not about the route
+)
+
+// missingRoute knows the namespaces for which a backend has no route.
+type missingRoute struct {
+	mu       sync.Mutex // guards byTopics
+	byTopics map[string]misses
+}
+
+type misses struct {
+	inARow        int
+	latest, found time.Time
+}
+
+// skips reports whether calls of a namespace should not be sent now.
+func (m *missingRoute) skips(topics string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	known := m.byTopics[topics]
+	return known.inARow >= missesToSkip && time.Since(known.latest) < skipTime && time.Since(known.found) >= foundTime
+}
+
+// missing records the result of a call, and reports whether it was 404 or UNIMPLEMENTED.
+func (m *missingRoute) missing(topics string, err error) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	known, missing := m.byTopics[topics], status.Code(err) == codes.Unimplemented
+	if missing {
+		known.inARow, known.latest = known.inARow+1, time.Now()
+	} else if err == nil {
+		known = misses{found: time.Now()}
+	}
+	if m.byTopics == nil {
+		m.byTopics = map[string]misses{}
+	}
+	m.byTopics[topics] = known
+	return missing
+}

@@ -1,0 +1,75 @@
+package handlers
+
+import (
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/services/router/internal/schedule"
+)
+
+// queue gives the scheduler of one backend its lock, its clock and its timer.
+type queue struct {
+	limits func() schedule.Limits
+
+	mu        sync.Mutex // guards the fields below
+	scheduler *schedule.Scheduler
+	timer     *time.Timer
+	wake      time.Time // of timer; zero if it does not run
+}
+
+// verdict receives the decision about a call: 0 to send it, or else the time until a retry.
+type verdict = chan time.Duration
+
+func newQueue(limits func() schedule.Limits) *queue {
+	return &queue{limits: limits, scheduler: schedule.New(limits(), rand.Uint64())} //nolint:gosec // spreads the retries
+}
+
+// submit adds a call. After the verdict to send it, the caller must call done.
+func (q *queue) submit(c *schedule.Call) verdict {
+	decided := make(verdict, 1)
+	c.Owner = decided
+	q.step(func(now time.Time) { q.scheduler.Submit(now, c) })
+	return decided
+}
+
+// withdraw removes a call that waits. It returns false if the call has its verdict.
+func (q *queue) withdraw(c *schedule.Call) (removed bool) {
+	q.step(func(time.Time) { removed = q.scheduler.Withdraw(c) })
+	return removed
+}
+
+// done is [schedule.Scheduler.Done].
+func (q *queue) done(c *schedule.Call, o schedule.Outcome, asked time.Duration) (retryAfter time.Duration) {
+	q.step(func(now time.Time) { retryAfter = q.scheduler.Done(now, c, o, asked) })
+	return retryAfter
+}
+
+func (q *queue) state() (s schedule.State, limits schedule.Limits) {
+	q.step(func(now time.Time) { s = q.scheduler.State(now) })
+	return s, q.limits()
+}
+
+// step reports an event, and carries out the decisions that follow.
+func (q *queue) step(event func(now time.Time)) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	q.scheduler.SetLimits(q.limits())
+	event(now)
+	decisions, wake := q.scheduler.Decide(now)
+	for _, d := range decisions {
+		decided, _ := d.Call.Owner.(verdict)
+		decided <- d.RetryAfter
+	}
+	clear(decisions)
+	if wake.IsZero() || !q.wake.IsZero() && !wake.Before(q.wake) {
+		return
+	}
+	q.wake = wake
+	if q.timer == nil {
+		q.timer = time.AfterFunc(wake.Sub(now), func() { q.step(func(time.Time) { q.wake = time.Time{} }) })
+	} else {
+		q.timer.Reset(wake.Sub(now))
+	}
+}
