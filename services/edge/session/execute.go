@@ -153,7 +153,7 @@ func (s *Session) observe(effect protocol.Effect) {
 	case protocol.Banned, protocol.Outdated:
 		// Disconnect and Reload have already read these from their step.
 	default:
-		panic(fmt.Sprintf("session: the effect %T has no case", effect))
+		panic(fmt.Sprintf("session: the effect %T has no case", effect)) //nolint:forbidigo // only a new effect without a case gets here
 	}
 }
 
