@@ -62,6 +62,7 @@ var layers = []struct {
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
 	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
+	{"internal/pushkey/", []string{"pkg/channel/", "pkg/phx/"}},
 	{"internal/retention/", []string{"pkg/channel/", "pkg/namespace/", "pkg/phx/"}},
 	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
 	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it

@@ -18,17 +18,25 @@ type Backend interface {
 	Leave(ns *namespace.Namespace, c Caller, reason LeaveReason)
 }
 
-// The requests and responses of a [Backend].
 type (
-	Caller       = protocol.Caller       // the channel for which a handler is called
-	Payload      = protocol.Payload      // JSON text, or opaque bytes
-	Event        = protocol.Event        // a named payload
-	Reply        = protocol.Reply        // the reply to a join or a push
-	Presence     = protocol.Presence     // the entry of a channel in the presence list of its topic
-	JoinResponse = protocol.JoinResponse // the response of a handler to a join
-	PushResponse = protocol.PushResponse // the response of a handler to a push
-	Broadcast    = protocol.Broadcast    // an event for all subscribers of a topic
-	LeaveReason  = protocol.LeaveReason  // the reason for the end of a channel
+	// Caller is the channel for which a handler is called.
+	Caller = protocol.Caller
+	// Payload is JSON text, or opaque bytes.
+	Payload = protocol.Payload
+	// Event is a named payload.
+	Event = protocol.Event
+	// Reply is the reply to a join or a push.
+	Reply = protocol.Reply
+	// Presence is the entry of a channel in the presence list of its topic.
+	Presence = protocol.Presence
+	// JoinResponse is the response of a handler to a join.
+	JoinResponse = protocol.JoinResponse
+	// PushResponse is the response of a handler to a push.
+	PushResponse = protocol.PushResponse
+	// Broadcast is an event for all subscribers of a topic.
+	Broadcast = protocol.Broadcast
+	// LeaveReason is the reason for the end of a channel.
+	LeaveReason = protocol.LeaveReason
 )
 
 // The reasons for the end of a channel.
