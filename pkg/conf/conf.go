@@ -14,7 +14,7 @@
 // neither is the password in a URL of any option. With secret:"file", the value is printed
 // only if it looks like the name of a file. The tag explicit:"FIELD" names a boolean field that
 // becomes true if any source sets the option, even to its default. With omit:"empty", [YAML] leaves out an
-// empty value, which another program that reads the file would reject.
+// empty value, which another program that reads the file would reject. short:"o" adds the flag -o.
 //
 // With reload:"true", an option or all options of a struct can change while the program runs;
 // see [Pin]. A table with reload:"rows" keeps its elements, and the tags of their fields decide.
@@ -108,8 +108,10 @@ func Read(cfg Config, src Source) (File, error) {
 	opts := options(cfg)
 	fs := flags(opts)
 	problems := parse(fs, src.Args)
-	if help, _ := fs.GetBool(helpFlag); help {
-		usage(src, fs)
+	help, _ := fs.GetBool(helpFlag)
+	all, _ := fs.GetBool(helpAllFlag)
+	if help || all {
+		usage(src, fs, all)
 		return File{}, ErrHelp
 	}
 	if show, _ := fs.GetBool(versionFlag); show {
@@ -125,7 +127,7 @@ func Flags(cfg Config) *pflag.FlagSet {
 	fs := flags(options(cfg))
 	bare := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.VisitAll(func(f *pflag.Flag) {
-		if f.Name != helpFlag && f.Name != versionFlag {
+		if f.Name != helpFlag && f.Name != helpAllFlag && f.Name != versionFlag {
 			bare.AddFlag(f)
 		}
 	})
@@ -150,7 +152,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	}
 	file := &fileReader{}
 	if path != "" {
-		file = readFile(path, opts)
+		file = readFile(path, opts, src.Getenv)
 	}
 	values := file.given
 	problems = append(problems, file.problems...)

@@ -292,12 +292,27 @@ func TestOptionsAreBelowHeadings(t *testing.T) {
 	}
 	text := Markdown(&service{})
 	at := -1
-	for _, want := range []string{"### Main options\n", "`--id`", "### Fleet\n", "`--buffer-bytes`", "### TLS\n", "`--tls-cert`", "`--tls-key`", "### Other options\n"} {
+	for _, want := range []string{"### Main options\n", "`--id`", "### TLS\n", "`--tls-cert`", "`--tls-key`", "### Other options\n", "### Tuning\n", "`--buffer-bytes`"} {
 		next := strings.Index(text, want)
 		if next <= at {
 			t.Errorf("%q is missing or misplaced in\n%s", want, text)
 		}
 		at = next
+	}
+}
+
+func TestHelpHidesTuningOptions(t *testing.T) {
+	type service struct {
+		withHandlers
+
+		Buffer Size `conf:"buffer-bytes"`
+	}
+	for flag, shown := range map[string]bool{"--help": false, "--help-all": true} {
+		var out strings.Builder
+		err := Load(&service{}, Source{Args: []string{flag}, Stderr: &out})
+		if !errors.Is(err, ErrHelp) || strings.Contains(out.String(), "--buffer-bytes") != shown || !strings.Contains(out.String(), "--help-all") {
+			t.Errorf("%s: %v\n%s", flag, err, &out)
+		}
 	}
 }
 
@@ -332,6 +347,6 @@ func TestKeysOfOtherServicesAreIgnored(t *testing.T) {
 
 func readYAML(r io.Reader, path string, opts []*option) ([]given, []string) {
 	text, _ := io.ReadAll(r)
-	file := readText(string(text), path, opts)
+	file := readText(string(text), path, opts, getenv())
 	return file.given, file.problems
 }

@@ -21,17 +21,17 @@ type given struct {
 
 // readFile reads a YAML file. It reports unknown keys, repeated keys and invalid values
 // with their lines.
-func readFile(path string, opts []*option) *fileReader {
+func readFile(path string, opts []*option, getenv func(string) string) *fileReader {
 	text, err := os.ReadFile(path) //nolint:gosec // the operator names the file
 	if err != nil {
 		return &fileReader{problems: []string{fmt.Sprintf("--config: %v", err)}}
 	}
-	return readText(string(text), path, opts)
+	return readText(string(text), path, opts, getenv)
 }
 
-func readText(text, path string, opts []*option) *fileReader {
+func readText(text, path string, opts []*option, getenv func(string) string) *fileReader {
 	r := newFileReader(path, opts)
-	r.content, r.others = text, map[string]string{}
+	r.content, r.others, r.getenv = text, map[string]string{}, getenv
 	for _, other := range otherOptions(opts) {
 		r.names = append(r.names, snake(other))
 		for _, name := range allNames(other) {
@@ -45,7 +45,7 @@ func readText(text, path string, opts []*option) *fileReader {
 	if typos := findTypos(path+":", text); len(typos) > 0 {
 		r.problems = append(typos, r.problems...)
 	} else if err != nil {
-		r.problems = append(r.problems, fmt.Sprintf("%s: %s", path, syntaxError(err)))
+		r.problems = append(r.problems, fmt.Sprintf("%s: %s", path, syntaxError(located(err, text))))
 	}
 	return r
 }
@@ -66,6 +66,7 @@ func (r *fileReader) documents(decoder *yaml.Decoder) error {
 		} else if err != nil {
 			return err
 		}
+		r.substitute(&doc)
 		if root := doc.Content[0]; root.Kind == yaml.MappingNode {
 			r.mapping(root, "", "")
 		} else if root.Tag != "!!null" {
@@ -81,7 +82,8 @@ type fileReader struct {
 	content string // of the whole file
 	byKey   map[string]*option
 	names   []string
-	others  map[string]string // options of other services, by key
+	others  map[string]string   // options of other services, by key
+	getenv  func(string) string // nil for an element of a table
 
 	seen     map[string]int // line where each key was given
 	given    []given

@@ -16,6 +16,9 @@ func flags(opts []*option) *pflag.FlagSet {
 	for _, o := range opts {
 		for _, name := range slices.Compact(allNames(o.name)) {
 			f := fs.VarPF(o, name, "", o.usage)
+			if name == o.name {
+				f.Shorthand = o.tag.Get("short") // only for the help; sift replaces it
+			}
 			f.DefValue, f.Hidden = o.shown(), name != o.name
 			if o.Type() == "bool" {
 				f.NoOptDefVal = "true"
@@ -24,6 +27,7 @@ func flags(opts []*option) *pflag.FlagSet {
 	}
 	fs.String(configFlag, "", "YAML file with the same options; their names are in snake case, such as log_level")
 	fs.BoolP(helpFlag, "h", false, "print this help")
+	fs.Bool(helpAllFlag, false, "print this help with the options for tuning")
 	fs.Bool(versionFlag, false, "print the version")
 	return fs
 }
@@ -57,11 +61,7 @@ func cause(err error) string {
 func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 	secret := false // the last flag takes one, so that a stray argument may be a part of it
 	for i := 0; i < len(args); i++ {
-		arg := args[i]
-		if arg == "-h" {
-			known = append(known, arg)
-			continue
-		}
+		arg := spelledOut(fs, args[i])
 		name, isFlag := strings.CutPrefix(arg, "--")
 		if !isFlag || name == "" {
 			flag, _, _ := strings.Cut(arg, "=")
@@ -91,6 +91,17 @@ func sift(fs *pflag.FlagSet, args []string) (known, problems []string) {
 		}
 	}
 	return known, problems
+}
+
+// spelledOut replaces a short flag, such as -o or -o=json, by the long one.
+func spelledOut(fs *pflag.FlagSet, arg string) string {
+	for _, f := range visible(fs) {
+		value, found := strings.CutPrefix(arg, "-"+f.Shorthand)
+		if found && f.Shorthand != "" && (value == "" || value[0] == '=') {
+			return "--" + f.Name + value
+		}
+	}
+	return arg
 }
 
 func takesSecret(f *pflag.Flag) bool {
@@ -126,13 +137,18 @@ func FlagUsages(fs *pflag.FlagSet) string {
 	return strings.ReplaceAll(fs.FlagUsagesWrapped(120), noise, strings.Repeat(" ", len(noise)))
 }
 
-func usage(src Source, fs *pflag.FlagSet) {
+// usage prints the help. It omits the options for tuning unless all is true.
+func usage(src Source, fs *pflag.FlagSet, all bool) {
 	var b strings.Builder
 	if src.About != "" {
 		fmt.Fprintf(&b, "%s\n\n", src.About)
 	}
 	fmt.Fprintf(&b, "Usage:\n  %s [flags]\n\n", src.Name)
 	for _, s := range sections(visible(fs), func(f *pflag.Flag) string { return f.Name }) {
+		if s.title == tuningTitle && !all {
+			fmt.Fprintf(&b, "--%s also lists %d options for tuning, which few installations need.\n", helpAllFlag, len(s.options))
+			continue
+		}
 		below := pflag.NewFlagSet("", pflag.ContinueOnError)
 		below.SortFlags = false
 		for _, f := range s.options {

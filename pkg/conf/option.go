@@ -14,6 +14,7 @@ import (
 const (
 	configFlag  = "config"
 	helpFlag    = "help"
+	helpAllFlag = "help-all"
 	versionFlag = "version"
 	listenFlag  = "listen"
 )

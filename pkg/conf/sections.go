@@ -2,31 +2,43 @@ package conf
 
 import (
 	"path"
+	"slices"
 	"strings"
 )
 
 // headings group the options of all services in --help and in the reference. Names can
-// end in a star. The first heading has the ten options of each service that most fleets
+// end in a star. The first heading has the options of each service that most fleets
 // set; an option that is below two headings belongs to the first one.
 var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a constant table
-	{"Main options", `config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
+	{"Main options", `namespaces config id listen grpc grpc-advertise http presence-grpc gossip join admin agent routers
 		check-origin connect token-keys api-keys max-moves-per-second log-level`},
-	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse engine writer loops
+	{"WebSocket and long-poll", `demo supabase* mounts compress subprotocols websocket-only longpoll-* sse
 		proxy-protocol proxy-protocol-from`},
 	{"Client authentication", "token-* filter-params explain-rejections"},
-	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins max-pending-pushes
-		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime join-rejection-delay rejection-*`},
-	{"Topics and backends", "namespaces tenant-claim connect-* handler-* events-* history-* presence-interval"},
+	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins
+		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime`},
+	{"Topics and backends", "tenant-claim connect-* handler-* events-* history-* presence-interval"},
 	{"Reloading", "watch-config"},
-	{"Fleet", "cluster site bridge redis-fleet gossip-* discovery-interval *-bytes"},
+	{"Fleet", "cluster site bridge redis-fleet gossip-* *-bytes"},
 	{"TLS", "tls-* public-tls-* insecure"},
-	{"Rebalancing and draining", `group revision capacity advertise drain-* min-move* max-arrivals-per-second move-spread weight-wait reconnect-wait
-		high-*`},
+	{"Rebalancing and draining", `group revision capacity advertise drain-* weight-wait high-*`},
 	{"Dashboard", "dashboard dashboard-*"},
 	{"Kubernetes", "kubernetes-*"},
 	{"Logs, traces and metrics", "otlp-endpoint trace-* allowed-hosts"},
 	{OtherOptions, "*"},
+	{tuningTitle, tuning},
 }
+
+// tuning lists the options that only --help-all and the reference show. They belong to no other
+// heading, even if one of its patterns matches.
+const tuning = `engine writer loops uplink-bytes edge-bytes peer-bytes buffer-bytes replay-bytes handler-wait-bytes
+	join-rejection-delay rejection-* min-move* move-spread reconnect-wait max-arrivals-per-second
+	discovery-interval token-jwks-refresh max-pending-pushes drain-wait`
+
+const tuningTitle = "Tuning"
+
+// firstOption precedes all others, because every application sets it.
+const firstOption = "namespaces"
 
 // OtherOptions is the heading of options that have no other.
 const OtherOptions = "Other options"
@@ -42,7 +54,11 @@ func sections[T any](all []T, name func(T) string) []section[T] {
 	found := make([]section[T], len(headings))
 	for _, o := range all {
 		i := headingOf(name(o))
-		found[i].title, found[i].options = headings[i].title, append(found[i].options, o)
+		at := len(found[i].options)
+		if name(o) == firstOption {
+			at = 0
+		}
+		found[i].title, found[i].options = headings[i].title, slices.Insert(found[i].options, at, o)
 	}
 	used := found[:0]
 	for _, s := range found {
@@ -58,7 +74,7 @@ func sections[T any](all []T, name func(T) string) []section[T] {
 
 func headingOf(option string) int {
 	for i, h := range headings {
-		if matches(h.options, option) {
+		if matches(h.options, option) && !matches(tuning, option) {
 			return i
 		}
 	}

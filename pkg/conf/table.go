@@ -125,6 +125,8 @@ func parseTable(o *option, text string) (reflect.Value, error) {
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
 		if typos := findTypos("line ", text); len(typos) > 0 {
 			err = errors.New(strings.Join(typos, "; "))
+		} else {
+			err = located(err, text)
 		}
 		return reflect.Value{}, fmt.Errorf("not a list of mappings: %s", syntaxError(err))
 	}

@@ -3,8 +3,11 @@ package conf
 import (
 	"fmt"
 	"regexp"
+	"sort"
 	"strings"
 	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // typos are mistakes in a line of YAML that are hard to see, and that the parser does not
@@ -18,6 +21,8 @@ var typos = []struct { //nolint:gochecknoglobals // a constant table
 	{regexp.MustCompile(`^[^"'#]*[\x{2000}-\x{200f}\x{2060}\x{3000}\x{feff}]`), "contains an invisible character or an unusual space; type the line again"},
 	{regexp.MustCompile(`^[^#]*(: |- |[\[,]) *\*([^\w"']|$)`), `a value that begins with * needs quotes, such as "*"`},
 	{regexp.MustCompile("^[^\"'#]*(: |- ) *([@%`]|\\[[\\da-f:]+\\]:)"), "a value that begins with @, %, ` or an IPv6 address needs quotes"},
+	{regexp.MustCompile(`^[^"'#]*(: |- |[\[,]) *\{\w+\}[^\s,\]}]`), `a value that begins with { needs quotes, such as "{tenant}:orders"`},
+	{regexp.MustCompile(`^[^"'#]*[\[{][^"'#]*[^\s\[{,"'#]\{\w+(:-[^}]*)?\}`), `within { } or [ ], a value that contains { needs quotes, such as "user:{sub}"`},
 	{regexp.MustCompile("^```"), "is the fence of a Markdown block; remove it"},
 	{regexp.MustCompile(`^[a-z_]+(:\S| *=)`), "a key needs a colon and a space before its value"},
 }
@@ -40,6 +45,23 @@ func findTypos(prefix, text string) []string {
 		}
 	}
 	return found
+}
+
+var reportedLine = regexp.MustCompile(`^yaml: (line \d+: )?`)
+
+// located corrects the line in a syntax error. The parser names the beginning of the surrounding
+// block, so located searches the first line with which the text has the same error.
+func located(err error, text string) error {
+	lines := strings.SplitAfter(text, "\n")
+	last := sort.Search(len(lines), func(i int) bool {
+		decoder := yaml.NewDecoder(strings.NewReader(strings.Join(lines[:i+1], "")))
+		for {
+			if partial := decoder.Decode(new(yaml.Node)); partial != nil {
+				return partial.Error() == err.Error()
+			}
+		}
+	})
+	return fmt.Errorf("line %d: %s", last+1, reportedLine.ReplaceAllString(err.Error(), ""))
 }
 
 func typoIn(line string) string {

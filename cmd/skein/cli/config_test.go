@@ -47,8 +47,11 @@ func TestEveryOptionHasAHeading(t *testing.T) {
 			t.Errorf("add these options of %s to pkg/conf/sections.go:\n%s", c.command, other)
 		}
 		main, _, _ := strings.Cut(strings.TrimPrefix(text, "### Main options"), "###")
-		if n := strings.Count(main, "| `--"); n != 9 { // --config is the tenth
-			t.Errorf("%s has %d main options and --config, want 10 in all:\n%s", c.command, n, main)
+		if n := strings.Count(main, "| `--"); n < 9 || n > 12 {
+			t.Errorf("%s has %d main options, want about ten:\n%s", c.command, n, main)
+		}
+		if at := strings.Index(text, "| `--namespaces`"); at > strings.Index(text, "| `--") {
+			t.Errorf("namespaces is not the first option of %s", c.command)
 		}
 	}
 }
