@@ -79,7 +79,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), tel, reloads, e)
+	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), tel, reloads, e, reloader.Notifier(e.Ready))
 }
 
 // listen opens the edge's ports. An address that is empty opens none.

@@ -71,13 +71,13 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	if options := cfg.Dashboard; options.Address == "" {
-		return d.Run(ctx, daemon.With(s, reloads))
+		return d.Run(ctx, daemon.With(s, reloads, reloader.Notifier(s.Ready)))
 	}
 	page, err := newDashboard(ctx, cfg, d)
 	if err != nil {
 		return err
 	}
-	return d.Run(ctx, daemon.With(s, page, reloads))
+	return d.Run(ctx, daemon.With(s, page, reloads, reloader.Notifier(s.Ready)))
 }
 
 func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (lifecycle.Component, error) {

@@ -72,5 +72,5 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 		return err
 	}
 	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
-	return d.Run(ctx, daemon.With(s, reloads))
+	return d.Run(ctx, daemon.With(s, reloads, reloader.Notifier(s.Ready)))
 }

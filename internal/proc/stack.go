@@ -1,4 +1,5 @@
-// Package proc tunes the process itself: its heap, the stacks of its goroutines, and its output.
+// Package proc tends the process itself: its heap, the stacks of its goroutines, its output, and
+// its reports to systemd.
 package proc
 
 import "runtime"

@@ -3,6 +3,8 @@ package reload
 import (
 	"context"
 	"fmt"
+
+	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 // CutCheck removes the command check from the arguments of a program, if it is the first one.
@@ -16,12 +18,16 @@ func CutCheck(args []string) (rest []string, found bool) {
 }
 
 // Check returns an error if a running process would reject the loaded configuration, although it
-// is valid. secrets reads the files of its reloadable secrets.
+// is valid. secrets reads the files of its reloadable secrets. Check also prints the warnings that a
+// process would log.
 func (r *Reloader[C]) Check(ctx context.Context, secrets func(context.Context, C) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file.Path != "" && len(r.file.Keys()) == 0 {
 		return fmt.Errorf("%s has no options; check that the file is complete", r.file.Path)
+	}
+	for _, w := range conf.Warnings(r.pointer(&r.running)) {
+		fmt.Fprintln(r.source.Stderr, "warning:", w)
 	}
 	return secrets(ctx, r.running)
 }

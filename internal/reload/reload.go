@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/filewatch"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -60,11 +61,13 @@ func Part[C, S any, P Config[S]](s Service[S], of func(C) S) Target[C] {
 // Reloader has the configuration of one process.
 type Reloader[C any] struct {
 	// Static after Attach.
-	read    func() (C, conf.File, error)
-	pointer func(*C) conf.Config
-	own     func(C) Own
-	tel     *telemetry.Telemetry
-	targets []Target[C]
+	source   conf.Source
+	notifier *proc.Notifier // nil without a call of Notifier
+	read     func() (C, conf.File, error)
+	pointer  func(*C) conf.Config
+	own      func(C) Own
+	tel      *telemetry.Telemetry
+	targets  []Target[C]
 
 	state   atomic.Pointer[state]
 	counts  [results]atomic.Uint64
@@ -91,7 +94,7 @@ const maxEarlier = 64
 // Load reads the configuration of a process, with the errors of [conf.Load].
 func Load[C any, P Config[C]](defaults func() C, src conf.Source, own func(C) Own) (*Reloader[C], C, error) {
 	r := &Reloader[C]{
-		pointer: func(cfg *C) conf.Config { return P(cfg) }, own: own,
+		pointer: func(cfg *C) conf.Config { return P(cfg) }, own: own, source: src,
 		read: func() (C, conf.File, error) {
 			cfg := defaults()
 			file, err := conf.Read(P(&cfg), src)
@@ -117,6 +120,20 @@ func (r *Reloader[C]) Attach(tel *telemetry.Telemetry, targets ...Target[C]) err
 	return r.observe()
 }
 
+// Notifier returns the component that reports the state of the process and its reloads to systemd.
+// ready is the check of /readyz. Call it after Attach, and before Run.
+func (r *Reloader[C]) Notifier(ready func() error) *proc.Notifier {
+	r.notifier = proc.NewNotifier(r.source.Getenv, r.tel.Log, r.tel.Loops.Check, ready)
+	return r.notifier
+}
+
+// Running returns the configuration that is in effect.
+func (r *Reloader[C]) Running() C {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.running
+}
+
 // Reload reads the configuration again, and applies it. by names the cause, for the log.
 //
 // A changed file of secrets is applied without a request. The result still lists it, because an operator
@@ -134,6 +151,8 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 
 // reload needs r.mu.
 func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResult {
+	done := r.notifier.Reloading()
+	defer done()
 	for _, t := range r.targets {
 		t.node.ReadFiles(ctx) // also if the configuration is invalid
 	}

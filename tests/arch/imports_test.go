@@ -158,7 +158,7 @@ var heavy = []struct {
 	{"github.com/gofiber/", []string{"services/edge/socket/"}},
 	{"github.com/valyala/", []string{"services/edge/socket/"}},
 	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/"}},
-	{"golang.org/x/sys/", []string{"internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
+	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
 	{"github.com/prometheus/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
