@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/cmd/skein/dev"
+)
+
+func TestEveryWayToCreateAMetricIsFoundOrFails(t *testing.T) {
+	for call, want := range map[string]string{
+		`set.Counter("skein.a.sent", "By", "Sent"+".")`:                              "{skein_a_sent_bytes_total counter skein.a.sent Sent. ",
+		`set.Gauge("skein.a", "", "Now.")`:                                           "{skein_a gauge ",
+		`set.Seconds("skein.a.age", "Age.")`:                                         "{skein_a_age_seconds gauge ",
+		`m.Float64Histogram("skein.a", x.WithUnit("s"), x.WithDescription("Time."))`: "{skein_a_seconds histogram ",
+		`m.Int64UpDownCounter("skein.a", x.WithDescription("Open."))`:                "{skein_a gauge ",
+		`d.Seconds()`:                          "[] <nil>",
+		`set.Gauge("skein."+name, "", "Now.")`: "f.go:1:20: the reference needs",
+		`m.Int64Counter("skein.a")`:            "the reference needs",
+	} {
+		found, err := findInFile("f.go", []byte("package p; var _ = "+call))
+		if got := fmt.Sprint(found, " ", err); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s", call, got)
+		}
+	}
+}
+
+func TestNamesAndTypesAreThoseOfARunningProcess(t *testing.T) {
+	all, err := find(os.DirFS("../../.."))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := dev.Default()
+	cfg.Listen, cfg.Admin, cfg.Output = "127.0.0.1:0", "127.0.0.1:0", "json"
+	ctx, stop := context.WithCancel(t.Context())
+	r, w := io.Pipe()
+	go func() { w.CloseWithError(dev.Run(ctx, &cfg, w, io.Discard)) }()
+	defer io.ReadAll(r)
+	defer stop()
+	var addresses struct{ Admin string }
+	if err := json.NewDecoder(r).Decode(&addresses); err != nil {
+		t.Fatal(err)
+	}
+	response, err := http.Get("http://" + addresses.Admin + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body)
+	served := regexp.MustCompile(`# TYPE (skein_\S+) (\S+)`).FindAllStringSubmatch(string(text), -1)
+	if len(served) < 50 {
+		t.Fatalf("only %d metrics in\n%s", len(served), text)
+	}
+	for _, s := range served {
+		if !slices.ContainsFunc(all, func(m metric) bool { return m.name == s[1] && m.kind == s[2] }) {
+			t.Errorf("the reference has no %s %s", s[2], s[1])
+		}
+	}
+}
