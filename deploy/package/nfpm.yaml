@@ -11,7 +11,8 @@ description: |
   Real-time server for Phoenix Channels clients.
   Edges serve client connections, routers deliver messages between edges, and
   presence instances track online users and balance the connections. Each is a
-  separate service, which an administrator has to enable.
+  separate service, and the service skein runs all three for one server. An
+  administrator has to enable them.
 homepage: https://github.com/skein-mesh/skein
 license: Apache-2.0
 mtime: "1970-01-01T00:00:00Z"
@@ -21,10 +22,13 @@ contents:
   - {src: "${BINARIES}/skein-edge", dst: /usr/bin/skein-edge, file_info: {mode: 0755}, expand: true}
   - {src: "${BINARIES}/skein-router", dst: /usr/bin/skein-router, file_info: {mode: 0755}, expand: true}
   - {src: "${BINARIES}/skein-presence", dst: /usr/bin/skein-presence, file_info: {mode: 0755}, expand: true}
+  - {src: deploy/systemd/skein.service, dst: /usr/lib/systemd/system/skein.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/skein-edge.service, dst: /usr/lib/systemd/system/skein-edge.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/skein-router.service, dst: /usr/lib/systemd/system/skein-router.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/skein-presence.service, dst: /usr/lib/systemd/system/skein-presence.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/sysusers.conf, dst: /usr/lib/sysusers.d/skein.conf, file_info: {mode: 0644}}
+  - {src: deploy/systemd/skein.env, dst: /etc/skein/skein.env, type: config|noreplace, file_info: {mode: 0600}}
+  - {src: deploy/systemd/skein.yaml, dst: /etc/skein/skein.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: deploy/systemd/edge.env, dst: /etc/skein/edge.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/systemd/router.env, dst: /etc/skein/router.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/systemd/presence.env, dst: /etc/skein/presence.env, type: config|noreplace, file_info: {mode: 0600}}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -91,7 +92,7 @@ const unknownTime = 2 * time.Second
 // nothing, because gRPC would keep the timer of such a call until its deadline.
 func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error) {
 	rule, _ := g.rules.of(call.FullMethodName)
-	if _, certified := certificate(ctx); certified || g.open(rule) {
+	if _, certified := certificate(ctx); certified || g.open(ctx, rule) {
 		return ctx, nil
 	}
 	if key, ok := bearer(ctx); ok && g.keys.Keys().Has(key) {
@@ -103,8 +104,8 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 }
 
 // open reports whether callers need neither a certificate nor a key for a call.
-func (g *Gate) open(rule Rule) bool {
-	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh)
+func (g *Gate) open(ctx context.Context, rule Rule) bool {
+	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh && !meshcall.FromBackend(ctx))
 }
 
 // Unary is a [grpc.UnaryServerInterceptor].
@@ -148,7 +149,7 @@ func (g *Gate) admit(ctx context.Context, method string) (pass, error) {
 		return p, nil
 	case rule.Scope == Anyone:
 		return p, nil
-	case g.open(rule):
+	case g.open(ctx, rule):
 		return p, nil
 	case rule.Scope == Mesh:
 		return p, g.refuse(ctx, refusal.NotMesh, p, codes.Unauthenticated, "this call is for services of the fleet: it needs a client certificate")
@@ -193,8 +194,12 @@ func (g *Gate) refuse(ctx context.Context, reason refusal.Reason, p pass, code c
 	return status.Error(code, text)
 }
 
-// certificate returns the name in the verified certificate of the caller.
+// certificate returns the name in the verified certificate of the caller. A service of the same
+// process is trusted like one with a certificate.
 func certificate(ctx context.Context) (name string, ok bool) {
+	if meshcall.FromOwn(ctx) {
+		return "of this process", true
+	}
 	from, ok := peer.FromContext(ctx)
 	if !ok {
 		return "", false

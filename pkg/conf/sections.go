@@ -18,13 +18,14 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 	{"Client limits", `*idle-timeout handshake-timeout max-header-size max-frame-size max-fragmented-message-size max-joins
 		close-* pushes-per-second outbox-bytes replay-bytes send-buffer max-connections* sockets-per-ip max-lifetime`},
 	{"Topics and backends", "tenant-claim connect-* handler-* events-* history-* presence-interval"},
+	{"Outbox", "database notify-database poll"},
 	{"Reloading", "watch-config"},
 	{"Fleet", "cluster site bridge redis-fleet gossip-* *-bytes"},
 	{"TLS", "tls-* public-tls-* insecure"},
 	{"Rebalancing and draining", `group revision capacity advertise drain-* weight-wait high-*`},
 	{"Dashboard", "dashboard dashboard-*"},
 	{"Kubernetes", "kubernetes-*"},
-	{"Logs, traces and metrics", "otlp-endpoint trace-* allowed-hosts"},
+	{"Logs, traces and metrics", "output otlp-endpoint trace-* allowed-hosts"},
 	{OtherOptions, "*"},
 	{tuningTitle, tuning},
 }

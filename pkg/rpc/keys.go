@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/apikey"
 )
 
@@ -63,6 +65,9 @@ type byKeys struct {
 
 // ServerHandshake implements [credentials.TransportCredentials].
 func (c byKeys) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if meshcall.IsOwn(conn) {
+		return insecure.NewCredentials().ServerHandshake(conn)
+	}
 	if c.keys.Keys().Len() > 0 {
 		return c.optional.ServerHandshake(conn)
 	}

@@ -104,7 +104,8 @@ type Edge struct {
 	overload    *overload
 	agent       *Agent // nil if the agent-check is off
 	startTime   time.Time
-	address     string // where load balancers reach the edge
+	impatient   chan struct{} // closed when a stop no longer waits for clients
+	address     string        // where load balancers reach the edge
 
 	settings  atomic.Pointer[settings]
 	reloading sync.Mutex // held for a whole reload
@@ -119,7 +120,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		cfg.ID = cluster.NewID()
 	}
 	e := &Edge{
-		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(),
+		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(), impatient: make(chan struct{}),
 		addresses: new(socket.Addresses), refusals: admit.NewRefusals(cfg.RefusalThrottle),
 		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
 		memory: session.NewBudget(0),
@@ -167,6 +168,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Slow:      e.slow.add,
 		Loops:     cfg.Loops,
 		Rejected:  e.rejected,
+		Abort:     e.impatient,
 		Watchdog:  deps.Telemetry.Loops,
 		Log:       deps.Telemetry.Log,
 		Meter:     deps.Telemetry.Meter,
@@ -222,7 +224,7 @@ func (e *Edge) newParts() error {
 	e.occupants = e.presence.Follow(func() *namespace.BackendEvents { return &e.current().BackendEvents })
 	e.pacer = pacing.NewPoller(pacing.Deps{Edge: cfg.ID, Routers: e.uplink.Routers, Dial: e.deps.Dial, Log: tel.Log})
 	e.drain, err = drain.New(cfg.draining(), drain.Deps{
-		Conns: e.movable, Open: e.open, Remaining: e.count, Refuse: e.refuse, StopListening: e.stopListening,
+		Conns: e.movable, Open: e.open, Remaining: e.awaited, Refuse: e.refuse, StopListening: e.stopListening,
 		NeedsListener: e.needsListener, Work: e.work, Admit: e.admitMove,
 		MoveTarget: e.moveTarget, Changed: e.reporter.Changed, Log: tel.Log, Meter: tel.Meter,
 	})

@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 )
 
@@ -10,6 +11,7 @@ import (
 // the drain is the first. So all connections are closed, and their calls are complete,
 // before anything else stops.
 func (e *Edge) serve(ctx context.Context) error {
+	wait.AfterPatience(ctx, func() { close(e.impatient) })
 	components := []lifecycle.Component{e.sockets} // stops last, because it serves the requests of the other transports, too
 	for s := range e.httpServers {
 		components = append(components, s)
@@ -20,6 +22,16 @@ func (e *Edge) serve(ctx context.Context) error {
 			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}
 	return err
+}
+
+// awaited returns the number of connections for which a drain waits.
+func (e *Edge) awaited() int {
+	select {
+	case <-e.impatient:
+		return 0
+	default:
+		return e.count()
+	}
 }
 
 // work returns the number of closed sessions and of calls of handlers that are not complete.

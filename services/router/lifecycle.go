@@ -129,7 +129,9 @@ func (r *Router) leave(ctx context.Context) error {
 	r.await(ctx, knowTime, func() bool { return r.stateInView() == meshv1.State_STATE_LEAVING && r.edges.Idle() })
 	r.exchange.HandOver()
 	r.awaitHistories(ctx)
-	if r.await(ctx, LeaveTime, r.exchange.CanLeave) {
+	// An edge that has detached usually gets the time to return for its last messages.
+	canLeave := func() bool { return r.exchange.CanLeave() || wait.Impatient(ctx) && len(r.exchange.Edges()) == 0 }
+	if r.await(ctx, LeaveTime, canLeave) {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))

@@ -95,6 +95,7 @@ var layers = []struct {
 	{"client/", []string{"proto/gen/"}},
 	{"web/", nil},
 	{"examples/", []string{"proto/gen/"}},
+	{"docs/reference/metrics/", nil},
 	{"docs/images/draw/", []string{"services/presence/balance/simulate/"}},
 	{"tests/", []string{"cmd/skein/verify/", "services/", "pkg/", "proto/gen/", "web/", "client/"}},
 }
@@ -159,7 +160,7 @@ var heavy = []struct {
 	{"github.com/valyala/", []string{"services/edge/socket/"}},
 	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/"}},
 	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
-	{"github.com/prometheus/", []string{"pkg/telemetry/"}},
+	{"github.com/prometheus/", []string{"docs/reference/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "services/router/httpapi/"}},
@@ -178,7 +179,7 @@ var heavy = []struct {
 	{"github.com/pires/go-proxyproto/", []string{"services/edge/socket/"}},
 	{"github.com/redis/", []string{"pkg/redis/", "pkg/bridge/", "services/router/history/redisstore/", "tests/redistest/"}},
 	{"github.com/jackc/", []string{"cmd/skein/internal/outbox/"}},
-	{module + "/cmd/skein/internal/outbox/", []string{"cmd/skein/cli/"}}, // services link no database driver
+	{module + "/cmd/skein/internal/outbox/", []string{"cmd/skein/cli/", "cmd/skein/internal/server/"}}, // services link no database driver
 	{"github.com/grpc-ecosystem/", []string{"services/router/httpapi/", "proto/gen/gateway/"}},
 	{"gonum.org/", []string{"docs/images/draw/"}},
 	{"k8s.io/", []string{"pkg/kube/", "services/presence/kubernetes/costs/"}},

@@ -40,6 +40,7 @@ func TestFleet(t *testing.T) {
 		{"a new edge gets its share", addEdge},
 		{"another backend replaces the example", replaceBackend},
 		{"two sites share a Redis server", connectSites},
+		{"one container serves alone", func(t *testing.T, s *stack, _ group) { serveAlone(t, s.engine) }},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(t, s, c) }) {
 			break // later steps depend on this one

@@ -187,6 +187,11 @@ func complete(t *testing.T, into string) {
 		}
 		_ = f.Close()
 	}
+	for _, file := range []string{"usr/lib/systemd/system/skein.service", "etc/skein/skein.env", "etc/skein/skein.yaml"} {
+		if read(t, filepath.Join(into, file)) != read(t, filepath.Join(root, "deploy/systemd", filepath.Base(file))) {
+			t.Errorf("%s is not the file of deploy/systemd", file)
+		}
+	}
 	for _, service := range services {
 		unit := read(t, filepath.Join(into, "usr/lib/systemd/system/skein-"+service+".service"))
 		if program := "/usr/bin/skein-" + service; !strings.Contains(unit, "ExecStart="+program+"\n") {
@@ -210,8 +215,8 @@ var (
 // running systemd.
 func TestUnitsAreHardened(t *testing.T) {
 	t.Parallel()
-	for _, service := range services {
-		unit := filepath.Join(root, "deploy/systemd/skein-"+service+".service")
+	for _, own := range []string{"skein", "skein-edge", "skein-router", "skein-presence"} {
+		unit := filepath.Join(root, "deploy/systemd", own+".service")
 		out, err := exec.CommandContext(t.Context(), "systemd-analyze", "security", "--offline=yes", "--threshold=20", unit).CombinedOutput()
 		if err != nil || !exposure.Match(out) {
 			t.Errorf("%s: exposure is above 2.0 of 10, or unknown: %v\n%s", unit, err, out)
@@ -219,7 +224,7 @@ func TestUnitsAreHardened(t *testing.T) {
 		out, _ = exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", unit).CombinedOutput()
 		for line := range strings.Lines(string(out)) {
 			// The programs are not installed on the machine that runs the tests.
-			if own := "skein-" + service; strings.Contains(line, own) && !strings.Contains(line, fmt.Sprintf("/usr/bin/%s is not executable", own)) {
+			if strings.Contains(line, own) && !strings.Contains(line, " is not executable") {
 				t.Errorf("%s: %s", unit, line)
 			}
 		}

@@ -66,6 +66,8 @@ var rehearsed = []struct {
 	reason string
 }{
 	{ref{readme, "make test"}, "it would run this test again"},
+	{ref{"docs/one-server.md", "apt install"}, "it needs a machine with systemd; tests/deploy checks the package, and tests/e2e runs the commands of its unit"},
+	{ref{"docs/one-server.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own image"},
 	{ref{"docs/deploy.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/deploy.md", "apt install"}, "it needs a machine with systemd; tests/deploy checks the package"},
 	{ref{"docs/deploy.md", "install -d /etc/skein/tls"}, "it writes to system folders; tests/deploy installs the package into another folder"},

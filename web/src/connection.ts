@@ -53,14 +53,23 @@ export class Connection {
 
   // After a reconnect, another edge may serve this tab.
   private async learnEdge(): Promise<void> {
-    try {
-      const response = await fetch("/demo.json", { cache: "no-store" });
-      if (!response.ok) return;
-      const { edge, version } = (await response.json()) as Record<string, unknown>;
-      this.listener.edge({ edge: label(edge), version: label(version) });
-    } catch {
-      // The connection broke again. The next open event repeats the request.
-    }
+    const info = await loadInfo();
+    if (info) this.listener.edge({ edge: label(info.edge), version: label(info.version) });
+  }
+}
+
+/** settingsProblem returns the setting of skein dev that keeps the demo out, or "". A browser hides why a socket was rejected. */
+export async function settingsProblem(): Promise<string> {
+  const problem = (await loadInfo())?.problem;
+  return typeof problem === "string" ? clip(problem, 200) : "";
+}
+
+async function loadInfo(): Promise<Record<string, unknown> | null> {
+  try {
+    const response = await fetch("/demo.json", { cache: "no-store" });
+    return response.ok ? ((await response.json()) as Record<string, unknown>) : null;
+  } catch {
+    return null; // The connection broke again. The next attempt repeats the request.
   }
 }
 

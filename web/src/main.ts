@@ -1,7 +1,7 @@
 // The demo page. This file connects the socket, the room and the views.
 
 import "./style.css";
-import { Connection, type Edge, type State } from "./connection";
+import { Connection, settingsProblem, type Edge, type State } from "./connection";
 import { el, hue, must } from "./dom";
 import { clip, initials, me, rename, type Person } from "./identity";
 import { maxMessage, Room, type Message } from "./room";
@@ -24,6 +24,7 @@ class Page {
   private people: Person[] = [this.person];
   private readonly own = new Map<string, Message>();
   private missed = 0;
+  private setting = ""; // that keeps this page out of its room
   private readonly wireView = new WireView();
   private readonly trips = new Trips();
   private readonly map = new MeshMap();
@@ -192,8 +193,18 @@ class Page {
 
   private showJoined(problem: string | null): void {
     const notice = must<HTMLElement>("#notice");
+    const show = (reason: string) => (notice.textContent = `Not connected to this room: ${reason}. Trying again automatically.`);
     notice.hidden = problem === null;
-    notice.textContent = problem === null ? "" : `Not connected to this room: ${problem}. Trying again automatically.`;
+    if (problem === null) {
+      notice.textContent = this.setting = "";
+      return;
+    }
+    show(this.setting || problem);
+    void settingsProblem().then((setting) => {
+      if (notice.hidden) return;
+      this.setting = setting;
+      if (setting) show(setting);
+    });
   }
 }
 

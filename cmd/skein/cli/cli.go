@@ -179,7 +179,7 @@ func newRoot(a *app) *cobra.Command {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Run a fleet", []*cobra.Command{a.devCommand(), a.outboxCommand(), a.configCommand()}},
+		{"Run a fleet", []*cobra.Command{a.devCommand(), a.serveCommand(), a.outboxCommand(), a.configCommand()}},
 		{"Inspect a fleet", []*cobra.Command{
 			a.doctorCommand(), a.dashboardCommand(), a.membersCommand(), a.topCommand(), a.topicCommand(), a.logLevelCommand(), a.traceCommand(),
 		}},

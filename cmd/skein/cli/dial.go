@@ -166,7 +166,7 @@ func plain(err error) error {
 	case codes.DeadlineExceeded:
 		return errors.New("no response in time; raise --timeout if the process is slow")
 	case codes.Unimplemented:
-		return errors.New("this process does not support the call; it is skein dev or has another version")
+		return errors.New("this process does not support the call; it is skein dev or skein serve, or has another version")
 	case codes.Unavailable, codes.InvalidArgument, codes.ResourceExhausted, codes.NotFound, codes.FailedPrecondition, codes.Aborted:
 		return errors.New(text)
 	}

@@ -120,7 +120,8 @@ func TestDocumentedDefaults(t *testing.T) {
 		for _, match := range stated.FindAllStringSubmatch(text, -1) {
 			value, flag := strings.ReplaceAll(match[1], ",", "")+match[2], "--"+strings.ReplaceAll(match[3], "_", "-")
 			for _, c := range configurations() {
-				if !strings.Contains(reference[c.name], "| `"+flag+"`") {
+				ownPage := (c.name == "serve") == (page == "docs/one-server.md") // skein serve drains faster than an edge
+				if !ownPage || !strings.Contains(reference[c.name], "| `"+flag+"`") {
 					continue
 				}
 				checked++

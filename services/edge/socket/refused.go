@@ -90,6 +90,8 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	path := strings.TrimSuffix(c.Path(), "/")
 	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll")
 	switch status := c.Response().StatusCode(); {
+	case c.Context().Hijacked(), status == http.StatusServiceUnavailable: // the fallback handler serves it, as for the dashboard of skein dev
+		return
 	case transport && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed):
 	case c.Get(fiber.HeaderSecWebSocketKey) != "":
 	default:

@@ -1,4 +1,4 @@
-package dev
+package server
 
 import (
 	"context"
@@ -122,7 +122,7 @@ func TestTheAPIsAreOpen(t *testing.T) {
 	}
 	defer conn.Close()
 	members, err := adminv1.NewAdminServiceClient(conn).ListMembers(t.Context(), &adminv1.ListMembersRequest{})
-	if err != nil || members.GetSelf() != routerID || len(members.GetEdges()) != 1 || len(members.GetMembers()) != 2 {
+	if err != nil || members.GetSelf() != "dev-router" || len(members.GetEdges()) != 1 || len(members.GetMembers()) != 2 {
 		t.Errorf("got %v, %v", members, err)
 	}
 	if code, body := get(t, "http://"+f.find(t, `Backends +http://(\S+)`)+"/openapi.json"); code != 200 || !strings.Contains(body, "/v1/publish") {
@@ -179,7 +179,7 @@ func TestBanner(t *testing.T) {
 		return cfg
 	}
 	address := func(a string) net.Listener { return fakeListener{addr: tcp(t, a)} }
-	n := &network{clients: address("0.0.0.0:4000"), router: port{address: usualGRPC}, presence: port{address: "127.0.0.1:6001"}}
+	n := &network{clients: address("0.0.0.0:4000"), router: &port{address: usualGRPC}, presence: &port{address: "127.0.0.1:6001"}}
 	for name, c := range map[string]struct {
 		cfg           Config
 		want, without []string

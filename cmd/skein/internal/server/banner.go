@@ -1,8 +1,7 @@
-package dev
+package server
 
 import (
 	"fmt"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -11,9 +10,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/version"
 )
-
-// defaultLogLevel hides routine messages, so that the banner stays visible.
-const defaultLogLevel = slog.LevelWarn
 
 // Default addresses of the other commands.
 const (
@@ -27,7 +23,10 @@ func banner(cfg *Config, n *network, program string) string {
 	var b strings.Builder
 	public := browsable(n.clients.Addr())
 	fmt.Fprintf(&b, "\nSkein %s is up: one edge, one router, one presence instance.\n\n", version.Version)
-	if cfg.Demo {
+	switch problem := cfg.demoProblem(); {
+	case cfg.Demo && problem != "":
+		fmt.Fprintf(&b, "  Demo       http://%s  (it cannot join its room: %s)\n", public, problem)
+	case cfg.Demo:
 		fmt.Fprintf(&b, "  Demo       http://%s  (open it in two tabs)\n", public)
 	}
 	if n.local() {
@@ -54,7 +53,7 @@ func banner(cfg *Config, n *network, program string) string {
 // commands work in a second terminal as they are printed, unless they say what is missing.
 func commands(cfg *Config, n *network) []string {
 	// Without rooms, the user has a configuration that the usual commands would ignore.
-	hasRooms := len(cfg.Namespaces) == 0 || slices.ContainsFunc(cfg.Namespaces, func(n namespace.Namespace) bool { return n.Match("room:lobby") })
+	hasRooms := len(cfg.Namespaces) == 0 || slices.ContainsFunc(cfg.Namespaces, func(n namespace.Namespace) bool { return n.Match(demoTopic) })
 	if cfg.GRPC == "" {
 		if !hasRooms {
 			return []string{fmt.Sprintf("doctor   # first add --grpc %s --presence-grpc %s to this process", usualGRPC, usualPresenceGRPC)}

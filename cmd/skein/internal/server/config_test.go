@@ -1,4 +1,4 @@
-package dev
+package server
 
 import (
 	"net/http"
@@ -28,7 +28,7 @@ func TestOptionsOfAllServicesApplyOrCauseAWarning(t *testing.T) {
 	load(t, &cfg, map[string]string{
 		"SKEIN_HISTORY_STORE": "redis://127.0.0.1:1", "SKEIN_MAX_LIFETIME": "1d", "SKEIN_HANDLER_CALLS": "7", "SKEIN_MIN_MOVES": "3", "SKEIN_TLS_CA": "ca.crt",
 	})
-	e, r, p := cfg.edge(), cfg.router(), cfg.presence()
+	e, r, p := cfg.plan().edge, cfg.plan().router, cfg.plan().presence
 	if r.HistoryStore != "redis://127.0.0.1:1" || e.MaxLifetime != 24*time.Hour || e.HandlerCalls != 7 || r.HandlerCalls != 7 || p.MinMoves != 3 {
 		t.Errorf("got %+v\n%+v\n%+v", e, r, p)
 	}
@@ -60,7 +60,7 @@ func TestAPIKeysAndWarningsReachTheServices(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	node, err := adminv1.NewAdminServiceClient(conn).GetNode(t.Context(), &adminv1.GetNodeRequest{Node: edgeID})
+	node, err := adminv1.NewAdminServiceClient(conn).GetNode(t.Context(), &adminv1.GetNodeRequest{Node: "dev-edge"})
 	if err != nil || !strings.Contains(node.String(), "did you mean SKEIN_CONNECT?") {
 		t.Errorf("got %v, %v", node, err)
 	}

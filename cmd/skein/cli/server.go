@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/server"
+	"github.com/skein-mesh/skein/internal/reload"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/healthcheck"
+)
+
+func (a *app) devCommand() *cobra.Command {
+	return a.serverCommand(new(server.Default()), server.Load, &cobra.Command{
+		Use:   "dev",
+		Short: "Run a complete fleet in one process, with a demo page",
+		Long: "Runs an edge, a router and a presence instance in one process, for development and tests. It opens only the port\n" +
+			"for clients, unless you enable more ports.",
+		Example: "  skein dev\n" +
+			"  skein dev --grpc 127.0.0.1:5000 --presence-grpc 127.0.0.1:6000\n" +
+			"  skein dev --config skein.yaml --listen 127.0.0.1:0 --http 127.0.0.1:0 -o json   # for tests\n" +
+			"  skein dev check --config skein.yaml                                             # starts nothing",
+	})
+}
+
+func (a *app) serveCommand() *cobra.Command {
+	return a.serverCommand(new(server.DefaultProduction()), server.LoadProduction, &cobra.Command{
+		Use:   "serve",
+		Short: "Run Skein in one process, for one production server",
+		Long: "Runs an edge, a router and a presence instance in one process, with defaults for production. Clients can join\n" +
+			"only the topics of your namespaces, and other machines need a key for the API and the dashboard. SIGHUP reloads\n" +
+			"the file, and SIGTERM drains the clients.",
+		Example: "  skein serve --config skein.yaml\n" +
+			"  skein serve --config skein.yaml --listen :443 --public-tls-cert fullchain.pem --public-tls-key privkey.pem\n" +
+			"  skein serve check --config skein.yaml   # starts nothing\n" +
+			"  skein serve healthcheck                 # fails unless the running server is ready",
+	})
+}
+
+// serverCommand completes a command that runs all services. cfg has its defaults.
+func (a *app) serverCommand(cfg conf.Config, load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command) *cobra.Command {
+	cmd.DisableFlagParsing = true // conf parses the flags, because it reports all problems and not only the first
+	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) (flags []string, _ cobra.ShellCompDirective) {
+		conf.Flags(cfg).VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				flags = append(flags, "--"+f.Name+"\t"+f.Usage)
+			}
+		})
+		return flags, cobra.ShellCompDirectiveDefault
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		hangups := reload.Hangups()
+		args, probe := healthcheck.CutCommand(args)
+		args, check := reload.CutCheck(args)
+		source := conf.Source{
+			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: a.Getenv, Environ: a.Environ, Alone: true,
+			Stderr: a.Stdout, // receives the help
+		}
+		if check {
+			source.Stderr = a.Stderr // receives the warnings
+		}
+		fleet, err := load(source)
+		switch {
+		case errors.Is(err, conf.ErrHelp):
+			return nil
+		case err != nil:
+			return err
+		case check:
+			return fleet.Check(cmd.Context())
+		case probe:
+			return fleet.Healthcheck(cmd.Context())
+		}
+		ctx, stop := context.WithCancel(cmd.Context())
+		defer stop()
+		if terminal(a.Stdout) {
+			hangups = whileTerminalIsOpen(ctx, hangups, a.Stdout, stop)
+		}
+		a.serve()
+		return fleet.Run(ctx, hangups, a.Stdout, a.Stderr)
+	}
+	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.helpError = cmd.RunE(cmd, []string{"--help"}) })
+	return cmd
+}
+
+// whileTerminalIsOpen passes signals on. A terminal sends SIGHUP when its window closes; that one
+// calls stop, so that no forgotten process keeps the port.
+func whileTerminalIsOpen(ctx context.Context, hangups <-chan os.Signal, output any, stop func()) <-chan os.Signal {
+	reloads := make(chan os.Signal, 1)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case signal := <-hangups:
+				if !terminal(output) {
+					stop()
+				} else if len(reloads) == 0 {
+					reloads <- signal
+				}
+			}
+		}
+	}()
+	return reloads
+}

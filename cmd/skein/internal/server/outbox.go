@@ -1,0 +1,49 @@
+package server
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// outboxTimeout limits a call of the router, as the default of --timeout does for skein outbox.
+const outboxTimeout = 5 * time.Second
+
+// addOutbox adds the reader of the table, if there is a database. It stops before the edge drains,
+// so that later rows wait for the next process. Its state does not count for /readyz, because clients
+// need no database; doctor reports it instead.
+func (s *server) addOutbox(ctx context.Context) error {
+	if s.plan.Database == "" {
+		return nil
+	}
+	conn, err := s.network.dial(s.network.router.id)
+	if err != nil {
+		return err
+	}
+	reader, err := outbox.New(s.plan.Options, outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel})
+	if err != nil {
+		return err
+	}
+	s.router.Node().AddFindings(func() []*adminv1.Finding {
+		problem := reader.Ready(ctx)
+		if problem == nil || ctx.Err() != nil {
+			return nil
+		}
+		return []*adminv1.Finding{{
+			Check: "outbox-failing", Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(problem.Error(), "?"),
+			Meaning: "Rows wait in the table, and clients receive them later.", Advice: "Check the database, and the option database.",
+		}}
+	})
+	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
+		defer conn.Close() //nolint:errcheck // the calls are complete
+		s.awaitEdge(ctx)   // an earlier row would reach no client
+		return reader.Run(ctx)
+	}))
+	return nil
+}

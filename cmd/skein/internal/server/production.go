@@ -1,0 +1,77 @@
+package server
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/resources"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	"github.com/skein-mesh/skein/services/edge"
+)
+
+// Production has the options of skein serve.
+type Production struct {
+	Config
+	tlsfiles.TLS
+	tlsfiles.Public
+	edge.Draining
+	settings.Dashboard
+
+	Insecure bool `conf:"insecure" usage:"let other machines reach the API and the dashboard without TLS, and the admin port; the API still needs keys, and the dashboard a login"`
+}
+
+// DefaultProduction has no namespaces and no demo. It opens all ports on loopback, at the addresses
+// that a fleet and the other commands use.
+func DefaultProduction() Production {
+	c := Production{Config: defaults(nil), Draining: edge.Default().Draining, Dashboard: settings.Default()}
+	c.Admin, c.GRPC, c.HTTP, c.PresenceGRPC = "127.0.0.1:4001", usualGRPC, "127.0.0.1:5002", usualPresenceGRPC
+	// Clients have no other edge, so a long drain is a long outage. Pushes still get the time that
+	// handlers have by default.
+	c.Delay, c.Deadline = 0, 5*time.Second
+	return c
+}
+
+func (c *Production) plan() *plan {
+	p := c.Config.plan()
+	p.production = true
+	p.edge.ID, p.edge.Draining, p.edge.Public = p.id("edge"), c.Draining, c.Public
+	p.router.TLS = c.TLS
+	p.presence.TLS, p.presence.Insecure, p.presence.Dashboard = c.TLS, c.Insecure, c.Dashboard
+	if p.router.HistoryMemory == 0 {
+		// A router of its own takes half. Here, the sockets need their share of the same memory.
+		p.router.HistoryMemory = conf.Size(resources.MemoryLimit() / 4) //nolint:gosec // far below the limit of int64
+	}
+	return p
+}
+
+// Validate reports everything that is wrong with c. Unlike in a fleet, insecure only waives TLS:
+// no option lets other machines in without a key or a login.
+func (c *Production) Validate() error {
+	var p conf.Problems
+	p.Add(c.plan().validate())
+	keys, tls := len(c.Router.APIKeys) > 0, c.TLS.Enabled()
+	for _, a := range c.apiPorts() {
+		if !exposed(a.address) {
+			continue
+		}
+		certificates := tls && a.option != "http" // callers over HTTP have none
+		p.Check(keys || certificates,
+			"%s: %s: other machines could call it without a key; add api-keys, which skein keys api makes, or use a loopback address", a.option, a.address)
+		p.Check(tls || c.Insecure,
+			"%s: %s: other machines would call it without TLS; set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", a.option, a.address)
+	}
+	p.Check(!exposed(c.Admin) || c.Insecure,
+		"admin: %s: other machines could read profiles and drain this server without a key; use a loopback address, or set insecure if you trust the network", c.Admin)
+	shared := exposed(c.Address) || c.Address != "" && c.URL != ""
+	p.Check(!shared || !c.Insecure || keys || c.OIDC.Issuer != "", // without insecure, presence reports it
+		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer", c.Address)
+	return p.Err()
+}
+
+// exposed reports whether other machines can reach a valid address.
+func exposed(address string) bool {
+	_, _, err := cluster.SplitHostPort(address)
+	return err == nil && !cluster.Loopback(address)
+}

@@ -1,0 +1,82 @@
+//go:build e2e
+
+package outbox
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/skein-mesh/skein/tests/redistest"
+	"github.com/skein-mesh/skein/tests/wsclient"
+)
+
+// TestWhatARestartOfOneServerCosts checks the table in docs/one-server.md.
+func TestWhatARestartOfOneServerCosts(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	for store, recovered := range map[string]bool{"memory": false, redistest.Start(t).Address(): true} {
+		listen, grpc := address(), address()
+		server := serve(t, "skein", "serve", "--listen", listen, "--grpc", grpc, "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
+			"--database", readerURL(d.address), "--history-store", store, "--namespaces", `[{topics: "room:*", history: {size: 10}}]`).ready()
+		var client *wsclient.Conn
+		await := func(pattern string) string {
+			t.Helper()
+			_, frame, err := client.Read()
+			for err == nil && strings.Contains(string(frame), `"skein:cursor"`) {
+				_, frame, err = client.Read()
+			}
+			must(t, err)
+			match := regexp.MustCompile(pattern).FindSubmatch(frame)
+			if match == nil {
+				t.Fatalf("%s: got %s, want %s", store, frame, pattern)
+			}
+			return string(match[len(match)-1])
+		}
+		join := func(cursor string) {
+			t.Helper()
+			var err error
+			client, err = wsclient.Open(t.Context(), listen)
+			must(t, err)
+			must(t, client.Text(fmt.Sprintf(`["1","1","room:1","phx_join",{"_skein":%q}]`, cursor)))
+		}
+		join("")
+		cursor := await(`"cursor":"([^"]+)"`)
+		d.insert("room:1", 1, 1)
+		await(`"n":1`)
+		d.awaitNone("true")
+		client.Close()
+		if code := server.end(syscall.SIGTERM); code != 0 {
+			t.Fatalf("exit status %d", code)
+		}
+
+		d.insert("room:1", 2, 2)
+		server.start()
+		server.ready()
+		d.awaitNone("true")
+		join(cursor)
+		await(fmt.Sprint(`"recovered":`, recovered))
+		if recovered {
+			await(`"n":1`)
+			await(`"n":2`)
+		}
+		client.Close()
+		server.end(syscall.SIGTERM)
+	}
+}
+
+func TestOneServerStaysReadyWithoutItsDatabase(t *testing.T) {
+	t.Parallel()
+	grpc := address()
+	serve(t, "skein", "dev", "--listen", address(), "--grpc", grpc, "--presence-grpc", address(), "--database", readerURL(address())).ready()
+	eventually(t, "doctor names the outbox", func() bool {
+		out, _ := exec.Command(built("skein"), "doctor", "--router", grpc).CombinedOutput()
+		if strings.Contains(string(out), password) {
+			t.Fatalf("the password is in\n%s", out)
+		}
+		return strings.Contains(string(out), "the outbox cannot publish")
+	})
+}
