@@ -23,6 +23,7 @@ export interface PollResponse {
 }
 
 export interface Timer {
+  timer: ReturnType<typeof setTimeout> | undefined;
   timerCalc(tries: number): number;
   reset(): void;
   scheduleTimeout(): void;

@@ -56,6 +56,7 @@ export class SocketState {
     socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
     socket.transportConnect = () => {
       this.logins.connected = this.logins.current;
+      clearTimeout(socket.reconnectTimer.timer); // older versions of phoenix.js would tear down the new connection, and lose its token
       transportConnect.call(socket);
       this.watchPolls(socket.conn);
     };
