@@ -213,7 +213,7 @@ func upgrade(t *testing.T, address, token string, header http.Header) (*wsclient
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Status != http.StatusServiceUnavailable {
+		if response.Status != http.StatusServiceUnavailable && response.Status != http.StatusBadGateway {
 			return conn, response.Status
 		}
 	}

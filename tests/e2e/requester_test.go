@@ -22,8 +22,8 @@ const (
 	replyTimeout     = `error {"reason":"timeout"}`
 	replyUnavailable = `error {"reason":"unavailable"}`
 	replyUnsent      = replyUnavailable + " or " + replyTimeout // on a busy machine, the timeout of the edge ends the wait first
-	replyOverloaded  = `error {"reason":"overloaded"}`
-	replyUnmatched   = `error {"reason":"unmatched topic"}` // the channel has ended
+	replyOverloaded  = `error {"reason":"overloaded"`           // may continue with the time to wait
+	replyUnmatched   = `error {"reason":"unmatched topic"}`     // the channel has ended
 	replyJoinCrashed = `error {"reason":"join crashed"}`
 	replyCrashed     = `phx_error {"reason":"channel_crash"}`
 	replyLost        = `phx_error {"reason":"unavailable"}`
@@ -161,7 +161,7 @@ func (a *requester) attempt(event string, topics ...string) (failed int, err err
 }
 
 func (v result) retryable() bool {
-	return slices.Contains([]string{replyTimeout, replyUnavailable, replyOverloaded}, v.text)
+	return slices.Contains([]string{replyTimeout, replyUnavailable}, v.text) || strings.HasPrefix(v.text, replyOverloaded)
 }
 
 // must fails the test unless an event returns ok on each topic.

@@ -64,7 +64,7 @@ func Reason(reason string, wait time.Duration) []byte {
 // WaitIn returns the time in an object of [Reason], or 0.
 func WaitIn(object []byte) time.Duration {
 	ms, _ := strconv.ParseUint(string(phx.Members(object, "retry_after_ms")[0]), 10, 31) // 0 if it is missing
-	return time.Duration(ms) * time.Millisecond                                          //nolint:gosec // has 31 bits
+	return time.Duration(ms) * time.Millisecond
 }
 
 // Seconds returns the value of the header Retry-After.
