@@ -121,6 +121,7 @@ class Authenticator {
     this.token = new Token(() => this.request(getToken, onError));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
+    this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
     this.obtaining = (null);
     this.wake = () => {}; // ends the pause between two requests
@@ -149,7 +150,13 @@ class Authenticator {
   async prepare() {
     const { token, accepted } = this;
     this.accepted = false;
-    return (accepted && !token.expired) || (await token.renew()) || !token.expired;
+    const ready = (accepted && !token.expired) || (await token.renew()) || !token.expired;
+    this.validAtDial = !token.expired;
+    return ready;
+  }
+
+  expiredInHandshake() {
+    return this.validAtDial && this.token.expired;
   }
 
   async obtain(expired) {
@@ -729,7 +736,8 @@ class SocketState {
     const { socket } = this;
     const { conn } = socket;
     // Before 1.8.2, phoenix.js replaces a long-poll session that has ended. It keeps the old token, and joins nothing.
-    if (conn === this.opened && this.authenticator) {
+    if (this.authenticator && (conn === this.opened || this.authenticator.expiredInHandshake())) {
+      this.logins.connected = {}; // its user is in doubt, so it carries no message
       setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(closeSessionGone, "session gone"));
     }
     this.opened = conn;

@@ -22,6 +22,10 @@ const faults = {
     replace: ["(await token.renew()) || !token.expired;", "(await token.renew()) || true;"],
     scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
   },
+  "a connection whose token has expired in the handshake is used": {
+    replace: ["return this.validAtDial && this.token.expired;", "return false;"],
+    scenario: "during the handshake", complaint: /handler must receive the user/,
+  },
   "joins never carry a newer token": {
     replace: ["? {} : { token: text };", "? {} : {};"],
     scenario: "after the grace time", complaint: /must receive a new message/,

@@ -25,6 +25,8 @@ export class Network {
   lostCloses = 0;
   /** The next handshake is refused with this retry time, as a busy edge does it. */
   refusal = 0;
+  /** The handshakes of WebSockets reach the edge after this promise. */
+  delay = null;
   /** tamper returns the frames that a WebSocket client gets instead of this one. */
   tamper = null;
 
@@ -92,10 +94,12 @@ export class Network {
     return this.handshakes.at(-1);
   }
 
-  #upgrade(request, near) {
+  async #upgrade(request, near) {
     const handshake = this.#handshake(request);
     if (this.offline) return void near.destroy();
     if (this.refusal > 0) return this.#refuse(request, near, handshake);
+    await this.delay;
+    if (near.destroyed) return;
 
     const [host, port] = this.#pick().split(":");
     const far = net.connect(port, host).setNoDelay();

@@ -15,6 +15,7 @@ export class Authenticator {
     this.token = new Token(() => this.request(getToken, onError));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
+    this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
     this.obtaining = /** @type {Promise<boolean> | null} */ (null);
     this.wake = () => {}; // ends the pause between two requests
@@ -46,7 +47,14 @@ export class Authenticator {
   async prepare() {
     const { token, accepted } = this;
     this.accepted = false;
-    return (accepted && !token.expired) || (await token.renew()) || !token.expired;
+    const ready = (accepted && !token.expired) || (await token.renew()) || !token.expired;
+    this.validAtDial = !token.expired;
+    return ready;
+  }
+
+  /** @returns {boolean} whether the token has expired since prepare, so that the edge may have admitted the socket without a user */
+  expiredInHandshake() {
+    return this.validAtDial && this.token.expired;
   }
 
   /** @type {(expired: boolean) => Promise<boolean>} gets a new token for a channel, and gives up only with the connection */

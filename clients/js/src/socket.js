@@ -121,7 +121,8 @@ export class SocketState {
     const { socket } = this;
     const { conn } = socket;
     // Before 1.8.2, phoenix.js replaces a long-poll session that has ended. It keeps the old token, and joins nothing.
-    if (conn === this.opened && this.authenticator) {
+    if (this.authenticator && (conn === this.opened || this.authenticator.expiredInHandshake())) {
+      this.logins.connected = {}; // its user is in doubt, so it carries no message
       setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(closeSessionGone, "session gone"));
     }
     this.opened = conn;

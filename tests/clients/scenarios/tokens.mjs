@@ -100,6 +100,16 @@ export default {
     neverAnonymous(scene, chat);
   },
 
+  async "a token that expires during the handshake does not make the client anonymous"(scene) {
+    const chat = scene.topic("chat");
+    const [app, expired] = await expiring(scene, [chat], { mount: "/open" });
+    app.network.delay = expired();
+    app.network.cut();
+    app.send(chat, "a");
+    await app.succeeds("a");
+    neverAnonymous(scene, chat);
+  },
+
   async "a rejected token is replaced, and a valid one is kept"(scene) {
     const [room, app] = [scene.topic("room"), await scene.create({ user: scene.topic("user") })];
     const tokens = [`${issue(app.user)}x`];
