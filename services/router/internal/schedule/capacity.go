@@ -240,7 +240,8 @@ func (c *capacity) probeEnds() time.Time {
 }
 
 func (c *capacity) endStep() {
-	if p := c.probe; c.round.delays.n > 0 {
+	p := c.probe
+	if c.round.delays.n > 0 {
 		r, target := c.read(), c.target()
 		if p.before-r.delay > deep+r.doubt/2 && p.limit > minLimit {
 			c.beginStep(r.delay)
