@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -92,6 +93,13 @@ func TestRowsCloseChannelsAndDisconnect(t *testing.T) {
 	d.exec(`INSERT INTO skein_outbox (action, target_user, reason) VALUES ('disconnect', 'ada', 'banned');
 		INSERT INTO skein_outbox (action, target_connection_id) VALUES ('disconnect', 'gone/1/1')`)
 	ada.expect("closed with code 1001")
+
+	page, err := os.ReadFile(process.Root() + "/docs/outbox.md")
+	must(t, err)
+	ada = join(t, edge, "ada", "room:1")
+	d.exec(regexp.MustCompile("(?s)## Close channels.*?```sql\n(.*?)```").FindStringSubmatch(string(page))[1])
+	ada.expect(`"removed",{"user": "ada"}`, "phx_close")
+	bob.expect("closed with code 1001")
 	d.awaitNone("true")
 }
 

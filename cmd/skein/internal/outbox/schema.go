@@ -59,7 +59,12 @@ CREATE OR REPLACE FUNCTION skein_outbox_admit() RETURNS trigger LANGUAGE plpgsql
 DECLARE
   problem text;
 BEGIN
-  IF NEW.action = 'publish' THEN
+  -- PostgreSQL prepares each expression again in each transaction, so a usual row skips most of them.
+  IF NEW.action = 'publish' AND json_typeof(NEW.payload) = 'object' AND octet_length(NEW.payload::text) <= 15000000
+    AND octet_length(NEW.event) BETWEEN 1 AND 255 AND NOT starts_with(NEW.event, 'phx_')
+    AND num_nonnulls(NEW.binary_payload, NEW.latest_key, NEW.exclude_user, NEW.exclude_connection_id, NEW.target_user, NEW.target_connection_id) = 0 THEN
+    NULL;
+  ELSIF NEW.action = 'publish' THEN
     problem := CASE
       WHEN json_typeof(NEW.payload) = 'string' THEN 'payload must be a JSON object, got a string; the driver has probably encoded it twice'
       WHEN json_typeof(NEW.payload) NOT IN ('object', 'null') THEN 'payload must be a JSON object, got the type ' || json_typeof(NEW.payload)
@@ -92,6 +97,8 @@ BEGIN
     RAISE check_violation USING MESSAGE = 'skein_outbox: ' || coalesce(problem, 'topic must be 1 to 1024 bytes, and must not be phoenix');
   END IF;
   NEW.xact_id := pg_current_xact_id();
+  NEW.size := octet_length(concat(NEW.topic, NEW.event, NEW.payload, NEW.idempotency_key, NEW.latest_key, NEW.exclude_user, NEW.exclude_connection_id))
+    + coalesce(octet_length(NEW.binary_payload), 0);
 
   -- Transactions that notify commit one after the other, and cannot be prepared. So only one
   -- notifies at a time, and none waits for its turn. Readers find the other rows by polling.
@@ -106,7 +113,10 @@ CREATE OR REPLACE TRIGGER skein_outbox_insert BEFORE INSERT ON skein_outbox
   FOR EACH ROW EXECUTE FUNCTION skein_outbox_admit();
 CREATE OR REPLACE TRIGGER skein_outbox_correct BEFORE UPDATE OF failed_at, topic ON skein_outbox
   FOR EACH ROW WHEN (NEW.failed_at IS NULL AND (OLD.failed_at IS NOT NULL OR OLD.topic <> NEW.topic)) EXECUTE FUNCTION skein_outbox_admit();
-ALTER TABLE skein_outbox ALTER xact_id SET DEFAULT pg_current_xact_id(),
+
+-- The trigger computes the size faster than a generated column does. The defaults apply while it is disabled.
+ALTER TABLE skein_outbox ALTER size DROP EXPRESSION IF EXISTS;
+ALTER TABLE skein_outbox ALTER size SET DEFAULT 0, ALTER xact_id SET DEFAULT pg_current_xact_id(),
   ENABLE ALWAYS TRIGGER skein_outbox_insert, ENABLE ALWAYS TRIGGER skein_outbox_correct;
 
 -- Format 1 notified in every transaction.

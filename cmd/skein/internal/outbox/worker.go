@@ -29,9 +29,9 @@ var (
 const (
 	// busyPoll is the time between two rounds while rows arrive, because not every commit notifies.
 	busyPoll = 20 * time.Millisecond
-	// After a round with manyRows, the next ones gather for some time, so that they share a commit.
-	manyRows   = 8
-	gatherTime = 10 * time.Millisecond
+	// manyRows in a round make the next one wait for busyPoll in spite of notifications, so that more
+	// rows share its cost.
+	manyRows = 8
 	// failingPause follows a full round of retries without a success. It bounds their rate.
 	failingPause = 250 * time.Millisecond
 	// minPatience is the time after which a server without a response counts as lost.
@@ -185,7 +185,7 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 		wait.Sleep(ctx, failingPause)
 	case due || r.more:
 	case done >= manyRows:
-		wait.Sleep(ctx, gatherTime)
+		wait.Sleep(ctx, busyPoll-took/2)
 	default:
 		// In format 1, a round without rows can be expensive.
 		poll := min(max(time.Since(w.active)/50, busyPoll), w.options.Poll)
