@@ -62,7 +62,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		options: o, restartable: d.Restartable, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
-	r.fresh, r.retry = newWorker(r, freshLane), newWorker(r, retryLane)
+	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
 	r.fresh.other, r.retry.other = r.retry, r.fresh
 	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, doubt: make(chan struct{}, 1)}
 	return r, r.observe(ctx, tel.Meter)

@@ -66,7 +66,7 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 		w.schedule.cancel(turns, time.Now())
 		return report{}, err
 	}
-	w.undeleted = append(r.undeleted, locked...)
+	w.undeleted = slices.Concat(r.undeleted, locked)
 	w.schedule.settle(turns, time.Now())
 	return r, nil
 }

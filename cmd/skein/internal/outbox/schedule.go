@@ -33,10 +33,13 @@ const (
 	queues
 )
 
-// delays are far below the 30 s for which routers remember every key.
-var delays = [queues]time.Duration{
-	blocked: time.Second, secondRetry: 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second,
-	forbidden: 5 * time.Second,
+// delay is far below the 30 s for which routers remember every key.
+func (q queue) delay() time.Duration {
+	return [queues]time.Duration{
+		blocked:     time.Second,
+		secondRetry: 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 2 * time.Second,
+		forbidden: 5 * time.Second,
+	}[q]
 }
 
 // Numbers of topics. Those that do not fit into memory stay in the table, where a sweep finds them.
@@ -231,7 +234,7 @@ func (s *schedule) settle(turns []*turn, now time.Time) {
 
 func (s *schedule) put(p position, q queue, failures int, now time.Time) {
 	t := s.topics[p.hash]
-	t.from, t.failures, t.due = min(t.from, p.from), failures, now.Add(delays[q])
+	t.from, t.failures, t.due = min(t.from, p.from), failures, now.Add(q.delay())
 	if t.from == nothing {
 		delete(s.topics, p.hash)
 		return

@@ -35,7 +35,7 @@ var (
 
 // foreign lists the parameters that only tune another client or its pool, in lower case and without
 // underscores. All other unknown ones go to the server, which rejects a misspelled sslmode.
-var foreign = strings.Fields(`
+const foreign = `
 	keepalives keepalivesidle keepalivesinterval keepalivescount tcpusertimeout fallbackapplicationname
 	gssencmode gsslib gssdelegation sslcompression loadbalancehosts
 	pgbouncer connectionlimit pooltimeout sockettimeout statementcachesize maxidleconnectionlifetime maxconnectionlifetime
@@ -43,7 +43,7 @@ var foreign = strings.Fields(`
 	pool poolsize maxoverflow poolrecycle poolpreping timeout commandtimeout checkouttimeout reapingfrequency queuetarget queueinterval
 	preparedstatements preparedstatementcachesize preparethreshold preparedstatementcachequeries advisorylocks connmaxage connhealthchecks
 	encoding charset serverversion binaryparameters applicationname connecttimeout logintimeout tcpkeepalive targetservertype
-	rewritebatchedinserts stringtype defaultrowfetchsize preferquerymode useunicode characterencoding`)
+	rewritebatchedinserts stringtype defaultrowfetchsize preferquerymode useunicode characterencoding`
 
 // endpoint contains the settings of a database.
 type endpoint struct {
@@ -143,7 +143,7 @@ func (e *endpoint) takeParameters() error {
 			conn.Password, e.fixedPassword = password, false
 		case plain == "gssencmode" && value == "require":
 			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
-		case !slices.Contains(foreign, plain):
+		case !slices.Contains(strings.Fields(foreign), plain):
 			continue
 		}
 		delete(conn.RuntimeParams, name)

@@ -19,12 +19,20 @@ type lane struct {
 	topics, perTopic int // in one round
 }
 
-// The first lock is "skob" in ASCII, and the trigger uses the number after the second. Readers of
-// all releases use these numbers.
-var (
-	freshLane = lane{lock: 0x736b6f62, first: arrivals, last: backlog, topics: maxTopics, perTopic: 1000}
-	retryLane = lane{lock: 0x736b6f63, marked: true, first: firstRetry, last: forbidden, topics: maxCalls, perTopic: 1}
+// Numbers of the advisory locks, which readers of all releases share. The first one is "skob" in
+// ASCII, and the trigger uses the one after the last.
+const (
+	freshLock int32 = 0x736b6f62 + iota
+	retryLock
 )
+
+func freshLane() lane {
+	return lane{lock: freshLock, first: arrivals, last: backlog, topics: maxTopics, perTopic: 1000}
+}
+
+func retryLane() lane {
+	return lane{lock: retryLock, marked: true, first: firstRetry, last: forbidden, topics: maxCalls, perTopic: 1}
+}
 
 const (
 	// busyPoll is the time between two rounds while rows arrive, because not every commit notifies.
