@@ -129,8 +129,8 @@ func (r *Router) leave(ctx context.Context) error {
 	r.await(ctx, knowTime, func() bool { return r.stateInView() == meshv1.State_STATE_LEAVING && r.edges.Idle() })
 	r.exchange.HandOver()
 	r.awaitHistories(ctx)
-	// An edge that has detached usually gets the time to return for its last messages.
-	canLeave := func() bool { return r.exchange.CanLeave() || wait.Impatient(ctx) && len(r.exchange.Edges()) == 0 }
+	// An edge that has detached usually gets the time to return for its last messages. Only attached edges have a queue.
+	canLeave := func() bool { return r.exchange.CanLeave() || wait.Impatient(ctx) && len(r.edges.Queued()) == 0 }
 	if r.await(ctx, LeaveTime, canLeave) {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {
