@@ -83,12 +83,12 @@ func TestFailingHandlersDoNotAffectOthers(t *testing.T) {
 	e := f.edges[0]
 	var slow, garbage, refused []*failingClient
 	for _, n := range []string{"1", "2", "3"} {
-		slow = append(slow, newFailingClient(t, e, "slow:"+n, replyTimeout, replyTimeout))
+		slow = append(slow, newFailingClient(t, e, "slow:"+n, replyHanging, replyHanging))
 		garbage = append(garbage, newFailingClient(t, e, "garbage:"+n, replyJoinCrashed, replyCrashed))
-		refused = append(refused, newFailingClient(t, e, "down:"+n, replyUnavailable, replyUnsent))
+		refused = append(refused, newFailingClient(t, e, "down:"+n, replyUnavailable+" or "+replyOverloaded, replyUnsent+" or "+replyOverloaded))
 	}
 	// This client always has more pending pushes than the edge sends to the handler.
-	slow = append(slow, newFailingClient(t, e, "slow:4", "", replyTimeout))
+	slow = append(slow, newFailingClient(t, e, "slow:4", "", replyHanging))
 	good, plain := newStream(t, e, "good:1", true), newStream(t, e, "plain:1", false)
 
 	runAll(t, slices.Concat(slow, garbage, refused), []*stream{good, plain})

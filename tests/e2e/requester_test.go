@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ const (
 	replyOK          = "ok {}"
 	replyTimeout     = `error {"reason":"timeout"}`
 	replyUnavailable = `error {"reason":"unavailable"}`
+	replyHanging     = replyTimeout + " or " + replyOverloaded  // a handler that hangs gets few calls
 	replyUnsent      = replyUnavailable + " or " + replyTimeout // on a busy machine, the timeout of the edge ends the wait first
 	replyOverloaded  = `error {"reason":"overloaded"`           // may continue with the time to wait
 	replyUnmatched   = `error {"reason":"unmatched topic"}`     // the channel has ended
@@ -116,7 +118,7 @@ func (a *requester) expect(want, event string, topics ...string) ([]result, erro
 		err = fmt.Errorf("the channels of %v have ended", a.ended)
 	}
 	for _, v := range results {
-		if !slices.Contains(strings.Split(want, " or "), v.text) && (v.topic != heartbeats || v.text != replyOK) {
+		if !slices.Contains(strings.Split(want, " or "), retryTime.ReplaceAllString(v.text, "")) && (v.topic != heartbeats || v.text != replyOK) {
 			err = errors.Join(err, fmt.Errorf("%s returns %s, want %s", v.topic, v.text, want))
 		}
 	}
@@ -218,6 +220,9 @@ type failingClient struct {
 	early   int      // heartbeats with a reply before the replies to earlier pushes
 	refused int      // joins and pushes that failed as expected
 }
+
+// retryTime matches the part of a refusal that differs each time.
+var retryTime = regexp.MustCompile(`,"retry_after_ms":\d+`)
 
 // pushedTopics is the number of topics to which a failingClient pushes at the same time.
 const pushedTopics = 8

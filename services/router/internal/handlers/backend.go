@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -133,7 +134,8 @@ type backend struct {
 	health *backendHealth
 	queue  *queue
 
-	leaves missingRoute
+	leaves      missingRoute
+	unreachable atomic.Bool // the latest attempt found no connection
 
 	mu     sync.Mutex // guards the fields below
 	conn   transport  // nil until the first call

@@ -63,7 +63,7 @@ func forward[Req, Resp any](
 	granted := min(time.Until(ticket.Deadline), r.timeout)
 	within, cancel := context.WithTimeout(ctx, granted)
 	defer cancel()
-	sent, attempts := time.Now(), &resending{ClientConnInterface: conn, timeout: r.timeout}
+	sent, attempts := time.Now(), &resending{ClientConnInterface: conn, timeout: r.timeout, unsent: &b.unreachable}
 	resp, err := invoke(client{handlerv1.NewChannelHandlerClient(attempts), handlerv1.NewEventServiceClient(conn)}, within, req)
 	if r := rejectionOf(err); r != nil && handle.reject != nil {
 		resp, err = handle.reject(r), nil
@@ -149,6 +149,10 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call) (context.
 	}
 	if retryAfter == 0 {
 		return ctx, nil
+	}
+	if c.Class != turns.Background && b.unreachable.Load() { // the calls before it wait for a connection
+		r.metrics.count(ctx, r.method, b.target, unavailable)
+		return nil, status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}
 	r.metrics.count(ctx, r.method, b.target, refused)
 	return nil, withRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)

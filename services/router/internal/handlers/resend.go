@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -24,6 +25,7 @@ type resending struct {
 	grpc.ClientConnInterface
 
 	timeout time.Duration // of the namespace; the push may have spent a part of it in queues
+	unsent  *atomic.Bool  // is set to whether an attempt found no connection
 	resent  bool
 }
 
@@ -34,8 +36,10 @@ func (r *resending) Invoke(ctx context.Context, method string, args, reply any, 
 	last := deadline.Add(-r.timeout / 10)
 	for backoff := firstResend; ; backoff = min(2*backoff, maxResend) {
 		err := r.ClientConnInterface.Invoke(ctx, method, args, reply, opts...)
+		unsent := errors.As(err, new(webhook.UnsentError))
+		r.unsent.Store(unsent)
 		pause := backoff/2 + rand.N(backoff/2) //nolint:gosec // spreads the attempts
-		if method != handlerv1.ChannelHandler_Push_FullMethodName || !errors.As(err, new(webhook.UnsentError)) || time.Until(last) < pause {
+		if method != handlerv1.ChannelHandler_Push_FullMethodName || !unsent || time.Until(last) < pause {
 			return err
 		}
 		r.resent = true

@@ -131,11 +131,13 @@ func (b *baselines) lower() {
 	}
 }
 
-// lift raises the baselines until the recent calls have at most a delay.
-func (b *baselines) lift(delay float64) {
+// lift raises the baselines until the recent calls have at most a delay. Kinds without any move by shift.
+func (b *baselines) lift(delay, shift float64) {
 	for k := range b.all {
-		if k.recent.n > 0 && k.recent.mean()-delay > k.baseline {
-			k.baseline, k.weight = k.recent.mean()-delay, max(min(k.weight, k.recent.n), minWeight)
+		if k.recent.n == 0 {
+			k.baseline += shift
+		} else if k.recent.mean()-delay > k.baseline {
+			k.baseline, k.weight = k.recent.mean()-delay, minWeight
 		}
 	}
 }

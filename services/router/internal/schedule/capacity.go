@@ -18,7 +18,7 @@ const (
 	// Half the calls lower the delay of a saturated backend by ln 2, or 0.69. At deep, it may
 	// still be saturated. Below shallow, the delay was no queue of these calls.
 	deep    = 0.45
-	shallow = 0.15
+	shallow = 0.27
 )
 
 // capacity finds the number of concurrent calls at which the backend has only a short queue.
@@ -39,6 +39,7 @@ type capacity struct {
 	epoch   int      // changes with each step of a probe
 	probe   *probe   // nil between probes
 	retreat *reading // the round at which the limit began to fall; nil while it does not
+	resume  float64  // the limit to return to if the retreat does not help
 	calm    int      // rounds in a row without a delay
 	excess  float64  // sum of the latest delays above the target, which stops the doubling within a round
 	delay   float64  // of the latest rounds
@@ -209,10 +210,12 @@ func (c *capacity) fall(r reading, target float64) {
 	halved := from != nil && r.load <= max(from.load/2, minLimit)
 	switch {
 	case halved && from.delay-r.delay < shallow:
-		c.lift(target)
-		c.limit, c.delay, c.retreat = max(from.load, c.limit), target, nil
+		c.lift(target, r.delay-target)
+		c.limit, c.delay, c.retreat = max(c.resume, c.limit), target, nil
 		return
-	case halved, from == nil, r.delay > from.delay+r.doubt+shallow:
+	case halved, from == nil:
+		c.retreat, c.resume = &r, r.load
+	case r.delay > from.delay+r.doubt+shallow/2: // the earlier round had only some of the slow calls
 		c.retreat = &r
 	}
 	c.limit = max(min(c.limit, r.load*max(math.Exp(gain*(target-r.delay)), 0.45)), minLimit)
@@ -250,6 +253,8 @@ func (c *capacity) endStep() {
 		c.learn(min(r.delay+2*r.doubt, 0))
 		if queue := c.delay - r.delay; queue > target+r.doubt {
 			c.limit, c.calm = max(min(c.limit, p.full*math.Exp(target-queue)), p.limit), 0
+		} else if queue < target/2 && r.delay > target+r.doubt { // the limit has fallen for a wrong baseline
+			c.calm = calmRounds
 		}
 		c.delay = min(c.delay-r.delay, target)
 	}

@@ -3,11 +3,12 @@
 // the result of [Scheduler.Decide].
 //
 //	capacity.go  how many calls the backend can work on, from the time that they take
+//	baseline.go  how long they take without a queue
 //	flights.go   which calls it probably works on now
 //	retry.go     when a refused caller should try again
 //	state.go     what operators see
 //
-// Package turns orders the calls that wait. docs/decisions/0033-scheduling-calls.md has the reasons.
+// Package turns orders the calls that wait. docs/decisions/0038-scheduling-calls.md has the reasons.
 package schedule
 
 import (

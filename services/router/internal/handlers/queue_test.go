@@ -1,0 +1,117 @@
+package handlers
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+)
+
+// oneWorker is a backend that needs 100 ms for each call.
+func oneWorker() *fake {
+	worker := make(chan struct{}, 1)
+	return &fake{before: func(context.Context, string) error {
+		worker <- struct{}{}
+		time.Sleep(100 * time.Millisecond) // virtual time
+		<-worker
+		return nil
+	}}
+}
+
+func (w *world) chatState() *fleetv1.HandlerState { return w.backend("passthrough:///chat:1").state() }
+
+func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
+	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		f := oneWorker()
+		w.serve("chat:1", f)
+		w.serve("connect:1", &fake{})
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() {
+				if err := w.call(t.Context(), "join", "room:1"); err != nil && (status.Code(err) != codes.ResourceExhausted || askedPause(err) <= 0) {
+					t.Errorf("got %v", err)
+				}
+			})
+		}
+		time.Sleep(time.Second) // virtual time
+		if s := w.chatState(); s.GetWaitingJoins() < 80 || s.GetOldestWaitMs() != 1000 || s.GetCapacity() > 8 {
+			t.Errorf("got %v", s)
+		}
+		calls.Wait()
+		if counted, _ := w.outcomes(); counted["join answered"] != int64(f.count("join")) || counted["join answered"] < 10 || counted["join answered"]+counted["join refused"] != 100 {
+			t.Errorf("counted %v, and the backend got %d calls", counted, f.count("join"))
+		}
+		if found := w.Findings(); len(found) != 1 || found[0].GetCheck() != "handler-saturated" || !strings.Contains(found[0].GetText(), `user "ann"`) {
+			t.Errorf("found %v", found)
+		}
+		time.Sleep(11 * time.Second) // virtual time
+		if found := w.Findings(); len(found) != 0 {
+			t.Errorf("still found %v", found)
+		}
+	})
+}
+
+func TestLargeCallsAreRefusedAtOnceAndDisplaceNoSmallOnes(t *testing.T) {
+	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("chat:1", oneWorker())
+		large := &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: make([]byte, 1<<20)}}
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() { _, _ = w.Join(t.Context(), &handlerv1.JoinRequest{Caller: caller("room:1"), Params: large}) })
+		}
+		time.Sleep(time.Millisecond) // virtual time
+		if s := w.chatState(); s.GetWaitingBytes() > DefaultWaitBytes || s.GetRefused() < 60 {
+			t.Errorf("got %v", s)
+		}
+		_, err := w.Join(t.Context(), &handlerv1.JoinRequest{Caller: &handlerv1.Caller{Topic: "room:1", User: "bob"}})
+		w.expect(err, codes.OK)
+		calls.Wait()
+	})
+}
+
+func TestLeaveCallsOutlastTheTimeoutInTheQueue(t *testing.T) {
+	inWorld(t, 1024, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("chat:1", oneWorker())
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // as an edge of 0.3.0 does
+		defer cancel()
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() { w.expect(w.call(ctx, "leave", "room:1"), codes.OK) })
+		}
+		calls.Wait()
+	})
+}
+
+func TestAMissingLeaveRouteIsLeftAloneForAMinute(t *testing.T) {
+	for name, c := range map[string]struct{ found, want int }{"no route": {0, missesToSkip}, "unknown rooms": {1, 50}} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+				f := &fake{}
+				f.before = func(context.Context, string) error {
+					if f.count("leave") <= c.found {
+						return nil
+					}
+					return status.Error(codes.Unimplemented, "not found")
+				}
+				w.serve("chat:1", f)
+				for i := range 50 {
+					w.expect(w.call(t.Context(), "leave", fmt.Sprint("room:", i)), codes.OK)
+				}
+				time.Sleep(skipTime) // virtual time
+				w.expect(w.call(t.Context(), "leave", "room:1"), codes.OK)
+				if got := f.count("leave"); got != c.want+1 {
+					t.Errorf("the backend got %d calls, want %d", got, c.want+1)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,309 @@
+package schedule
+
+import (
+	"container/heap"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/turns"
+)
+
+const (
+	ms      = time.Millisecond
+	timeout = 5 * time.Second
+)
+
+var defaults = Limits{Calls: 1024, Bytes: 32 << 20}
+
+// world runs routers, an application and clients in virtual time.
+type world struct {
+	start, now time.Time
+	random     *rand.Rand
+	events     events
+	scheduled  int
+
+	app     app
+	routers []*router
+
+	sent, late, refused int
+	answers             []time.Duration // when each response came in time
+}
+
+type event struct {
+	at     time.Duration
+	number int
+	run    func()
+}
+
+type events []event
+
+func (e *events) Len() int      { return len(*e) }
+func (e *events) Swap(i, j int) { (*e)[i], (*e)[j] = (*e)[j], (*e)[i] }
+func (e *events) Push(x any)    { *e = append(*e, x.(event)) }
+func (e *events) Less(i, j int) bool {
+	a, b := &(*e)[i], &(*e)[j]
+	return a.at < b.at || a.at == b.at && a.number < b.number
+}
+
+func (e *events) Pop() any {
+	last := (*e)[len(*e)-1]
+	*e = (*e)[:len(*e)-1]
+	return last
+}
+
+func newWorld(seed uint64, routers, workers int, work work) *world {
+	w := &world{random: rand.New(rand.NewPCG(seed, 1))}
+	w.start = time.Unix(1_800_000_000, 0).Add(w.within(time.Minute))
+	w.now, w.app = w.start, app{world: w, workers: workers, work: work}
+	for i := range routers {
+		w.routers = append(w.routers, &router{world: w, Scheduler: New(defaults, seed+uint64(i))})
+	}
+	return w
+}
+
+func (w *world) elapsed() time.Duration { return w.now.Sub(w.start) }
+
+func (w *world) within(d time.Duration) time.Duration {
+	return time.Duration(w.random.Float64() * float64(d))
+}
+
+func (w *world) after(d time.Duration, run func()) {
+	w.scheduled++
+	heap.Push(&w.events, event{w.elapsed() + d, w.scheduled, run})
+}
+
+// often runs f at random moments, with a mean rate per second.
+func (w *world) often(rate float64, f func()) {
+	w.after(time.Duration(w.random.ExpFloat64()/rate*float64(time.Second)), func() { f(); w.often(rate, f) })
+}
+
+// run ends at a time since the start, or when done returns true.
+func (w *world) run(until time.Duration, done func() bool) {
+	for len(w.events) > 0 && w.events[0].at <= until {
+		e := heap.Pop(&w.events).(event)
+		w.now = w.start.Add(e.at)
+		if e.run(); done != nil && done() {
+			return
+		}
+	}
+	w.now = w.start.Add(until)
+}
+
+// rate returns the responses per second between two times.
+func (w *world) rate(from, to time.Duration) float64 {
+	first, _ := slices.BinarySearch(w.answers, from)
+	last, _ := slices.BinarySearch(w.answers, to)
+	return float64(last-first) / (to - from).Seconds()
+}
+
+// work returns the time that a worker needs for a request.
+type work func(r *rand.Rand, kind string) time.Duration
+
+func constant(d time.Duration) work { return func(*rand.Rand, string) time.Duration { return d } }
+
+func exponential(mean time.Duration) work {
+	return func(r *rand.Rand, _ string) time.Duration { return time.Duration(r.ExpFloat64() * float64(mean)) }
+}
+
+func logNormal(mean time.Duration, sigma float64) work {
+	return func(r *rand.Rand, _ string) time.Duration {
+		return time.Duration(float64(mean) * math.Exp(sigma*r.NormFloat64()-sigma*sigma/2))
+	}
+}
+
+// cached is ten times faster for four of five requests.
+func cached(mean time.Duration) work {
+	return func(r *rand.Rand, _ string) time.Duration {
+		if r.IntN(5) == 0 {
+			return mean * 100 / 28
+		}
+		return mean * 10 / 28
+	}
+}
+
+// app has workers and one queue, like Gunicorn. It finishes requests whose caller has left.
+type app struct {
+	*world
+
+	workers, busy int
+	work          work
+	queue         []func()
+	frozen        bool
+	refuses       func(c *Call) (bool, time.Duration)
+}
+
+func (a *app) request(kind string, done func()) {
+	a.queue = append(a.queue, func() {
+		a.after(a.work(a.random, kind), func() { a.busy--; a.next(); done() })
+	})
+	a.next()
+}
+
+func (a *app) next() {
+	for !a.frozen && a.busy < a.workers && len(a.queue) > 0 {
+		begin := a.queue[0]
+		a.queue, a.busy = a.queue[1:], a.busy+1
+		begin()
+	}
+}
+
+// pages requests pages of the application, and collects their durations.
+func (a *app) pages(rate float64) *durations {
+	var all durations
+	a.often(rate, func() {
+		began := a.now
+		a.request("page", func() { all = append(all, a.now.Sub(began)) })
+	})
+	return &all
+}
+
+type durations []time.Duration
+
+func (d durations) quantile(q float64) time.Duration {
+	if len(d) == 0 {
+		return math.MaxInt64
+	}
+	return slices.Sorted(slices.Values(d))[int(q*float64(len(d)-1))]
+}
+
+// router carries out the decisions of a scheduler.
+type router struct {
+	*world
+	*Scheduler
+
+	skew time.Duration // of its clock
+	wake time.Time
+}
+
+// reply is the result of a call for its client.
+type reply func(ok bool, retryAfter time.Duration)
+
+func (r *router) clock() time.Time { return r.now.Add(r.skew) }
+
+func (r *router) call(class turns.Class, kind string, who turns.Caller, done reply) {
+	r.Submit(r.clock(), &Call{Class: class, Caller: who, Kind: kind, Bytes: 8 << 10, Timeout: timeout, Deadline: r.clock().Add(timeout), Owner: done})
+	r.decide()
+}
+
+func (r *router) decide() {
+	decisions, wake := r.Decide(r.clock())
+	for _, d := range decisions {
+		if d.RetryAfter == 0 {
+			r.forward(d.Call)
+			continue
+		}
+		r.refused++
+		r.after(ms, func() { d.Call.Owner.(reply)(false, d.RetryAfter) })
+	}
+	if !wake.IsZero() && (wake.Before(r.wake) || !r.wake.After(r.clock())) {
+		r.wake = wake
+		r.after(wake.Sub(r.clock()), r.decide)
+	}
+}
+
+func (r *router) forward(c *Call) {
+	r.world.sent++
+	ended := false
+	end := func(outcome Outcome, asked time.Duration) {
+		if ended {
+			return
+		}
+		ended = true
+		after := r.Done(r.clock(), c, outcome, asked)
+		r.decide()
+		if outcome == Answered {
+			r.answers = append(r.answers, r.elapsed())
+		} else if outcome == TimedOut {
+			r.late++
+		}
+		r.after(ms/5, func() { c.Owner.(reply)(outcome == Answered, after) })
+	}
+	if r.app.refuses != nil {
+		if refused, asked := r.app.refuses(c); refused {
+			r.after(ms, func() { end(Busy, asked) })
+			return
+		}
+	}
+	r.after(c.Deadline.Sub(r.clock()), func() { end(TimedOut, 0) })
+	if c.Kind != "hangs" {
+		r.app.request(c.Kind, func() { end(Answered, 0) })
+	}
+}
+
+func user(i int) turns.Caller { return turns.Caller{User: fmt.Sprint("u", i)} }
+
+func (w *world) anyRouter() *router { return w.routers[w.random.IntN(len(w.routers))] }
+
+// stockPauses are those of phoenix.js, in milliseconds.
+var stockPauses = map[turns.Class][]time.Duration{
+	turns.Connect: {10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000}, turns.Join: {1000, 2000, 5000, 10_000},
+}
+
+// insist repeats a call until it succeeds. A stock client ignores the time of a refusal, but its edge holds the reply.
+func (w *world) insist(pick func() *router, class turns.Class, who turns.Caller, stock bool, done func()) {
+	tries := 0
+	var attempt func()
+	attempt = func() {
+		pick().call(class, class.String(), who, func(ok bool, after time.Duration) {
+			switch tries++; {
+			case ok:
+				done()
+			case stock:
+				pauses := stockPauses[class]
+				w.after(min(after, 4*time.Second)+pauses[min(tries, len(pauses))-1]*ms, attempt)
+			default:
+				w.after(max(after+w.within(after/4), w.within(min(500*ms<<min(tries, 5), 10*time.Second))), attempt)
+			}
+		})
+	}
+	attempt()
+}
+
+// storm lets clients connect within a second, and join five topics each. It returns how many are still away.
+func (w *world) storm(clients int, stock bool) *int {
+	away := clients
+	for i := range clients {
+		w.after(w.within(time.Second), func() {
+			w.insist(w.anyRouter, turns.Connect, user(i), stock, func() {
+				missing := 5
+				for range missing {
+					owner := w.anyRouter()
+					w.insist(func() *router { return owner }, turns.Join, user(i), stock, func() {
+						if missing--; missing == 0 {
+							away--
+						}
+					})
+				}
+			})
+		})
+	}
+	return &away
+}
+
+// flood keeps one call of each of n callers under way.
+func (r *router) flood(n int, class turns.Class, kind string, who func(int) turns.Caller) {
+	for i := range n {
+		var again reply
+		again = func(_ bool, after time.Duration) { r.after(after, func() { r.call(class, kind, who(i), again) }) }
+		again(true, r.within(100*ms))
+	}
+}
+
+// pushes makes single pushes, and collects the durations of the successful ones.
+func (w *world) pushes(rate float64, who turns.Caller) (took *durations, failed *int) {
+	took, failed = new(durations), new(int)
+	w.often(rate, func() {
+		began := w.now
+		w.anyRouter().call(turns.Push, "push", who, func(ok bool, _ time.Duration) {
+			if ok {
+				*took = append(*took, w.now.Sub(began))
+			} else {
+				*failed++
+			}
+		})
+	})
+	return took, failed
+}

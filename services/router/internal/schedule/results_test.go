@@ -1,0 +1,275 @@
+package schedule
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/turns"
+)
+
+// seeds is the number of runs of each case.
+const seeds = 2
+
+// shapes are distributions of the time of a request, by their mean.
+var shapes = []struct {
+	name string
+	of   func(mean time.Duration) work
+}{
+	{"constant", constant},
+	{"noisy", func(mean time.Duration) work { return logNormal(mean, 0.4) }},
+	{"exponential", exponential},
+	{"heavy tail", func(mean time.Duration) work { return logNormal(mean, 1) }},
+	{"cached", cached},
+}
+
+// stormResult has the figures of a storm.
+type stormResult struct {
+	slowdown     float64 // time until all are back, divided by calls ÷ capacity
+	late         float64 // part of the calls
+	median, p99  time.Duration
+	failedPushes int
+	attempts     float64 // for each call that was needed
+}
+
+func (r stormResult) String() string {
+	return fmt.Sprintf("back after %.2f times the minimum, %.1f %% late, pages %s and %s, %d pushes failed, %.1f attempts",
+		r.slowdown, 100*r.late, r.median.Round(ms), r.p99.Round(ms), r.failedPushes, r.attempts)
+}
+
+// runStorm gives the application 40 s of work, or that of more clients. Pages take as long as a mean call.
+func runStorm(w *world, mean time.Duration, clients int, stock bool) stormResult {
+	calls, began := w.app.work, w.elapsed()
+	w.app.work = func(r *rand.Rand, kind string) time.Duration {
+		if kind == "page" {
+			return mean
+		}
+		return calls(r, kind)
+	}
+	capacity := float64(w.app.workers) / mean.Seconds()
+	clients = max(clients, int(40*capacity/6))
+	pages := w.app.pages(capacity / 16)
+	_, failed := w.pushes(capacity/80, user(-1))
+	away := w.storm(clients, stock)
+	minimum := time.Duration(float64(6*clients) / capacity * float64(time.Second))
+	w.run(began+3*minimum, func() bool { return *away == 0 })
+	return stormResult{
+		slowdown: float64(w.elapsed()-began) / float64(minimum), late: float64(w.late) / float64(w.sent), median: pages.quantile(0.5), p99: pages.quantile(0.99),
+		failedPushes: *failed, attempts: float64(w.sent+w.refused) / float64(6*clients),
+	}
+}
+
+func (r stormResult) check(t *testing.T, slowdown float64, median, p99 time.Duration) {
+	t.Helper()
+	if r.slowdown > slowdown || r.late > 0.02 || r.median > median || r.p99 > p99 || r.failedPushes > 0 {
+		t.Error("missed:", r)
+	} else {
+		t.Log(r)
+	}
+}
+
+func TestAStormEndsAndPagesStayFast(t *testing.T) {
+	for _, shape := range shapes {
+		for _, workers := range []int{1, 2, 4, 8, 64} {
+			for _, routers := range []int{1, 3} {
+				t.Run(fmt.Sprintf("%s, %d workers, %d routers", shape.name, workers, routers), func(t *testing.T) {
+					slowdown, median, p99 := 1.5, 100*ms, time.Second
+					if workers <= routers { // one call of each router already keeps all workers busy
+						slowdown, median, p99 = 1.6, time.Second, 3*time.Second
+					}
+					for seed := range uint64(min(seeds, 64/workers)) {
+						runStorm(newWorld(seed, routers, workers, shape.of(50*ms)), 50*ms, 0, false).check(t, slowdown, median, p99)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestOtherStorms(t *testing.T) {
+	for name, c := range map[string]struct {
+		routers, workers, clients int
+		mean                      time.Duration
+		stock                     bool
+		prepare                   func(*world)
+	}{
+		"10,000 clients":     {routers: 3, workers: 8, clients: 10_000, mean: 50 * ms},
+		"stock clients":      {routers: 3, workers: 8, mean: 50 * ms, stock: true},
+		"10 ms":              {routers: 1, workers: 2, mean: 10 * ms},
+		"200 ms":             {routers: 3, workers: 16, mean: 200 * ms},
+		"clocks that differ": {routers: 3, workers: 8, mean: 50 * ms, prepare: func(w *world) { w.routers[1].skew, w.routers[2].skew = 1300*ms, 2700*ms }},
+		"nine schedulers":    {routers: 9, workers: 8, mean: 50 * ms},
+		"it was fast earlier": {routers: 1, workers: 8, mean: 50 * ms, prepare: func(w *world) {
+			slow := w.app.work
+			w.app.work = constant(ms)
+			away := w.storm(1000, false)
+			w.run(time.Minute, func() bool { return *away == 0 })
+			w.app.work = slow
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(seeds) {
+				w := newWorld(seed, c.routers, c.workers, logNormal(c.mean, 0.2))
+				if c.prepare != nil {
+					c.prepare(w)
+				}
+				runStorm(w, c.mean, c.clients, c.stock).check(t, 1.5, 2*c.mean, time.Second)
+			}
+		})
+	}
+}
+
+func expectRate(t *testing.T, w *world, from, to time.Duration, least float64) {
+	t.Helper()
+	w.run(to, nil)
+	if got := w.rate(from, to); got < least {
+		t.Errorf("%.0f calls per second from %s to %s, want %.0f", got, from, to, least)
+	}
+}
+
+func TestLargeBackendsLoseNothing(t *testing.T) {
+	mixed := func(r *rand.Rand, kind string) time.Duration {
+		return logNormal(map[string]time.Duration{"join": 5 * ms, "push": 800 * ms}[kind], 0.2)(r, kind)
+	}
+	for name, c := range map[string]struct {
+		workers, joins, pushes int
+		work                   work
+		rate                   float64 // without a scheduler
+	}{
+		"2 ms":                       {workers: 16, pushes: 500, work: logNormal(2*ms, 0.3), rate: 8000},
+		"1 s, 1,000 at once":         {workers: 1000, pushes: 1000, work: constant(time.Second), rate: 1000},
+		"1 s with noise":             {workers: 1000, pushes: 1000, work: logNormal(time.Second, 0.2), rate: 1000},
+		"1 s, more callers":          {workers: 1000, pushes: 3000, work: constant(time.Second), rate: 1000},
+		"fast joins and slow pushes": {workers: 500, joins: 10, pushes: 400, work: mixed, rate: 10/0.0052 + 400/0.8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for seed := range uint64(seeds) {
+				w := newWorld(seed, 1, c.workers, c.work)
+				w.routers[0].flood(c.joins, turns.Join, "join", user)
+				w.routers[0].flood(c.pushes, turns.Push, "push", user)
+				expectRate(t, w, 9500*ms, 11500*ms, 0.9*c.rate)
+				expectRate(t, w, 10*time.Second, 20*time.Second, 0.9*c.rate)
+			}
+		})
+	}
+}
+
+func TestABackendThatChangesIsFollowed(t *testing.T) {
+	for name, c := range map[string]struct {
+		workers int
+		mean    time.Duration
+	}{"half the workers": {8, 50 * ms}, "twice the workers": {32, 50 * ms}, "half the speed": {16, 100 * ms}, "twice the speed": {16, 25 * ms}} {
+		for _, routers := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s, %d routers", name, routers), func(t *testing.T) {
+				for seed := range uint64(seeds) {
+					w := newWorld(seed, routers, 16, logNormal(50*ms, 0.3))
+					for _, r := range w.routers {
+						r.flood(300/routers, turns.Push, "push", user)
+					}
+					w.run(20*time.Second, nil)
+					w.app.workers, w.app.work = c.workers, logNormal(c.mean, 0.3)
+					w.run(25*time.Second, nil)
+					pages := w.app.pages(4)
+					expectRate(t, w, 25*time.Second, 40*time.Second, 0.85*float64(c.workers)/c.mean.Seconds())
+					if median := pages.quantile(0.5); median > 2*c.mean || w.late > 0 {
+						t.Errorf("pages take %s, and %d calls were late", median, w.late)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestARouterThatStartsLateGetsItsShare(t *testing.T) {
+	for seed := range uint64(seeds) {
+		w := newWorld(seed, 3, 16, logNormal(50*ms, 0.3))
+		for i, r := range w.routers {
+			w.after(time.Duration(i/2)*20*time.Second, func() { r.flood(100, turns.Push, "push", user) })
+		}
+		w.run(30*time.Second, nil)
+		pages, shares := w.app.pages(4), make([]float64, 3)
+		w.often(10, func() {
+			for i, r := range w.routers {
+				shares[i] += r.State(w.now).Capacity
+			}
+		})
+		expectRate(t, w, 30*time.Second, 90*time.Second, 0.85*320)
+		for i, share := range shares {
+			if part := share / (shares[0] + shares[1] + shares[2]); part < 0.125 {
+				t.Errorf("router %d has %.2f of the backend", i, part)
+			}
+		}
+		if median := pages.quantile(0.5); median > 100*ms {
+			t.Errorf("pages take %s", median)
+		}
+	}
+}
+
+func TestAQuietTenantBesideAFlood(t *testing.T) {
+	for name, loud := range map[string]func(int) turns.Caller{
+		"one user":   func(int) turns.Caller { return turns.Caller{User: "ada"} },
+		"one tenant": func(i int) turns.Caller { return turns.Caller{Tenant: "acme", User: user(i).User} },
+	} {
+		for _, workers := range []int{1, 4, 32} {
+			w := newWorld(1, 1, workers, constant(100*ms))
+			w.routers[0].flood(400, turns.Push, "push", loud)
+			w.run(4*time.Second, nil)
+			took, failed := w.pushes(1, turns.Caller{User: "bob"})
+			if w.run(time.Minute, nil); took.quantile(0.5) > 300*ms || *failed > 0 {
+				t.Errorf("%s, %d workers: a quiet push takes %s, and %d failed", name, workers, took.quantile(0.5), *failed)
+			}
+		}
+	}
+}
+
+func TestAFewHangingCallsDelayNoOthers(t *testing.T) {
+	for _, warm := range []time.Duration{0, 10 * time.Second} {
+		w := newWorld(1, 1, 8, logNormal(20*ms, 0.3))
+		w.after(warm, func() { w.routers[0].flood(20, turns.Push, "hangs", func(int) turns.Caller { return user(1) }) })
+		took, failed := w.pushes(100, user(2))
+		if w.run(time.Minute, nil); took.quantile(0.9) > 100*ms || *failed > 0 {
+			t.Errorf("after %s: nine of ten pushes take up to %s, and %d failed", warm, took.quantile(0.9), *failed)
+		}
+	}
+}
+
+func TestABackendThatFreezesGetsFewCallsAndIsUsedAgain(t *testing.T) {
+	w := newWorld(1, 1, 8, constant(50*ms))
+	w.routers[0].flood(300, turns.Join, "join", user)
+	w.run(10*time.Second, nil)
+	w.app.frozen = true
+	if w.run(70*time.Second, nil); len(w.app.queue) > 60 {
+		t.Errorf("%d requests wait at the backend", len(w.app.queue))
+	}
+	w.app.frozen = false
+	w.app.next()
+	expectRate(t, w, 75*time.Second, 80*time.Second, 0.85*160)
+}
+
+func TestRefusalsOfTheBackend(t *testing.T) {
+	t.Run("above its workers", func(t *testing.T) {
+		w := newWorld(1, 1, 8, logNormal(50*ms, 0.3))
+		w.app.refuses = func(*Call) (bool, time.Duration) { return w.app.busy == w.app.workers, 0 }
+		w.routers[0].flood(300, turns.Push, "push", user)
+		if expectRate(t, w, 5*time.Second, 30*time.Second, 0.75*160); w.sent > len(w.answers)*5/4 {
+			t.Errorf("%d calls for %d responses", w.sent, len(w.answers))
+		}
+	})
+	t.Run("all, with a time", func(t *testing.T) {
+		w := newWorld(1, 1, 8, constant(50*ms))
+		w.app.refuses = func(*Call) (bool, time.Duration) { return w.elapsed() < 20*time.Second, 10 * time.Second }
+		w.routers[0].flood(300, turns.Push, "push", user)
+		if w.run(20*time.Second, nil); w.sent > 20 {
+			t.Errorf("the backend got %d calls", w.sent)
+		}
+		expectRate(t, w, 35*time.Second, 45*time.Second, 0.85*160)
+	})
+	t.Run("one user", func(t *testing.T) {
+		w := newWorld(1, 1, 8, constant(50*ms))
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Caller == user(0), time.Minute }
+		w.often(50, func() { w.routers[0].call(turns.Push, "push", user(0), func(bool, time.Duration) {}) })
+		w.routers[0].flood(100, turns.Push, "push", user)
+		expectRate(t, w, 5*time.Second, 30*time.Second, 0.9*160)
+	})
+}
