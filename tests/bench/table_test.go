@@ -74,6 +74,7 @@ func TestTable(t *testing.T) {
 		{"sse", idleStreams},
 		{"overload", overload},
 		{"reload", reloads},
+		{"storm", storms},
 	} {
 		t.Run(row.name, func(t *testing.T) { printRows(row.name, compare(t, row.load)) })
 	}
