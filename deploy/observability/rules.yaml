@@ -108,10 +108,22 @@ groups:
         annotations:
           summary: "more than 16 MiB are queued in {{ $labels.instance }} for an {{ $labels.to }}"
           runbook_url: docs/runbook.md#skeinqueuesgrow
-      - alert: SkeinHandlerFails
+      - alert: SkeinHandlerSaturated
         expr: |
-          sum by (fleet, instance, namespace) (rate(skein_edge_handler_calls_total{outcome!="answered"}[5m]))
-            > 0.1 + 0.05 * sum by (fleet, instance, namespace) (rate(skein_edge_handler_calls_total[5m]))
+          max by (fleet, target) (avg_over_time(skein_router_handler_saturated[2m])) > 0.5
+            unless max by (fleet, target) (skein_router_handler_broken) == 1
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "the handler {{ $labels.target }} works, but gets more calls than it can serve"
+          runbook_url: docs/runbook.md#skeinhandlersaturated
+      - alert: SkeinHandlerFails
+        # The refusals of a saturated handler have the alert above.
+        expr: |
+          sum by (fleet, instance, namespace) (
+            rate(skein_edge_handler_calls_total{outcome!="answered"}[5m])
+              unless (skein_edge_handler_calls_total{outcome="overloaded"} and on (fleet) max_over_time(skein_router_handler_saturated[5m]) == 1)
+          ) > 0.1 + 0.05 * sum by (fleet, instance, namespace) (rate(skein_edge_handler_calls_total[5m]))
         for: 5m
         labels: {severity: page}
         annotations:

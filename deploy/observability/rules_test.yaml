@@ -225,6 +225,32 @@ tests:
       - {alertname: SkeinGossipFlaps, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinGossipUnhealthy, eval_time: 15m, exp_alerts: []}
       - {alertname: SkeinNobodyPlans, eval_time: 15m, exp_alerts: []}
+  - name: handlers
+    interval: 15s
+    input_series:
+      - {series: 'skein_router_handler_saturated{fleet="busy",instance="r1",target="app"}', values: '1x30 0 1x50'}
+      - {series: 'skein_router_handler_saturated{fleet="busy",instance="r2",target="app"}', values: '0x80'}
+      - {series: 'skein_router_handler_broken{fleet="busy",instance="r1",target="app"}', values: '0x80'}
+      - {series: 'skein_edge_handler_calls_total{fleet="busy",instance="e1",namespace="room:*",outcome="overloaded"}', values: '0+900x80'}
+      - {series: 'skein_router_handler_saturated{fleet="broken",instance="r1",target="app"}', values: '1x80'}
+      - {series: 'skein_router_handler_broken{fleet="broken",instance="r1",target="app"}', values: '1x80'}
+      - {series: 'skein_edge_handler_calls_total{fleet="broken",instance="e1",namespace="room:*",outcome="timeout"}', values: '0+90x80'}
+      - {series: 'skein_router_handler_saturated{fleet="crash of an edge",instance="r1",target="app"}', values: '0x40 1x6 0x34'}
+      - {series: 'skein_edge_handler_calls_total{fleet="older routers",instance="e1",namespace="room:*",outcome="overloaded"}', values: '0+900x80'}
+    alert_rule_test:
+      - {alertname: SkeinHandlerSaturated, eval_time: 4m, exp_alerts: []}
+      - alertname: SkeinHandlerSaturated
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: page, fleet: busy, target: app}
+            exp_annotations: {summary: "the handler app works, but gets more calls than it can serve", runbook_url: "docs/runbook.md#skeinhandlersaturated"}
+      - alertname: SkeinHandlerFails
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: page, fleet: broken, instance: e1, namespace: "room:*"}
+            exp_annotations: {summary: "more than 5 % of the calls to the handler of room:* fail", runbook_url: "docs/runbook.md#skeinhandlerfails"}
+          - exp_labels: {severity: page, fleet: older routers, instance: e1, namespace: "room:*"}
+            exp_annotations: {summary: "more than 5 % of the calls to the handler of room:* fail", runbook_url: "docs/runbook.md#skeinhandlerfails"}
   - name: configurations
     interval: 15s
     input_series:

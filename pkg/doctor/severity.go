@@ -51,7 +51,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	SingleRouter:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	SingleEdge:            {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	"handler-rejects-all": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
-	"handler-saturated":   {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlerfails"},
+	"handler-saturated":   {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlersaturated"},
 	"handler-crashes":     {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlerfails"},
 	"events-delayed":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},

@@ -90,6 +90,8 @@ bridge: redis://127.0.0.1:1
 	}
 	// These need PostgreSQL. tests/outbox checks that a reader exports them.
 	there = append(there, "skein_outbox_oldest_row_age_seconds", "skein_outbox_database_up", "skein_outbox_rows")
+	// This one has series only while callers with a tenant call a handler.
+	there = append(there, "skein_router_handler_tenant_calls")
 	check := func(where, query string) {
 		for _, name := range used(query) {
 			// The fleet of this test has no certificates. pkg/tlsfiles tests their metric.
