@@ -110,6 +110,8 @@ type load struct {
 	uses    map[string]bool // the names of a [Cost]
 
 	capacity       float64 // calls per second; 0 if unknown
+	routers        float64
+	slowest        float64 // capacity of the slowest router that has calls or is held back; 0 for none
 	queuedConnects float64
 	queuedCalls    float64 // with the refused ones that will be repeated
 	oldest         float64 // wait of a queued call, in seconds
@@ -136,7 +138,12 @@ func (l *load) add(h *fleetv1.HandlerState) {
 	for _, name := range h.GetUses() {
 		l.uses[name] = true
 	}
+	l.routers++
 	l.capacity += h.GetRate()
+	busy := h.GetInFlight()+h.GetWaitingConnects()+h.GetWaitingJoins() > 0 || h.GetCapacity() < 1
+	if rate := h.GetRate(); busy && rate > 0 && (l.slowest == 0 || rate < l.slowest) {
+		l.slowest = rate
+	}
 	l.queuedConnects += float64(h.GetWaitingConnects())
 	l.queuedCalls += float64(h.GetWaitingPushes() + h.GetWaitingJoins() + h.GetDeferred())
 	l.oldest = max(l.oldest, h.GetOldestWaitMs()/1000)
@@ -183,6 +190,9 @@ func (b *budget) share() float64 {
 		return 0
 	}
 	capacity := b.capacity
+	if b.slowest > 0 { // the calls of a client spread over all routers, and it needs them all
+		capacity = min(capacity, b.slowest*b.routers)
+	}
 	if capacity == 0 { // the ramp has to find it
 		capacity = b.ramp * b.edges
 	}

@@ -127,6 +127,9 @@ func TestWhichHandlersDelayAClient(t *testing.T) {
 		"it is down at one router": {routers{state("a", "room:*", broken), state("a", "room:*", well)}, ""},
 		"only leave calls wait":    {routers{state("a", "room:*", func(h *fleetv1.HandlerState) { h.WaitingBackground = 9000 })}, ""},
 		"refused callers return":   {routers{state("a", "room:*", func(h *fleetv1.HandlerState) { h.Deferred = 200 })}, "a"},
+		"one router is slow": {
+			routers{state("a", "room:*", well), state("a", "room:*", func(h *fleetv1.HandlerState) { h.Rate, h.WaitingJoins = 5, 20 })}, "a",
+		},
 		"an old call at one router": {
 			routers{state("a", "room:*", well), state("a", "room:*", func(h *fleetv1.HandlerState) { h.OldestWaitMs = 2000 })}, "a",
 		},
