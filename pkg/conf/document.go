@@ -45,7 +45,7 @@ func (r *Reference) Markdown(program string, cfg Config) string {
 			fmt.Fprintf(&b, "| Flag | Environment | YAML | Default | Meaning |\n|---|---|---|---|---|\n%s\n", &rows)
 		}
 		for _, first := range slices.Sorted(maps.Keys(shared)) {
-			fmt.Fprintf(&b, "As for [%s](#%[1]s): %s.\n\n", first, strings.Join(shared[first], ", "))
+			fmt.Fprintf(&b, "As for [%s](#%s): %s.\n\n", first, strings.ReplaceAll(first, " ", "-"), strings.Join(shared[first], ", "))
 		}
 	}
 	return strings.TrimSuffix(b.String(), "\n") + below.String()
