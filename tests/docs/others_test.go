@@ -72,7 +72,7 @@ var rehearsed = []struct {
 	{ref{"docs/deploy.md", "apt install"}, "it needs a machine with systemd; tests/deploy checks the package"},
 	{ref{"docs/deploy.md", "install -d /etc/skein/tls"}, "it writes to system folders; tests/deploy installs the package into another folder"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
-	{ref{"docs/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
+	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
 	{ref{"docs/performance.md", "make bench"}, "it takes many minutes"},
 	{ref{"docs/performance.md", "bin/skein bench join"}, "it takes minutes, and contains process ids"},
 	{ref{"docs/performance.md", "SKEIN_BIN=$PWD/bin SKEIN_USERS"}, "it takes minutes; tests/e2e runs it with fewer users"},
