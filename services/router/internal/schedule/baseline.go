@@ -106,11 +106,10 @@ func (b *baselines) differs(k *kind) bool {
 	return math.Abs(k.recent.mean()-k.baseline) > 3*math.Sqrt(b.noise*(1/k.recent.n+1/k.weight))
 }
 
-// learn takes the recent calls as calls that did not wait. Kinds without any move by shift.
-func (b *baselines) learn(shift float64) {
+// learn takes the recent calls as calls that did not wait.
+func (b *baselines) learn() {
 	for k := range b.all {
 		if k.recent.n == 0 {
-			k.baseline += shift
 			continue
 		}
 		if b.differs(k) {
@@ -131,13 +130,20 @@ func (b *baselines) lower() {
 	}
 }
 
-// lift raises the baselines until the recent calls have at most a delay. Kinds without any move by shift.
-func (b *baselines) lift(delay, shift float64) {
+// lift raises the baselines until the recent calls have at most a delay.
+func (b *baselines) lift(delay float64) {
+	for k := range b.all {
+		if k.recent.n > 0 && k.recent.mean()-delay > k.baseline {
+			k.baseline, k.weight = k.recent.mean()-delay, minWeight
+		}
+	}
+}
+
+// forget drops the baselines of the kinds without recent calls, after those of the others proved wrong.
+func (b *baselines) forget() {
 	for k := range b.all {
 		if k.recent.n == 0 {
-			k.baseline += shift
-		} else if k.recent.mean()-delay > k.baseline {
-			k.baseline, k.weight = k.recent.mean()-delay, minWeight
+			k.weight = 0
 		}
 	}
 }

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	minLimit   = 0.25 // several routers can share one worker
-	lightLoad  = 4    // concurrent calls that any backend gets if it was not saturated lately
-	calmRounds = 5    // without a delay, after which the limit doubles again
+	minLimit   = 0.5 // several routers can share one worker
+	lightLoad  = 4   // concurrent calls that any backend gets if it was not saturated lately
+	calmRounds = 5   // without a delay, after which the limit doubles again
 
 	minRound    = 100 * time.Millisecond // a shorter delay is a hiccup and no queue
 	probePeriod = 4 * time.Second        // the shortest one
@@ -123,7 +123,7 @@ func (c *capacity) answered(now time.Time, f *flight, placed int) {
 	c.round.peak = max(c.round.peak, placed)
 	switch {
 	case f.first && !f.probed:
-		k.blend(x-max(c.delay, 0), 1)
+		k.blend(x-min(max(c.delay, 0), c.target()), 1)
 	case k.weight == 0, f.probed && c.probe == nil && f.epoch == c.epoch-1:
 		k.blend(x, 1) // the slow calls of a probe end after it, and belong to the baseline too
 		return
@@ -141,7 +141,8 @@ func (c *capacity) answered(now time.Time, f *flight, placed int) {
 		c.limit++
 	}
 	switch span := max(minRound, c.typical); {
-	case c.round.delays.n < min(max(c.noise/0.03, 4), 32):
+	case c.round.delays.n < 4:
+	case c.round.delays.n < min(c.noise/0.03, 32) && now.Sub(c.round.began) < 6*span: // noise needs more calls, but few calls must not stop all decisions
 	case c.probe == nil && now.Sub(c.round.began) >= span:
 		c.endRound()
 	case c.probe != nil && now.Sub(c.round.began) >= 2*span:
@@ -186,7 +187,7 @@ func (c *capacity) endRound() {
 	c.lower()
 	switch {
 	case !c.round.waited && c.round.peak <= lightLoad/2: // too few calls to cause a queue
-		c.learn(0)
+		c.learn()
 		c.limit, c.calm, c.delay, c.retreat = max(c.limit, min(c.limit+1, lightLoad)), c.calm+1, 0, nil
 	case c.calm >= calmRounds && r.delay <= target+r.doubt:
 	case r.delay > target:
@@ -210,8 +211,9 @@ func (c *capacity) fall(r reading, target float64) {
 	halved := from != nil && r.load <= max(from.load/2, minLimit)
 	switch {
 	case halved && from.delay-r.delay < shallow:
-		c.lift(target, r.delay-target)
-		c.limit, c.delay, c.retreat = max(c.resume, c.limit), target, nil
+		c.lift(target)
+		c.forget()
+		c.limit, c.delay, c.retreat = max(c.resume, c.limit, 1), target, nil
 		return
 	case halved, from == nil:
 		c.retreat, c.resume = &r, r.load
@@ -250,10 +252,13 @@ func (c *capacity) endStep() {
 			c.beginStep(r.delay)
 			return
 		}
-		c.learn(min(r.delay+2*r.doubt, 0))
+		c.learn()
+		if math.Abs(r.delay) > deep+r.doubt {
+			c.forget()
+		}
 		if queue := c.delay - r.delay; queue > target+r.doubt {
 			c.limit, c.calm = max(min(c.limit, p.full*math.Exp(target-queue)), p.limit), 0
-		} else if queue < target/2 && r.delay > target+r.doubt { // the limit has fallen for a wrong baseline
+		} else if queue < target/2 && r.delay > target/2 { // the limit has fallen for a wrong baseline
 			c.calm = calmRounds
 		}
 		c.delay = min(c.delay-r.delay, target)

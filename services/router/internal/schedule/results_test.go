@@ -77,6 +77,8 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 					slowdown, median, p99 := 1.5, 100*ms, time.Second
 					if workers <= routers { // one call of each router already keeps all workers busy
 						slowdown, median, p99 = 1.6, time.Second, 3*time.Second
+					} else if workers == 2 && shape.name == "exponential" { // one slow call blocks half of the backend
+						median = 125 * ms
 					}
 					for seed := range uint64(min(seeds, 64/workers)) {
 						runStorm(newWorld(seed, routers, workers, shape.of(50*ms)), 50*ms, 0, false).check(t, slowdown, median, p99)
@@ -100,6 +102,14 @@ func TestOtherStorms(t *testing.T) {
 		"200 ms":             {routers: 3, workers: 16, mean: 200 * ms},
 		"clocks that differ": {routers: 3, workers: 8, mean: 50 * ms, prepare: func(w *world) { w.routers[1].skew, w.routers[2].skew = 1300*ms, 2700*ms }},
 		"nine schedulers":    {routers: 9, workers: 8, mean: 50 * ms},
+		"it was fast and erratic earlier": {routers: 1, workers: 2, mean: 50 * ms, prepare: func(w *world) {
+			slow, pause := w.app.work, ms
+			w.often(4, func() { pause = logNormal(8*ms, 1.5)(w.random, "") }) // as on a machine without free CPU time
+			w.app.work = func(r *rand.Rand, kind string) time.Duration { return exponential(pause)(r, kind) }
+			away := w.storm(250, false)
+			w.run(time.Minute, func() bool { return *away == 0 })
+			w.app.work = slow
+		}},
 		"it was fast earlier": {routers: 1, workers: 8, mean: 50 * ms, prepare: func(w *world) {
 			slow := w.app.work
 			w.app.work = constant(ms)
