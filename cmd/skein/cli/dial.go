@@ -165,6 +165,10 @@ func plain(err error) error {
 	switch s.Code() { //nolint:exhaustive // other codes need no advice
 	case codes.DeadlineExceeded:
 		return errors.New("no response in time; raise --timeout if the process is slow")
+	case codes.Unauthenticated:
+		if strings.Contains(text, "API key") {
+			return fmt.Errorf("%s (%s); this command takes its key from SKEIN_API_KEY", text, s.Code())
+		}
 	case codes.Unimplemented:
 		return errors.New("this process does not support the call; it is skein dev or skein serve, or has another version")
 	case codes.Unavailable, codes.InvalidArgument, codes.ResourceExhausted, codes.NotFound, codes.FailedPrecondition, codes.Aborted:

@@ -56,7 +56,7 @@ func TestCallersAreKnownByCertificateOrKey(t *testing.T) {
 		"no TLS":                   {mutual, nil, 1, "cannot reach"},
 		"unknown authority":        {mutual, foreign(t), 1, "unknown authority"},
 		"key":                      {both, map[string]string{"SKEIN_TLS_CA": files.CA, "SKEIN_API_KEY": key}, 0, ""},
-		"no key":                   {both, map[string]string{"SKEIN_TLS_CA": files.CA}, 1, "an API key is needed"},
+		"no key":                   {both, map[string]string{"SKEIN_TLS_CA": files.CA}, 1, "an API key is needed: send metadata authorization: Bearer KEY (Unauthenticated); this command takes its key from SKEIN_API_KEY"},
 		"wrong key":                {both, map[string]string{"SKEIN_TLS_CA": files.CA, "SKEIN_API_KEY": "wrong"}, 1, "not known"},
 		"key on the loopback":      {plain, map[string]string{"SKEIN_API_KEY": key}, 0, ""},
 		"half of the settings":     {mutual, map[string]string{"SKEIN_TLS_CERT": files.Cert}, 2, "tls-ca"},
