@@ -32,6 +32,9 @@ func (c Config) namespaceWarnings() []conf.Warning {
 		switch {
 		case !c.Sockets.Enabled() && (needsClaims || needsUser && !logins[admit.ConnectHandler]):
 			w.Text, w.Fix = "its rules need the user or the claims of a token, but there are no keys to verify tokens", "Set token-keys or token-jwks."
+			if logins[admit.ConnectHandler] {
+				w.Fix = "The user and the assigns of a connect handler are not claims. Use join: handler and presence: {key: handler} instead of claims, or set token-keys or token-jwks."
+			}
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
 			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
 			w.Minor = len(logins) > 1 // the topics may be meant for the clients of another mount

@@ -313,6 +313,8 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		"log_level: info": "warning: namespaces: is empty",
 		`namespaces: [{topics: "{tenant}:orders"}]`:     "there are no keys to verify tokens",
 		"public_tls_cert: a.crt\npublic_tls_key: a.key": "a.crt",
+
+		"connect: handler\nconnect_handler: http://127.0.0.1:1\nnamespaces: [{topics: a, presence: {key: claims.sub}}]": "presence: {key: handler}",
 	} {
 		var out strings.Builder
 		src := source(t, text)
