@@ -80,3 +80,18 @@ func TestOneServerStaysReadyWithoutItsDatabase(t *testing.T) {
 		return strings.Contains(string(out), "the outbox cannot publish")
 	})
 }
+
+func TestOneServerWaitsForItsTable(t *testing.T) {
+	t.Parallel()
+	d, grpc := newDatabase(t), address()
+	d.exec("ALTER TABLE skein_outbox RENAME TO not_yet")
+	serve(t, "skein", "serve", "--listen", address(), "--grpc", grpc, "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
+		"--database", readerURL(d.address)).ready()
+	eventually(t, "doctor names the remedy", func() bool {
+		out, _ := exec.Command(built("skein"), "doctor", "--router", grpc).CombinedOutput()
+		return strings.Contains(string(out), "skein outbox migrate")
+	})
+	d.exec("ALTER TABLE not_yet RENAME TO skein_outbox")
+	d.insert("room:1", 1, 1)
+	d.awaitNone("true")
+}

@@ -34,6 +34,8 @@ type Deps struct {
 	// Restartable lets [Reader.Run] end when the password in the URL has been replaced, so that a
 	// supervisor starts the process with the new one.
 	Restartable bool
+	// Persistent keeps [Reader.Run] trying after every error, for a process that also serves clients.
+	Persistent bool
 }
 
 // Reader sends the rows of one table.
@@ -41,6 +43,7 @@ type Reader struct {
 	// Static after construction.
 	options      Options
 	restartable  bool
+	persistent   bool
 	log          *slog.Logger
 	tracer       telemetry.Tracer
 	db           *database
@@ -59,7 +62,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
 	r := &Reader{
-		options: o, restartable: d.Restartable, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
+		options: o, restartable: d.Restartable, persistent: d.Persistent, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
 	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
@@ -69,7 +72,7 @@ func New(o Options, d Deps) (*Reader, error) {
 }
 
 // Run sends rows until ctx ends. It waits for a database or a router that is unreachable. It
-// returns an error if the URL or the table is wrong from the start; see also [Deps.Restartable].
+// returns an error if the URL or the table is wrong from the start; see also [Deps].
 func (r *Reader) Run(ctx context.Context) error {
 	defer r.db.pool.Close()
 	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)

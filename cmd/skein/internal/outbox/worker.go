@@ -127,6 +127,7 @@ func (w *worker) handleFailure(ctx context.Context, err error) error {
 		w.finder.forget()
 		replaced := !w.rejected.IsZero() && time.Since(w.rejected) > rejectionTime && w.db.current.Load().fixedPassword
 		switch {
+		case w.persistent:
 		case !w.worked && advice(err) != "":
 			return explain(err)
 		case replaced && w.restartable:

@@ -42,6 +42,9 @@ func banner(cfg *Config, n *network, program string) string {
 	if n.http != nil {
 		fmt.Fprintf(&b, "  Backends   http://%s  (its methods: /openapi.json)\n", n.http.Addr())
 	}
+	if cfg.Database != "" { // A variable that was meant for skein outbox also sets it.
+		b.WriteString("  Outbox     publishes and deletes the rows of skein_outbox, because database is set\n")
+	}
 	b.WriteString("\nTry next:\n\n")
 	for _, command := range commands(cfg, n) {
 		fmt.Fprintf(&b, "  %s %s\n", display.Command(program), command)

@@ -26,7 +26,9 @@ func (s *server) addOutbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reader, err := outbox.New(s.plan.Options, outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel})
+	reader, err := outbox.New(s.plan.Options, outbox.Deps{
+		Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Persistent: s.plan.production,
+	})
 	if err != nil {
 		return err
 	}
@@ -35,8 +37,9 @@ func (s *server) addOutbox(ctx context.Context) error {
 		if problem == nil || ctx.Err() != nil {
 			return nil
 		}
+		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
 		return []*adminv1.Finding{{
-			Check: "outbox-failing", Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(problem.Error(), "?"),
+			Check: "outbox-failing", Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(line, "?"),
 			Meaning: "Rows wait in the table, and clients receive them later.", Advice: "Check the database, and the option database.",
 		}}
 	})
