@@ -15,7 +15,8 @@ import (
 )
 
 func (a *app) devCommand() *cobra.Command {
-	return a.serverCommand(new(server.Default()), server.Load, &cobra.Command{
+	cfg := server.Default()
+	return a.serverCommand(&cfg, &cfg.Admin, server.Load, &cobra.Command{
 		Use:   "dev",
 		Short: "Run a complete fleet in one process, with a demo page",
 		Long: "Runs an edge, a router and a presence instance in one process, for development and tests. It opens only the port\n" +
@@ -28,7 +29,8 @@ func (a *app) devCommand() *cobra.Command {
 }
 
 func (a *app) serveCommand() *cobra.Command {
-	return a.serverCommand(new(server.DefaultProduction()), server.LoadProduction, &cobra.Command{
+	cfg := server.DefaultProduction()
+	return a.serverCommand(&cfg, &cfg.Admin, server.LoadProduction, &cobra.Command{
 		Use:   "serve",
 		Short: "Run Skein in one process, for one production server",
 		Long: "Runs an edge, a router and a presence instance in one process, with defaults for production. Clients can join\n" +
@@ -41,8 +43,8 @@ func (a *app) serveCommand() *cobra.Command {
 	})
 }
 
-// serverCommand completes a command that runs all services. cfg has its defaults.
-func (a *app) serverCommand(cfg conf.Config, load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command) *cobra.Command {
+// serverCommand completes a command that runs all services. cfg has its defaults, and admin is a field of cfg.
+func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command) *cobra.Command {
 	cmd.DisableFlagParsing = true // conf parses the flags, because it reports all problems and not only the first
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) (flags []string, _ cobra.ShellCompDirective) {
 		conf.Flags(cfg).VisitAll(func(f *pflag.Flag) {
@@ -63,6 +65,9 @@ func (a *app) serverCommand(cfg conf.Config, load func(conf.Source) (*server.Rel
 		if check {
 			source.Stderr = a.Stderr // receives the warnings
 		}
+		if probe {
+			return probeServer(cmd.Context(), cfg, admin, source)
+		}
 		fleet, err := load(source)
 		switch {
 		case errors.Is(err, conf.ErrHelp):
@@ -71,8 +76,6 @@ func (a *app) serverCommand(cfg conf.Config, load func(conf.Source) (*server.Rel
 			return err
 		case check:
 			return fleet.Check(cmd.Context())
-		case probe:
-			return fleet.Healthcheck(cmd.Context())
 		}
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()
@@ -84,6 +87,22 @@ func (a *app) serverCommand(cfg conf.Config, load func(conf.Source) (*server.Rel
 	}
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.helpError = cmd.RunE(cmd, []string{"--help"}) })
 	return cmd
+}
+
+// probeServer returns nil if the server is ready. A server outlives a faulty edit of its file, so
+// such a file must not make it unhealthy: proxies would stop sending clients to the container.
+func probeServer(ctx context.Context, cfg conf.Config, admin *string, source conf.Source) error {
+	invalid := conf.Load(cfg, source)
+	switch {
+	case errors.Is(invalid, conf.ErrHelp):
+		return nil
+	case invalid != nil && conf.Flags(cfg).Parse(source.Args) != nil:
+		return invalid
+	}
+	if err := healthcheck.Check(ctx, *admin); err != nil {
+		return errors.Join(err, invalid)
+	}
+	return nil
 }
 
 // whileTerminalIsOpen passes signals on. A terminal sends SIGHUP when its window closes; that one

@@ -9,7 +9,6 @@ import (
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/conf"
-	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -85,11 +84,6 @@ func (f *Reloading) Run(ctx context.Context, hangups <-chan os.Signal, out, stde
 
 // Check prints the warnings of the configuration, and reads the files that it names. It starts nothing.
 func (f *Reloading) Check(ctx context.Context) error { return f.check(ctx) }
-
-// Healthcheck returns nil if the process that runs with this configuration is ready.
-func (f *Reloading) Healthcheck(ctx context.Context) error {
-	return healthcheck.Check(ctx, f.current().Admin)
-}
 
 // checkFiles reads the secrets and the certificates.
 func (p *plan) checkFiles(ctx context.Context) error {
