@@ -66,7 +66,7 @@ func (r *fileReader) documents(decoder *yaml.Decoder) error {
 		} else if err != nil {
 			return err
 		}
-		r.substitute(&doc)
+		r.substitute(doc.Content[0], r.others)
 		if root := doc.Content[0]; root.Kind == yaml.MappingNode {
 			r.mapping(root, "", "")
 		} else if root.Tag != "!!null" {

@@ -16,14 +16,18 @@ const withVariables = "handler connect_handler events_handler database notify_da
 // variableReference matches ${NAME} and ${NAME:-DEFAULT}.
 var variableReference = regexp.MustCompile(`\$\{([A-Za-z_]\w*)(?::-([^}]*))?\}`)
 
-// substitute replaces the variables in all mappings at and below a node.
-func (r *fileReader) substitute(n *yaml.Node) {
+// substitute replaces the variables in all mappings at and below a node. It leaves out the keys in
+// ignored, because a process need not have the variables of other services, which can be secrets.
+func (r *fileReader) substitute(n *yaml.Node, ignored map[string]string) {
 	for i, child := range n.Content {
 		isValue := n.Kind == yaml.MappingNode && i%2 == 1
+		if isValue && ignored[snake(n.Content[i-1].Value)] != "" {
+			continue
+		}
 		if isValue && followed(child).Kind == yaml.ScalarNode && matches(withVariables, snake(n.Content[i-1].Value)) {
 			n.Content[i] = r.substituted(n.Content[i-1], *followed(child))
 		}
-		r.substitute(child)
+		r.substitute(child, nil)
 	}
 }
 
@@ -33,7 +37,7 @@ func (r *fileReader) substituted(key *yaml.Node, value yaml.Node) *yaml.Node {
 		match := variableReference.FindStringSubmatch(reference)
 		text := cmp.Or(r.getenv(match[1]), match[2])
 		if text == "" && !strings.Contains(reference, ":-") {
-			r.problem(key, "%s: the variable %s is not set; set it, or give a default as in ${%[2]s:-http://127.0.0.1:8000}", key.Value, match[1])
+			r.problem(key, "%s: the variable %s is not set; set it, or give a default as in ${%[2]s:-VALUE}", key.Value, match[1])
 		}
 		return text
 	})

@@ -26,6 +26,8 @@ func TestAddressesCanNameVariables(t *testing.T) {
 		"connect_handler: ${TRICKY}":                          `connect_handler: "a\noutput: ${APP}"`,
 		"spaces: [{topics: &a '${APP}', handler: *a}]":        "topics: \"${APP}\"\n    handler: \"http://app:1\"",
 		"spaces:\n- topics: a\n  handler: ${MISSING}/skein":   "f:3: handler: the variable MISSING is not set",
+		"database: ${MISSING}\nconnect_handler: ${APP}":       "connect_handler: \"http://app:1\"",
+		"namespaces:\n- handler: ${MISSING}\noutput: json":    "output: \"json\"",
 		"spaces: [{topics: a, handler: ${APP}/skein}]":        "f:1: within { } or [ ], a value that contains { needs quotes",
 	} {
 		path := filepath.Join(t.TempDir(), "f")
