@@ -62,6 +62,11 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 // cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
 // tries again. ReadFiles may be called concurrently.
 func (v *Verifier) ReadFiles(ctx context.Context) {
+	v.followFiles(ctx)
+	v.watcher.Forget()
+}
+
+func (v *Verifier) followFiles(ctx context.Context) {
 	if v.rereadFiles(ctx) {
 		v.publish()
 	}

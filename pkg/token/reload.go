@@ -115,6 +115,7 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 		}
 	}
 	return func() {
+		defer v.watcher.Forget()
 		v.reading.Lock()
 		defer v.reading.Unlock()
 		v.files = files

@@ -41,6 +41,8 @@ type Verifier struct {
 	keys   atomic.Pointer[keySet]
 	counts counts
 
+	watcher filewatch.Watcher // It must forget whenever somebody else reads the key files.
+
 	// Owned by Run.
 	fetched time.Time // end of the last fetch
 	retries bool      // it has failed
@@ -202,15 +204,14 @@ func (v *Verifier) work(ctx context.Context) {
 // ends, waiting tokens fail with [grant.ErrUnavailable].
 func (v *Verifier) Run(ctx context.Context) error {
 	defer v.stop()
-	var watcher filewatch.Watcher
 	paths := func() []string { return v.config().Keys }
-	watcher.ChangedNow(paths()...) // This comes first, so that a change during the reading is noticed later.
+	v.watcher.ChangedNow(paths()...) // This comes first, so that a change during the reading is noticed later.
 	if err := v.readFiles(ctx); err != nil {
 		return err
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
-	workers.Go(func() { watcher.Run(ctx, paths, func() { v.ReadFiles(ctx) }) })
+	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(ctx) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}

@@ -72,6 +72,36 @@ func TestAKeyFileIsReadAgainWhenItChanges(t *testing.T) {
 	})
 }
 
+func TestAnEditThatIsUndoneAfterAReloadDoesNotStay(t *testing.T) {
+	for name, reload := range map[string]func(*testing.T, *Verifier){
+		"ReadFiles": func(t *testing.T, v *Verifier) { v.ReadFiles(t.Context()) },
+		"Prepare": func(t *testing.T, v *Verifier) {
+			use, err := v.Prepare(t.Context(), v.keys.Load().policy.Config)
+			if err != nil {
+				t.Fatal(err)
+			}
+			use()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				right, wrong := pairs()["ES256"], pairs()["EdDSA"]
+				path := write(t, right.public)
+				v := start(t, config(func(c *Config) { c.Keys = []string{path} }), nil)
+				synctest.Wait()
+				err := os.WriteFile(path, wrong.public, 0o600)
+				reload(t, v)
+				if err := errors.Join(err, os.WriteFile(path, right.public, 0o600)); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(2 * time.Second) // virtual time
+				expect(t, verify(v, right.sign(t, "", nil)), nil)
+				expect(t, verify(v, wrong.sign(t, "", nil)), grant.ErrInvalid)
+			})
+		})
+	}
+}
+
 func TestKeyFilesMustBeValidAtTheStart(t *testing.T) {
 	bad := write(t, []byte("short"))
 	v := inert(t, config(func(c *Config) { c.Keys = []string{"/nowhere/key", bad, write(t, pairs()["RS256"].private)} }), nil)
