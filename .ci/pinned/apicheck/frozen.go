@@ -33,9 +33,13 @@ func (m *module) frozenNames(api []string) []string {
 	return names
 }
 
-// members returns the exported methods and fields that a type declares.
-func members(t types.Type) []string {
+// members returns the exported methods and fields that a type declares, or gets from an unexported one.
+func members(t types.Type, embedding ...types.Type) []string {
+	if slices.Contains(embedding, t) { // A type can embed a pointer to itself.
+		return nil
+	}
 	var all []types.Object
+	var names []string
 	if named, ok := t.(*types.Named); ok {
 		for method := range named.Methods() {
 			all = append(all, method)
@@ -51,15 +55,28 @@ func members(t types.Type) []string {
 			if !isOption(inner, i) {
 				all = append(all, inner.Field(i))
 			}
+			if hidden := hiddenType(inner.Field(i)); hidden != nil {
+				names = append(names, members(hidden, append(embedding, t)...)...)
+			}
 		}
 	}
-	var names []string
 	for _, o := range all {
 		if o.Exported() {
 			names = append(names, o.Name())
 		}
 	}
 	return names
+}
+
+// hiddenType returns the type of an embedded field if it has no exported name, and nil otherwise.
+func hiddenType(field *types.Var) types.Type {
+	if !field.Embedded() || field.Exported() {
+		return nil
+	}
+	if pointer, ok := field.Type().(*types.Pointer); ok {
+		return pointer.Elem()
+	}
+	return field.Type()
 }
 
 // isOption reports whether a field is an option of pkg/conf, or embeds a struct that begins with one.

@@ -77,6 +77,7 @@ func TestChanges(t *testing.T) {
 		"a new function":           {map[string]string{"geo/new.go": "package geo\nfunc New() {}"}, "geo.New"},
 		"a new method":             {map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}, "geo.Point.Len"},
 		"a new field":              {withField("To geo.Point"), "line.Line.To"},
+		"a promoted method":        {map[string]string{"line/line.go": withField("*more")["line/line.go"] + "type more struct{ *more }\nfunc (more) Len() {}"}, "line.Line.Len"},
 		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "clients.N"},
 	} {
 		t.Run(name, func(t *testing.T) {
