@@ -95,3 +95,13 @@ func TestOneServerWaitsForItsTable(t *testing.T) {
 	d.insert("room:1", 1, 1)
 	d.awaitNone("true")
 }
+
+func TestDevPrintsNoAddressesWithoutItsTable(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	d.exec("DROP TABLE skein_outbox")
+	out, err := exec.CommandContext(t.Context(), built("skein"), "dev", "--listen", address(), "-o", "json", "--database", readerURL(d.address)).Output()
+	if err == nil || len(out) > 0 {
+		t.Errorf("got %q, %v", out, err)
+	}
+}

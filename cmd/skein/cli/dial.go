@@ -38,14 +38,14 @@ const (
 // router connects to a router of the fleet.
 func (a *app) router(ctx context.Context) (*grpc.ClientConn, error) {
 	return a.first(ctx, service{
-		"a router", flagRouter, "bin/skein-router, or bin/skein dev --grpc 127.0.0.1:5000",
+		"a router", flagRouter, "bin/skein serve, bin/skein-router, or bin/skein dev --grpc 127.0.0.1:5000",
 	}, a.common.Router)
 }
 
 // presence connects to a presence instance of the fleet.
 func (a *app) presence(ctx context.Context) (*grpc.ClientConn, error) {
 	return a.first(ctx, service{
-		"a presence instance", flagPresence, "bin/skein-presence, or bin/skein dev --presence-grpc 127.0.0.1:6000",
+		"a presence instance", flagPresence, "bin/skein serve, bin/skein-presence, or bin/skein dev --presence-grpc 127.0.0.1:6000",
 	}, a.common.Presence)
 }
 

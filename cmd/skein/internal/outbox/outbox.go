@@ -8,6 +8,7 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -84,6 +85,12 @@ func (r *Reader) Ready(ctx context.Context) error {
 		return *problem
 	}
 	return r.routers.ready(ctx)
+}
+
+// Tried reports whether the reader has tried the table, and goes on.
+func (r *Reader) Tried() bool {
+	problem := r.fresh.problem.Load()
+	return problem == nil || !errors.Is(*problem, errUnread)
 }
 
 // measure returns the numbers of waiting and invalid rows, and the age of the oldest waiting one in seconds.

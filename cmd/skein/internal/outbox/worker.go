@@ -50,6 +50,8 @@ const (
 	readOnlyLifetime = 5 * time.Second
 )
 
+var errUnread = errors.New("database: not read yet")
+
 // backoff yields pauses that double from 100 ms to 2 s.
 type backoff struct{ pause time.Duration }
 
@@ -82,7 +84,7 @@ type worker struct {
 
 func newWorker(r *Reader, l lane) *worker {
 	w := &worker{Reader: r, lane: l, wakeup: make(chan struct{}, 1), patience: minPatience, connected: time.Now()}
-	w.problem.Store(new(errors.New("database: not read yet")))
+	w.problem.Store(new(errUnread))
 	return w
 }
 

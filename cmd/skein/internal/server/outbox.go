@@ -32,6 +32,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.outbox = reader
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
 		problem := reader.Ready(ctx)
 		if problem == nil || ctx.Err() != nil {

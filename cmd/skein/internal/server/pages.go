@@ -37,7 +37,7 @@ func (s *server) pages() *http.ServeMux {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set(web.HeaderEdge, info.Edge)
-		_ = json.NewEncoder(w).Encode(demoInfo{info, s.current().demoProblem()}) //nolint:errchkjson // fails only if the browser has gone
+		_ = json.NewEncoder(w).Encode(demoInfo{info, s.current().demoProblem()}) // fails only if the browser has gone
 	})
 	return pages
 }

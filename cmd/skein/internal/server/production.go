@@ -1,6 +1,9 @@
 package server
 
 import (
+	"net"
+	"net/url"
+	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
@@ -51,6 +54,8 @@ func (c *Production) plan() *plan {
 func (c *Production) Validate() error {
 	var p conf.Problems
 	p.Add(c.plan().validate())
+	p.Check(c.TLS.Cert == "" || c.CA != "" || c.Public.Enabled(),
+		"tls-cert: protects only the API; set public-tls-cert and public-tls-key for the connections of clients")
 	keys, tls := len(c.Router.APIKeys) > 0, c.TLS.Enabled()
 	for _, a := range c.apiPorts() {
 		if !exposed(a.address) {
@@ -65,9 +70,32 @@ func (c *Production) Validate() error {
 	p.Check(!exposed(c.Admin) || c.Insecure,
 		"admin: %s: other machines could read profiles and drain this server without a key; use a loopback address, or set insecure if you trust the network", c.Admin)
 	shared := exposed(c.Address) || c.Address != "" && c.URL != ""
-	p.Check(!shared || !c.Insecure || keys || c.OIDC.Issuer != "", // without insecure, presence reports it
+	p.Check(!shared || !c.Insecure || keys || c.Issuer != "", // without insecure, presence reports it
 		"dashboard: %s: other machines can reach it without a login; set api-keys or dashboard-oidc-issuer", c.Address)
 	return p.Err()
+}
+
+// Warnings adds to those of the services.
+func (c *Production) Warnings() []conf.Warning { return c.plan().unsigned() }
+
+// unsigned warns of HTTP handlers on this machine that have no secret. Routers trust loopback, but
+// on a single server, the proxy usually publishes all routes of the application.
+func (p *plan) unsigned() []conf.Warning {
+	targets := []string{p.ConnectHandler, p.EventsHandler}
+	for _, n := range p.Effective() {
+		targets = append(targets, n.Handler)
+	}
+	local := slices.ContainsFunc(targets, func(target string) bool {
+		u, err := url.Parse(target)
+		return err == nil && (u.Scheme == "http" || u.Scheme == "https") && cluster.Loopback(net.JoinHostPort(u.Hostname(), ""))
+	})
+	if !p.production || !local || len(p.router.HandlerSecret) > 0 || p.router.HandlerSecretFile != "" {
+		return nil
+	}
+	return []conf.Warning{{
+		Option: "handler-secret", Text: "it is empty, so anybody can call your handlers if a proxy publishes their routes",
+		Fix: "Set it, and verify the signatures in the backend.",
+	}}
 }
 
 // exposed reports whether other machines can reach a valid address.

@@ -108,6 +108,7 @@ func TestOtherMachinesNeedAKeyAndTLS(t *testing.T) {
 	_, hash := apikey.Make()
 	words := strings.NewReplacer("; ", "\n", "KEYS", "api_keys: [{name: a, sha256: '"+hash+"', scopes: [admin]}]", "TLS", "tls_cert: a\ntls_key: b\ntls_ca: c")
 	for text, want := range map[string]string{
+		`tls_cert: a; tls_key: b`:                                "set public-tls-cert",
 		`listen: ":443"`:                                         "",
 		`http: ":5002"; insecure: true`:                          "http: :5002: other machines could call it without a key",
 		`http: ":5002"; TLS`:                                     "without a key",
@@ -170,7 +171,7 @@ func TestKeysAlsoProtectTheCallsBetweenServices(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer conn.Close()
+		t.Cleanup(func() { conn.Close() })
 		_, err = meshv1.NewMeshServiceClient(conn).ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "a"})
 		if status.Code(err) != codes.Unauthenticated {
 			t.Errorf("a call of an edge: %v", err)
@@ -206,7 +207,7 @@ func TestServeWithTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer conn.Close()
+		t.Cleanup(func() { conn.Close() })
 		_, err = adminv1.NewAdminServiceClient(conn).GetNode(t.Context(), &adminv1.GetNodeRequest{Node: "serve-edge"})
 		if (err == nil) != (options != nil) {
 			t.Errorf("with %d certificates: %v", len(options), err)
@@ -310,7 +311,8 @@ func TestSocketsOfTheDashboardAreNotRejections(t *testing.T) {
 
 func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"log_level: info": "warning: namespaces: is empty",
+		"events_handler: http://127.0.0.1:1":            "warning: handler-secret: it is empty",
+		"log_level: info":                               "warning: namespaces: is empty",
 		`namespaces: [{topics: "{tenant}:orders"}]`:     "there are no keys to verify tokens",
 		"public_tls_cert: a.crt\npublic_tls_key: a.key": "a.crt",
 

@@ -92,7 +92,7 @@ func (p *plan) checkFiles(ctx context.Context) error {
 		_, err := tlsfiles.LoadPublic(p.edge.Public, quiet)
 		errs = append(errs, err)
 	}
-	if p.router.TLS.Enabled() {
+	if p.router.Enabled() {
 		_, err := tlsfiles.Load(p.router.TLS, quiet)
 		errs = append(errs, err)
 	}

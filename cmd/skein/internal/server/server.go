@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -54,6 +55,7 @@ type server struct {
 	presence   *presence.Presence
 	router     *router.Router
 	edge       *edge.Edge
+	outbox     *outbox.Reader        // nil without a database
 	components []lifecycle.Component // in the order in which they start
 }
 
@@ -163,7 +165,11 @@ func (s *server) run(ctx context.Context, out io.Writer, further ...lifecycle.Co
 
 // awaitEdge waits until the edge accepts clients. It returns false if ctx ended first.
 func (s *server) awaitEdge(ctx context.Context) bool {
-	for s.edge.Ready() != nil {
+	return await(ctx, func() bool { return s.edge.Ready() == nil })
+}
+
+func await(ctx context.Context, done func() bool) bool {
+	for !done() {
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return false
 		}
@@ -171,10 +177,13 @@ func (s *server) awaitEdge(ctx context.Context) bool {
 	return true
 }
 
-// greet reports the addresses as soon as the edge accepts clients.
+// greet reports the addresses as soon as the edge accepts clients, and the outbox will not end the process.
 func (s *server) greet(ctx context.Context, out io.Writer) {
-	if !s.awaitEdge(ctx) {
+	if !s.awaitEdge(ctx) || s.outbox != nil && !await(ctx, s.outbox.Tried) {
 		return
+	}
+	for _, w := range s.plan.unsigned() {
+		s.tel.Log.WarnContext(ctx, "check the configuration", "option", w.Option, "problem", w.Text, "fix", w.Fix)
 	}
 	a := s.network.addresses(s.plan)
 	s.tel.Log.InfoContext(ctx, "server is ready", "version", version.Version, "addresses", a)
