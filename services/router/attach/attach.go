@@ -167,7 +167,11 @@ func (p *edgeStream) close(ctx context.Context) {
 		p.server.exit(p)
 		p.calls.end()
 		p.server.exchange.StreamLost(p.edge)
-		p.server.log.InfoContext(ctx, "edge detached", "edge", p.edge.ID(), "reason", context.Cause(ctx))
+		level := slog.LevelInfo
+		if errors.Is(context.Cause(ctx), errReplaced) { // The edge is still attached. Every start of an edge does this.
+			level = slog.LevelDebug
+		}
+		p.server.log.Log(ctx, level, "edge detached", "edge", p.edge.ID(), "reason", context.Cause(ctx))
 	}
 }
 
