@@ -81,6 +81,7 @@ type Edge struct {
 	refusals    *admit.Refusals
 	disconnects admit.Disconnects
 	lobby       *backoff.Lobby
+	requests    *backoff.Budget // for streams that open, and for broadcasts over HTTP
 	users       userlimit.Table
 	rejected    *refusal.Recent // rejected connections and joins, for operators
 	slow        *slowClients
@@ -135,7 +136,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e.node.Warn(conf.Warnings(&cfg))
 	e.address = cfg.address(deps.Clients.Addr())
 	e.overload = e.newOverload()
-	e.lobby = e.newLobby()
+	e.lobby, e.requests = e.newLobby(), &backoff.Budget{Bytes: e.waitingBytes()}
 	e.hints = hints.New(cfg.ID, e.incarnation, e.startTime)
 	if deps.Agent != nil {
 		e.agent = &Agent{listener: deps.Agent, status: e.agentStatus}

@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -104,6 +105,9 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 	return func(c transport.Conn) transport.Handler {
 		if client.Rejected != "" {
 			return session.NewRejected(c, client)
+		}
+		if s, ok := c.(*sse.Stream); ok && !s.Reserve(p.edge.requests, p.edge.uplink.Ready()) {
+			return transport.NoHandler{}
 		}
 		client.Deflate = c.Deflates()
 		return p.open(c, client, mark, rules)

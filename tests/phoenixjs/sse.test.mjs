@@ -194,7 +194,7 @@ test("a rejection has a status and a reason", async () => {
     ["/plain/sse?topic=room:1", 404, null, /set the option sse/],
     ["/socket/sse?topic=room:1&topic=other", 404, "other", /unmatched topic/],
     ["/socket/sse?topic=room:1&topic=ticket:7", 403, "ticket:7", /not your ticket/],
-    ["/socket/sse?topic=ticket:down", 503, "ticket:down", /unavailable/],
+    ["/socket/sse?topic=ticket:down", 502, "ticket:down", /unavailable/],
     ["/socket/sse?topic=private:1", 403, "private:1", /token required/],
     [`/socket/sse?topic=private:1&token=${expired}`, 403, "private:1", /token expired/],
     ["/socket/sse?topic=private:1", 403, "private:1", /expired/, { headers: { Authorization: `Bearer ${expired}` } }],

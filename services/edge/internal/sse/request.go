@@ -105,6 +105,26 @@ func (t *topic) join(params []byte) []byte {
 	return fmt.Appendf(nil, `["1","1",%s,"phx_join",{%s"_skein":{"since":%s}}]`, t.name, params, since)
 }
 
+// size returns the approximate memory of the request and its joins, in bytes.
+func (r *Request) size() int {
+	const (
+		join   = 1 << 10 // without its parameters, which the session counts
+		copies = 3       // of a parameter: in the URL, parsed, and encoded for joins
+	)
+	bytes := join * len(r.topics)
+	for name, values := range r.params {
+		for _, value := range values {
+			bytes += copies * (len(name) + len(value))
+		}
+	}
+	for name, values := range r.headers {
+		for _, value := range values {
+			bytes += len(name) + len(value)
+		}
+	}
+	return bytes
+}
+
 // Refuse returns the complete HTTP response for a refusal.
 func (r *Request) Refuse(no handshake.Refusal) []byte {
 	return r.refuse(no, phx.Null)

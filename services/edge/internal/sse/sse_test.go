@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -102,11 +103,11 @@ func TestEachEndBeforeTheLastJoinHasAStatus(t *testing.T) {
 		{"join crashed", http.StatusBadGateway, func(s *Stream) { s.Send(phx.Stream.Refusal(`"1"`, `"1"`, `"b"`, "join crashed")) }},
 		{"unavailable", http.StatusServiceUnavailable, func(s *Stream) { s.Send(phx.Stream.Error(`"1"`, `"a"`, "unavailable")) }},
 		{"drain", http.StatusServiceUnavailable, func(s *Stream) { s.Close(wsframe.CodeRestart, "drain") }},
-		{"timeout", http.StatusServiceUnavailable, func(*Stream) {
+		{"timeout", http.StatusGatewayTimeout, func(*Stream) {
 			time.Sleep(joinTimeout) // virtual time
 			synctest.Wait()
 		}},
-		{"overloaded", http.StatusServiceUnavailable, func(s *Stream) {
+		{"overloaded", http.StatusTooManyRequests, func(s *Stream) {
 			for i := range uint64(maxHeld) {
 				s.Send(broadcast(i+1, "{}"))
 			}
@@ -122,6 +123,45 @@ func TestEachEndBeforeTheLastJoinHasAStatus(t *testing.T) {
 					t.Errorf("sent %q, closed with %d", w.frames, w.code)
 				}
 			})
+		})
+	}
+}
+
+func TestAHandlerThatIsDownIsNoFaultOfTheEdge(t *testing.T) {
+	for routed, want := range map[bool]int{true: http.StatusBadGateway, false: http.StatusServiceUnavailable} {
+		s, w := opened(t)
+		s.Reserve(nil, routed)
+		s.Send(phx.Stream.Refusal(`"1"`, `"1"`, `"b"`, "unavailable"))
+		if status, _ := w.response(t); status != want {
+			t.Errorf("got %d, want %d", status, want)
+		}
+	}
+}
+
+func TestOpeningStreamsShareABudget(t *testing.T) {
+	large := broadcast(1, `"`+strings.Repeat("x", 60<<10)+`"`)
+	for name, finish := range map[string]func(*Stream){
+		"response":  func(s *Stream) { s.Send(joined("b")) },
+		"rejection": func(s *Stream) { s.Send(phx.Stream.Refusal(`"1"`, `"1"`, `"b"`, "no")) },
+		"close":     (*Stream).Closed,
+	} {
+		t.Run(name, func(t *testing.T) {
+			budget := &backoff.Budget{Bytes: 100 << 10}
+			waiting := func() (*Stream, *wire) {
+				s, w := opened(t)
+				s.Reserve(budget, true)
+				s.Send(large)
+				return s, w
+			}
+			first, _ := waiting()
+			_, w := waiting()
+			if status, body := w.response(t); status != http.StatusTooManyRequests || !strings.Contains(body, "retry_after_ms") {
+				t.Errorf("above the budget, got %d with %s", status, body)
+			}
+			finish(first)
+			if _, w := waiting(); len(w.frames) > 0 {
+				t.Errorf("with a free budget, sent %q", w.frames)
+			}
 		})
 	}
 }

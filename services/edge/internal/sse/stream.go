@@ -81,6 +81,8 @@ type opening struct {
 	held    []wsframe.Frame
 	bytes   int // of held
 	values  latest.Queue
+	claim   backoff.Claim // for the request and held
+	routed  bool          // the edge reached a router when the stream began
 
 	began      time.Time
 	joinParams []byte
@@ -88,9 +90,34 @@ type opening struct {
 	retryAfter time.Duration // for the refusal; 0 if it is not known
 }
 
+// drop frees the events of a stream that ends without them.
+func (o *opening) drop() {
+	o.held = nil
+	o.claim.Release()
+}
+
 // New returns the stream of a request that [Request.Parse] has accepted.
 func New(conn Conn, r *Request) *Stream {
 	return &Stream{Conn: conn, session: transport.NoHandler{}, topics: r.topics, opening: &opening{Request: r, waiting: r.topics.open()}}
+}
+
+// Reserve counts the stream in a budget until its response. If there is no room, it refuses the
+// request and returns false. routed says whether the edge reaches a router.
+func (s *Stream) Reserve(budget *backoff.Budget, routed bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.opening
+	o.claim.Of, o.routed = budget, routed
+	if !s.ended && !o.claim.Grow(o.size()) {
+		s.overloaded(phx.Null, backoff.Soon())
+	}
+	return !s.ended
+}
+
+// overloaded refuses the request, and says when to try again.
+func (s *Stream) overloaded(name phx.Term, wait time.Duration) {
+	s.opening.retryAfter = wait
+	s.end(http.StatusTooManyRequests, name, channel.ErrOverloaded.Error())
 }
 
 // Open creates the session and joins the topics. The response follows the last reply.
@@ -138,7 +165,7 @@ func (s *Stream) timeOut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opening != nil {
-		s.end(http.StatusServiceUnavailable, phx.Null, channel.ErrTimeout.Error())
+		s.end(http.StatusGatewayTimeout, phx.Null, channel.ErrTimeout.Error())
 	}
 }
 
@@ -242,7 +269,7 @@ func (s *Stream) replied(t *topic, payload []byte) {
 		if reason == channel.ErrOverloaded.Error() {
 			s.postpone(t, cmp.Or(backoff.WaitIn(reply[1]), backoff.Soon()))
 		} else {
-			s.end(statusOf(reason), t.name, reason)
+			s.end(o.statusOf(reason), t.name, reason)
 		}
 		return
 	}
@@ -266,8 +293,7 @@ func (s *Stream) postpone(t *topic, wait time.Duration) {
 	o := s.opening
 	o.postponed++
 	if o.postponed >= s.topics.open() || time.Since(o.began)+wait > repeatTime {
-		o.retryAfter = wait
-		s.end(http.StatusTooManyRequests, t.name, channel.ErrOverloaded.Error())
+		s.overloaded(t.name, wait)
 		return
 	}
 	time.AfterFunc(wait, func() { s.join(t, true) })
@@ -277,6 +303,7 @@ func (s *Stream) postpone(t *topic, wait time.Duration) {
 func (s *Stream) respond() {
 	o := s.opening
 	s.opening = nil
+	o.claim.Release()
 	s.write(o.accept(0))
 	for _, f := range o.held {
 		s.Conn.Send(f)
@@ -330,8 +357,8 @@ func (s *Stream) write(text []byte) {
 	case s.ended:
 	case o == nil:
 		s.Conn.Send(wsframe.Raw(text))
-	case len(o.held) == maxHeld || o.bytes > limits.Request:
-		s.end(http.StatusServiceUnavailable, phx.Null, channel.ErrOverloaded.Error())
+	case len(o.held) == maxHeld || o.bytes > limits.Request || !o.claim.Grow(len(text)):
+		s.overloaded(phx.Null, backoff.Soon())
 	default:
 		o.held, o.bytes = append(o.held, wsframe.Raw(text)), o.bytes+len(text)
 	}
@@ -376,7 +403,7 @@ func (s *Stream) last(code wsframe.Code, status int, name phx.Term, reason strin
 	switch {
 	case s.ended:
 	case s.opening != nil:
-		s.opening.held = nil
+		s.opening.drop()
 		no := handshake.Refusal{Status: status, Body: reason, RetryAfter: s.opening.retryAfter}
 		s.Conn.Send(wsframe.Raw(s.opening.refuse(no, name)))
 	case code == wsframe.CodeRestart && name == phx.Null:
@@ -400,6 +427,9 @@ func (s *Stream) Closed() { s.Ended(phx.EndedLost) }
 func (s *Stream) Ended(why phx.Ending) {
 	s.mu.Lock()
 	s.ended = true
+	if s.opening != nil {
+		s.opening.drop()
+	}
 	if s.timer != nil {
 		s.timer.Stop()
 	}
@@ -411,12 +441,16 @@ func (s *Stream) Ended(why phx.Ending) {
 	}
 }
 
-// statusOf returns the status for the reason of a rejected join.
-func statusOf(reason string) int {
+// statusOf returns the status for the reason of a rejected join. Load balancers repeat status 503 at
+// other edges, which would call the same handler. So only a fault of this edge has it.
+func (o *opening) statusOf(reason string) int {
 	switch reason {
 	case channel.ErrUnavailable.Error():
+		if o.routed {
+			return http.StatusBadGateway
+		}
 		return http.StatusServiceUnavailable
-	case channel.ErrTimeout.Error(): // load balancers would repeat 503 at the same handler
+	case channel.ErrTimeout.Error():
 		return http.StatusGatewayTimeout
 	case "join crashed":
 		return http.StatusBadGateway

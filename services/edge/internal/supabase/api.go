@@ -43,6 +43,8 @@ type Broadcasts struct {
 	Sessions *session.Shared // without Occupants, because the sender is not online
 
 	Disconnects *admit.Disconnects // a request has no session before and between its broadcasts
+	Budget      *backoff.Budget    // for the bodies
+	Routed      func() bool        // reports whether the edge reaches a router
 }
 
 // Path returns the path of broadcasts that clients derive from the path of a mount.
@@ -125,20 +127,25 @@ func (b *Broadcasts) serve(r *http.Request) *failure {
 	if f != nil {
 		return f
 	}
+	body := &countedBody{ReadCloser: r.Body, claim: backoff.Claim{Of: b.Budget}}
+	defer body.claim.Release()
+	r.Body = body
 	messages, f := read(r, b.MaxBytes, b.Sessions.CurrentNamespaces())
 	for i, m := range messages {
 		if reason, applies := b.Disconnects.Since(mark, client, hello.Connection); applies {
 			return &failure{status: http.StatusForbidden, Message: cmp.Or(reason, "disconnected"), Published: i}
 		}
 		if err := b.Sessions.Request(ctx, hello.Connection, client, m.messages(strconv.Itoa(i+1), token)...); err != nil {
-			return &failure{status: statusOf(err), retryAfter: congestion.RetryAfter(err), Message: protocol.Reason(err), Published: i}
+			return &failure{status: b.statusOf(err), retryAfter: congestion.RetryAfter(err), Message: protocol.Reason(err), Published: i}
 		}
 	}
 	return f
 }
 
-func statusOf(err error) int {
+func (b *Broadcasts) statusOf(err error) int {
 	switch {
+	case errors.Is(err, channel.ErrUnavailable) && b.Routed(): // load balancers would repeat 503 at the same handler
+		return http.StatusBadGateway
 	case errors.Is(err, channel.ErrUnavailable), errors.Is(err, grant.ErrUnavailable):
 		return http.StatusServiceUnavailable
 	case errors.Is(err, channel.ErrOverloaded):

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"mime"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 )
 
 // maxBatch is the maximum number of broadcasts in a request.
@@ -34,6 +36,23 @@ type message struct {
 
 func (m *message) topic() string { return namespace.SupabasePrefix + m.Name }
 
+// countedBody counts a body as it arrives, so that a client cannot reserve memory by announcing a length.
+type countedBody struct {
+	io.ReadCloser
+
+	claim backoff.Claim
+}
+
+// Read fails with [channel.ErrOverloaded] if the edge has no room for the data.
+func (b *countedBody) Read(p []byte) (int, error) {
+	const copies = 4 // as read, as parsed, as a push, and for the handler
+	n, err := b.ReadCloser.Read(p)
+	if !b.claim.Grow(copies * n) {
+		return 0, channel.ErrOverloaded
+	}
+	return n, err
+}
+
 // read returns the broadcasts of a request, or none if one of them is invalid.
 func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *failure) {
 	body, err := handshake.ReadBody(r, maxBytes)
@@ -42,6 +61,8 @@ func read(r *http.Request, maxBytes int, names *namespace.Set) ([]message, *fail
 		return nil, fail(http.StatusRequestEntityTooLarge, "the body has more than %d bytes (max-fragmented-message-size)", maxBytes)
 	case errors.Is(err, handshake.ErrBodyEncoded):
 		return nil, fail(http.StatusUnsupportedMediaType, "%v", err)
+	case errors.Is(err, channel.ErrOverloaded):
+		return nil, &failure{status: http.StatusTooManyRequests, retryAfter: backoff.Soon(), Message: err.Error()}
 	case err != nil:
 		return nil, fail(http.StatusBadRequest, "the body is incomplete")
 	}
