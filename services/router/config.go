@@ -47,6 +47,7 @@ type Limits struct {
 	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
 	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
 	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; the router finds the capacity of the handler below this ceiling by itself"`
+	HandlerMinCalls  int       `conf:"handler-min-calls" reload:"true" usage:"number of concurrent calls that each handler gets from this router whatever its capacity seems to be; for backends that scale by themselves and get bursts of slow calls. 0 leaves it to the router"`
 	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }
 
@@ -122,6 +123,8 @@ func (l Limits) Validate() error {
 	}
 	if l.HandlerCalls < 1 {
 		errs = append(errs, fmt.Errorf("handler-calls: must be at least 1, got %d", l.HandlerCalls))
+	} else if l.HandlerMinCalls < 0 || l.HandlerMinCalls > l.HandlerCalls {
+		errs = append(errs, fmt.Errorf("handler-min-calls: must be 0 to handler-calls (%d), got %d", l.HandlerCalls, l.HandlerMinCalls))
 	}
 	return errors.Join(errs...)
 }

@@ -138,6 +138,7 @@ router:
   buffer_bytes: false
   history_memory: false
   handler_calls: true
+  handler_min_calls: true
   handler_wait_bytes: true
   history_store: false
   history_wait: false

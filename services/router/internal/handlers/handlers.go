@@ -40,6 +40,7 @@ type Config struct {
 	namespace.Settings
 
 	Calls      int      // maximum number of concurrent calls to one target
+	MinCalls   int      // concurrent calls that each target gets whatever its capacity
 	WaitBytes  int      // maximum size of the calls that wait for one target; 0 for the default
 	Secrets    []string // sign the requests to HTTP handlers
 	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith] or [Config.DialOptions]

@@ -37,10 +37,11 @@ type pair struct {
 
 // kind has what is known about the duration of one kind of calls.
 type kind struct {
-	baseline float64 // mean level of calls that did not wait at the backend
-	weight   float64 // number of calls behind the baseline; 0 if it is unknown
-	recent   tally   // levels in the current round
-	single   *pair   // of the latest call, if that has no partner yet
+	baseline float64   // mean level of calls that did not wait at the backend
+	weight   float64   // number of calls behind the baseline; 0 if it is unknown
+	recent   tally     // levels in the current round
+	single   *pair     // of the latest call, if that has no partner yet
+	paused   time.Time // the backend has asked for no such call before
 
 	mean, deviation time.Duration // of the latest calls, as TCP keeps them for its round trips
 }

@@ -8,6 +8,7 @@ import (
 const (
 	minLimit   = 0.5 // several routers can share one worker
 	lightLoad  = 4   // concurrent calls that any backend gets if it was not saturated lately
+	minGrowth  = 16  // places that may always be added within minRound
 	calmRounds = 5   // without a delay, after which the limit doubles again
 
 	minRound    = 100 * time.Millisecond // a shorter delay is a hiccup and no queue
@@ -33,6 +34,7 @@ type capacity struct {
 	baselines
 
 	limit   float64
+	floor   float64
 	ceiling float64
 
 	round   round
@@ -45,6 +47,10 @@ type capacity struct {
 	delay   float64  // of the latest rounds
 	held    bool     // a delay has held the limit back since the latest probe
 	now     time.Time
+
+	habits  habits
+	grown   float64 // places that were added since grownAt
+	grownAt time.Time
 }
 
 // round has the calls since the latest decision.
@@ -54,7 +60,22 @@ type round struct {
 	loads  tally
 	doubt  float64 // sum of 1/weight of their baselines
 	peak   int     // of the calls in flight
-	waited bool    // a call has waited at the router
+
+	prompt  tally   // the delays of the calls that did not wait
+	worst   float64 // the largest delay
+	longest time.Duration
+	backlog int // calls that waited at the router when the latest one did
+}
+
+func (r *round) add(took time.Duration, k *kind, load float64) {
+	delay := level(took) - k.baseline
+	r.longest, r.worst = max(r.longest, took), max(r.worst, delay)
+	r.delays.add(delay)
+	r.loads.add(load)
+	r.doubt += 1 / k.weight
+	if delay <= promptDelay {
+		r.prompt.add(delay)
+	}
 }
 
 // reading is the result of a round.
@@ -78,13 +99,13 @@ func newCapacity() capacity {
 // allowed returns the number of concurrent calls that may be sent now.
 func (c *capacity) allowed() float64 {
 	if c.probe != nil {
-		return min(c.probe.limit, c.steady())
+		return min(max(c.probe.limit, c.floor), c.steady())
 	}
 	return c.steady()
 }
 
 // steady returns the limit between probes.
-func (c *capacity) steady() float64 { return min(c.limit, c.ceiling) }
+func (c *capacity) steady() float64 { return min(max(c.limit, c.floor), c.ceiling) }
 
 // rate returns the calls per second at the limit, or 0 if it is unknown.
 func (c *capacity) rate() float64 {
@@ -131,14 +152,12 @@ func (c *capacity) answered(now time.Time, f *flight, placed int) {
 		return
 	default:
 		k.recent.add(x)
-		c.round.delays.add(x - k.baseline)
-		c.round.loads.add(f.load)
-		c.round.doubt += 1 / k.weight
+		c.round.add(now.Sub(f.sent), k, f.load)
 	}
 	spread := math.Sqrt(c.noise)
 	c.excess = min(max(c.excess+x-k.baseline-c.target(), 0), 4*spread+1)
 	if c.probe == nil && c.growing() && c.limit < 2*float64(c.round.peak) && c.excess <= 2*spread {
-		c.limit++
+		c.grow(now)
 	}
 	switch span := max(minRound, c.typical); {
 	case c.round.delays.n < 4:
@@ -147,6 +166,17 @@ func (c *capacity) answered(now time.Time, f *flight, placed int) {
 		c.endRound()
 	case c.probe != nil && now.Sub(c.round.began) >= 2*span:
 		c.endStep()
+	}
+}
+
+// grow adds a place, but at most doubles the limit within minRound. The responses of a cache would
+// otherwise raise it to the ceiling before the first slow call has ended.
+func (c *capacity) grow(now time.Time) {
+	if now.Sub(c.grownAt) >= minRound {
+		c.grown, c.grownAt = 0, now
+	}
+	if c.grown < max(c.limit/2, minGrowth) {
+		c.limit, c.grown = c.limit+1, c.grown+1
 	}
 }
 
@@ -186,11 +216,19 @@ func (c *capacity) endRound() {
 	c.delay += (r.delay - c.delay) / 2
 	c.lower()
 	switch {
-	case !c.round.waited && c.round.peak <= lightLoad/2: // too few calls to cause a queue
+	case c.round.backlog == 0 && c.round.peak <= lightLoad/2: // too few calls to cause a queue
 		c.learn()
 		c.limit, c.calm, c.delay, c.retreat = max(c.limit, min(c.limit+1, lightLoad)), c.calm+1, 0, nil
 	case c.calm >= calmRounds && r.delay <= target+r.doubt:
+		c.habits.usual(&c.round, c.typical)
+	case c.calm >= calmRounds && c.habits.mixed(&c.round):
+		c.learn()
+		c.excess, c.delay = 0, 0
+	case c.calm >= calmRounds && c.habits.slower(&c.round, c.held):
+		c.lift(0)
+		c.excess, c.delay, c.held = 0, 0, true // the next probe checks it
 	case r.delay > target:
+		c.habits.credit, c.habits.longest = 0, 0
 		c.calm, c.held = 0, true
 		c.fall(r, target)
 	default:

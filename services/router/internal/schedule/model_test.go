@@ -132,6 +132,7 @@ type app struct {
 	work          work
 	queue         []func()
 	frozen        bool
+	hits          float64 // part of the calls that a cache answers, without a worker
 	refuses       func(c *Call) (bool, time.Duration)
 }
 
@@ -228,7 +229,9 @@ func (r *router) forward(c *Call) {
 		}
 	}
 	r.after(c.Deadline.Sub(r.clock()), func() { end(TimedOut, 0) })
-	if c.Kind != "hangs" {
+	if r.app.hits > 0 && r.random.Float64() < r.app.hits {
+		r.after(ms, func() { end(Answered, 0) })
+	} else if c.Kind != "hangs" {
 		r.app.request(c.Kind, func() { end(Answered, 0) })
 	}
 }

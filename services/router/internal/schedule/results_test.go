@@ -275,6 +275,17 @@ func TestRefusalsOfTheBackend(t *testing.T) {
 		}
 		expectRate(t, w, 35*time.Second, 45*time.Second, 0.85*160)
 	})
+	t.Run("one event", func(t *testing.T) {
+		w := newWorld(1, 1, 8, constant(50*ms))
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Kind == "ask", time.Minute }
+		w.routers[0].flood(10, turns.Push, "ask", user)
+		w.run(time.Second, nil)
+		took, failed := w.pushes(2, user(-1))
+		w.run(50*time.Second, nil)
+		if *failed > 0 || len(*took) == 0 {
+			t.Errorf("of the other pushes, %d were answered and %d failed", len(*took), *failed)
+		}
+	})
 	t.Run("one user", func(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
 		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Caller == user(0), time.Minute }

@@ -59,9 +59,10 @@ func (r *retries) after(now time.Time, rate float64, longest time.Duration) time
 }
 
 const (
-	busyCallers = 3                      // refusals in a row that concern the whole backend
-	busyPause   = 100 * time.Millisecond // if the backend names none
-	maxPause    = time.Minute
+	busyCallers  = 3                      // refusals in a row that concern the whole backend
+	busyPause    = 100 * time.Millisecond // if the backend names none
+	maxBusyPause = time.Second            // of all calls; a longer time may concern only one route or event
+	maxPause     = time.Minute            // of one kind of calls
 )
 
 // pressure follows the refusals of the backend itself. A backend also refuses single users that
@@ -83,6 +84,6 @@ func (p *pressure) busy(now time.Time, who turns.Caller, asked time.Duration) bo
 	if len(p.callers) < busyCallers {
 		return false
 	}
-	p.at, p.paused = now, now.Add(max(min(asked, maxPause), busyPause, p.paused.Sub(now)))
+	p.at, p.paused = now, now.Add(max(min(asked, maxBusyPause), busyPause, p.paused.Sub(now)))
 	return true
 }

@@ -4,6 +4,7 @@
 //
 //	capacity.go  how many calls the backend can work on, from the time that they take
 //	baseline.go  how long they take without a queue
+//	habits.go    which delays are no queue
 //	flights.go   which calls it probably works on now
 //	retry.go     when a refused caller should try again
 //	state.go     what operators see
@@ -19,8 +20,9 @@ import (
 
 // Limits are the options of a scheduler.
 type Limits struct {
-	Calls int // ceiling of the capacity
-	Bytes int // of the calls that wait; together with the calls in flight, twice as much
+	Calls    int // ceiling of the capacity
+	MinCalls int // floor of the capacity; may be 0
+	Bytes    int // of the calls that wait; together with the calls in flight, twice as much
 }
 
 // Call is one call. The scheduler keeps it from Submit until it is refused, withdrawn or done.
@@ -80,7 +82,7 @@ func New(limits Limits, seed uint64) *Scheduler {
 
 // SetLimits replaces the limits. Calls that wait or are in flight stay.
 func (s *Scheduler) SetLimits(limits Limits) {
-	s.limits, s.capacity.ceiling = limits, float64(limits.Calls)
+	s.limits, s.capacity.floor, s.capacity.ceiling = limits, float64(limits.MinCalls), float64(limits.Calls)
 }
 
 // Submit adds a call.
@@ -92,7 +94,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) {
 	// Small calls need no room, so that a few large ones that hang do not block the handler.
 	fits := s.flights.bytes == 0 || c.Bytes <= s.limits.Bytes/s.limits.Calls || s.flights.bytes+s.queue.Bytes()+c.Bytes <= 2*s.limits.Bytes
 	switch {
-	case !fits, c.Deadline.Sub(now) < min(k.mean, c.Timeout/2):
+	case !fits, k.paused.After(now.Add(maxBusyPause)), c.Deadline.Sub(now) < min(k.mean, c.Timeout/2):
 		s.refuse(now, c)
 		return
 	case s.queue.Len() == 0 && s.admits(now, c.Class == turns.Push):
@@ -143,14 +145,17 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome, asked time.Dur
 	switch outcome {
 	case Answered:
 		s.pressure.answered()
+		f.kind.paused = time.Time{}
 		s.flights.answered(now, f)
 		s.capacity.answered(now, f, placed)
 		if limit := s.capacity.allowed(); limit < 1 {
 			s.paced = now.Add(min(time.Duration(float64(took)*(1/limit-1)), c.Timeout/4))
 		}
 	case TimedOut:
-		if held {
+		if held && took >= c.Timeout/2 { // otherwise the wait at the router has left it too little time
 			s.capacity.shrink(1)
+		}
+		if held {
 			s.flights.haunt(f, now.Add(max(c.Timeout, 8*s.capacity.typical)))
 		}
 	case Abandoned:
@@ -160,6 +165,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome, asked time.Dur
 	case Busy:
 		if s.pressure.busy(now, c.Caller, asked) {
 			s.capacity.shrink(1)
+			f.kind.paused = now.Add(min(asked, maxPause))
 		}
 		return max(asked, s.retryAfter(now))
 	case Failed:
@@ -182,7 +188,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 		s.send(now, s.queue.Next().Value)
 	}
 	if s.queue.Len() > 0 {
-		s.capacity.round.waited = true
+		s.capacity.round.backlog = s.queue.Len()
 		wake = s.queue.Expiry()
 		for _, at := range [...]time.Time{s.paced, s.pressure.paused, s.flights.stalls(s.capacity.typical), s.flights.vacated(), s.capacity.probeEnds()} {
 			if at.After(now) {
@@ -209,7 +215,12 @@ func (s *Scheduler) admits(now time.Time, urgent bool) bool {
 
 func (s *Scheduler) places() int { return max(int(s.capacity.allowed()), 1) }
 
+// send sends a call, unless the backend has asked for a pause of its kind.
 func (s *Scheduler) send(now time.Time, c *Call) {
+	if now.Before(c.flight.kind.paused) {
+		s.refuse(now, c)
+		return
+	}
 	s.flights.begin(now, c, s.flights.placed() >= s.places())
 	s.capacity.sent(&c.flight, s.flights.placed())
 	s.decisions = append(s.decisions, Decision{Call: c})
@@ -217,7 +228,7 @@ func (s *Scheduler) send(now time.Time, c *Call) {
 
 func (s *Scheduler) refuse(now time.Time, c *Call) {
 	s.activity.refused++
-	after := max(s.retryAfter(now), s.pressure.paused.Sub(now))
+	after := max(s.retryAfter(now), s.pressure.paused.Sub(now), c.flight.kind.paused.Sub(now))
 	if c.Class != turns.Background {
 		s.activity.refusedAt = now
 		s.retries.expect(now, after)

@@ -1,0 +1,82 @@
+package schedule
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/turns"
+)
+
+// sometimesSlow needs 2 s for a part of the requests, and 10 ms for the others.
+func sometimesSlow(part float64) func(*world) work {
+	return func(*world) work {
+		return func(r *rand.Rand, kind string) time.Duration {
+			if r.Float64() < part {
+				return logNormal(2*time.Second, 0.2)(r, kind)
+			}
+			return logNormal(10*ms, 0.2)(r, kind)
+		}
+	}
+}
+
+// alternating changes its speed every 30 s.
+func alternating(fast, slow time.Duration) func(*world) work {
+	return func(w *world) work {
+		return func(r *rand.Rand, kind string) time.Duration {
+			return logNormal([...]time.Duration{fast, slow}[w.elapsed()/(30*time.Second)%2], 0.2)(r, kind)
+		}
+	}
+}
+
+func TestABackendWithFreeWorkersGetsItsCalls(t *testing.T) {
+	for name, work := range map[string]func(*world) work{
+		"a tenth is slow":          sometimesSlow(0.1),
+		"half is slow":             sometimesSlow(0.5),
+		"it becomes twice as slow": alternating(500*ms, time.Second),
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, rate := range []float64{5, 30} {
+				var answered, refused int
+				for seed := range uint64(4) {
+					w := newWorld(seed, 1, 5000, nil)
+					w.app.work = work(w)
+					took, failed := w.pushes(rate, user(1))
+					w.run(2*time.Minute, nil)
+					answered, refused = answered+len(*took), refused+*failed
+				}
+				t.Logf("%.0f calls per second: %d were answered, and %d failed", rate, answered, refused)
+				if refused > answered/50 {
+					t.Error("more than 2 % failed")
+				}
+			}
+		})
+	}
+}
+
+func TestACacheDoesNotHideAStorm(t *testing.T) {
+	var sent, late int
+	for seed := range uint64(6) {
+		w := newWorld(seed, 1, 8, logNormal(50*ms, 0.2))
+		w.app.hits = 0.5
+		away := w.storm(1000, false)
+		w.run(time.Minute, func() bool { return *away == 0 })
+		sent, late = sent+w.sent, late+w.late
+	}
+	t.Logf("%d of %d calls were late", late, sent)
+	if late > sent/20 {
+		t.Error("that is more than 5 %")
+	}
+}
+
+func TestMinCallsAdmitsAFirstBurst(t *testing.T) {
+	w := newWorld(1, 1, 5000, logNormal(3*time.Second, 0.1))
+	w.routers[0].SetLimits(Limits{Calls: defaults.Calls, MinCalls: 200, Bytes: defaults.Bytes})
+	for i := range 200 {
+		w.routers[0].call(turns.Push, "push", user(i), func(bool, time.Duration) {})
+	}
+	w.run(timeout, nil)
+	if len(w.answers) != 200 {
+		t.Errorf("%d calls were answered", len(w.answers))
+	}
+}
