@@ -42,8 +42,8 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(time.Second) // virtual time
-		if s := w.chatState(); s.GetWaitingJoins() < 80 || s.GetOldestWaitMs() != 1000 || s.GetCapacity() > 8 {
+		time.Sleep(950 * time.Millisecond) // virtual time, just before the waiting calls are refused
+		if s := w.chatState(); s.GetWaitingJoins() < 80 || s.GetOldestWaitMs() != 950 || s.GetCapacity() > 8 {
 			t.Errorf("got %v", s)
 		}
 		calls.Wait()
