@@ -66,11 +66,11 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
-# declared check|PROGRAM: prints the matching programs of .ci/programs, each with its packages.
+# declared check|PROGRAM: prints all programs of .ci/programs, or one of them, each with its packages.
 declared() {
-  local part program packages
-  while read -r part program packages; do
-    if [[ $1 = "$part" || $part != \#* && $1 = "$program" ]]; then echo "$program $packages"; fi
+  local program packages
+  while read -r program packages; do
+    if [[ $program != \#* && ($1 = check || $1 = "$program") ]]; then echo "$program $packages"; fi
   done <.ci/programs
 }
 
