@@ -24,7 +24,7 @@ const (
 	replyUnavailable = `error {"reason":"unavailable"}`
 	replyHanging     = replyTimeout + " or " + replyOverloaded  // a handler that hangs gets few calls
 	replyUnsent      = replyUnavailable + " or " + replyTimeout // on a busy machine, the timeout of the edge ends the wait first
-	replyOverloaded  = `error {"reason":"overloaded"`           // may continue with the time to wait
+	replyOverloaded  = `error {"reason":"overloaded"}`          // without the time to wait
 	replyUnmatched   = `error {"reason":"unmatched topic"}`     // the channel has ended
 	replyJoinCrashed = `error {"reason":"join crashed"}`
 	replyCrashed     = `phx_error {"reason":"channel_crash"}`
@@ -163,7 +163,7 @@ func (a *requester) attempt(event string, topics ...string) (failed int, err err
 }
 
 func (v result) retryable() bool {
-	return slices.Contains([]string{replyTimeout, replyUnavailable}, v.text) || strings.HasPrefix(v.text, replyOverloaded)
+	return slices.Contains([]string{replyTimeout, replyUnavailable, replyOverloaded}, retryTime.ReplaceAllString(v.text, ""))
 }
 
 // must fails the test unless an event returns ok on each topic.

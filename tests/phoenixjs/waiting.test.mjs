@@ -90,12 +90,13 @@ for (const [failure, status, reason] of [[429, 429, "overloaded"], [500, 502, "u
 
 test("stock clients are slowed, and connect when the handler has room", async (t) => {
   await Promise.all(["1.7.14", "1.8.17"].flatMap((version) => [WebSocket, versions[version].LongPoll].map(async (transport) => {
-    const name = `${version}-${transport.name}`;
+    const name = `${version}-${transport.name}`, began = Date.now();
     const client = new Client(versions[version], `ws://${fleet.edges[0].host}/asked`, { transport, params: { name, status: 429, failures: 1 } });
     t.after(() => client.close());
     await client.connected();
-    const [first, second] = connects(name);
-    assert.ok(second.at - first.at >= 990, `${name} returned after ${second.at - first.at} ms`); // its own timer has 10 ms
+    // The router may refuse the first attempt unsent, with a wait of at least 500 ms. The client's own timer has 10 ms.
+    const waited = connects(name)[1].at - began;
+    assert.ok(waited >= 490, `${name} returned after ${waited} ms`);
   })));
 });
 
