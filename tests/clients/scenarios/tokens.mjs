@@ -102,9 +102,16 @@ export default {
 
   async "a token that expires during the handshake does not make the client anonymous"(scene) {
     const chat = scene.topic("chat");
-    const [app, expired] = await expiring(scene, [chat], { mount: "/open" });
-    app.network.delay = expired();
-    app.network.cut();
+    const app = await scene.start(chat, { mount: "/open" });
+    // The token is new when the connection begins, so that it is valid then also on a slow machine.
+    const seconds = 8;
+    app.token = () => {
+      app.token = () => issue(app.user);
+      app.network.delay = sleep(1000 * seconds + grace + 200);
+      return issue(app.user, seconds);
+    };
+    app.disconnect();
+    app.connect();
     app.send(chat, "a");
     await app.succeeds("a");
     neverAnonymous(scene, chat);

@@ -80,3 +80,14 @@ func TestMinCallsAdmitsAFirstBurst(t *testing.T) {
 		t.Errorf("%d calls were answered", len(w.answers))
 	}
 }
+
+// On a machine that is short of CPU time, all calls of a moment are late together, however few they are.
+func TestDelaysOnTheWayDoNotStarveABackend(t *testing.T) {
+	for seed := range uint64(6) {
+		w := newWorld(seed, 1, 8, constant(50*ms))
+		w.often(3, func() { w.app.transit = logNormal(40*ms, 1)(w.random, "") })
+		w.routers[0].flood(100, turns.Join, "join", user)
+		w.app.pages(4)
+		expectRate(t, w, 0, 40*time.Second, 0.5*160)
+	}
+}

@@ -134,13 +134,22 @@ type app struct {
 	frozen        bool
 	hits          float64 // part of the calls that a cache answers, without a worker
 	refuses       func(c *Call) (bool, time.Duration)
+	transit       time.Duration // of a response on its way, without a worker
 }
 
 func (a *app) request(kind string, done func()) {
 	a.queue = append(a.queue, func() {
-		a.after(a.work(a.random, kind), func() { a.busy--; a.next(); done() })
+		a.after(a.work(a.random, kind), func() { a.busy--; a.next(); a.respond(done) })
 	})
 	a.next()
+}
+
+func (a *app) respond(done func()) {
+	if a.transit == 0 {
+		done()
+		return
+	}
+	a.after(a.transit, done)
 }
 
 func (a *app) next() {
