@@ -68,12 +68,13 @@ func (g *group) grow(entries, bytes int) {
 	p.grow(entries, bytes)
 }
 
-// before ranks the largest group first, and of equal ones the newest.
-func (g *group) before(other *group) bool {
+// Before ranks the largest group first, and of equal ones the newest.
+func (g *group) Before(other *group) bool {
 	return g.bytes > other.bytes || g.bytes == other.bytes && g.number > other.number
 }
 
-func (g *group) moved(index int) { g.index = index }
+// Moved records the position in a heap.
+func (g *group) Moved(index int) { g.index = index }
 
 func valueOf[T any](e *list.Element) T {
 	value, _ := e.Value.(T)
@@ -82,28 +83,28 @@ func valueOf[T any](e *list.Element) T {
 
 // ranking is a heap whose elements know their index.
 type ranking[T interface {
-	before(other T) bool
-	moved(index int)
+	Before(other T) bool
+	Moved(index int)
 }] []T
 
 // Len implements [heap.Interface].
 func (r *ranking[T]) Len() int { return len(*r) }
 
 // Less implements [heap.Interface].
-func (r *ranking[T]) Less(i, j int) bool { return (*r)[i].before((*r)[j]) }
+func (r *ranking[T]) Less(i, j int) bool { return (*r)[i].Before((*r)[j]) }
 
 // Swap implements [heap.Interface].
 func (r *ranking[T]) Swap(i, j int) {
 	all := *r
 	all[i], all[j] = all[j], all[i]
-	all[i].moved(i)
-	all[j].moved(j)
+	all[i].Moved(i)
+	all[j].Moved(j)
 }
 
 // Push implements [heap.Interface].
 func (r *ranking[T]) Push(x any) {
 	element, _ := x.(T)
-	element.moved(len(*r))
+	element.Moved(len(*r))
 	*r = append(*r, element)
 }
 

@@ -46,8 +46,11 @@ type Entry[T any] struct {
 // Queued reports whether e is in a queue.
 func (e *Entry[T]) Queued() bool { return e.user != nil }
 
-func (e *Entry[T]) before(other *Entry[T]) bool { return e.Latest.Before(other.Latest) }
-func (e *Entry[T]) moved(index int)             { e.index = index }
+// Before ranks the entry that expires first.
+func (e *Entry[T]) Before(other *Entry[T]) bool { return e.Latest.Before(other.Latest) }
+
+// Moved records the position in a heap.
+func (e *Entry[T]) Moved(index int) { e.index = index }
 
 // Queue has the calls that wait. The zero value is an empty queue.
 type Queue[T any] struct {

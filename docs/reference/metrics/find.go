@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -57,7 +58,7 @@ func findInFile(path string, text []byte) (all []metric, _ error) {
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
-			return path != setFile || !strings.Contains(" Counter Gauge Seconds ", " "+n.Name.Name+" ")
+			return path != setFile || !slices.Contains([]string{"Counter", "Gauge", "Seconds"}, n.Name.Name)
 		case *ast.CallExpr:
 			m, err := describe(n)
 			if err != nil {

@@ -29,7 +29,7 @@ type call struct {
 }
 
 // run moves all clients. It returns the time until all are back, and the longest time that one was away.
-func (m model) run() (took, away time.Duration) {
+func (m *model) run() (took, away time.Duration) {
 	random, pacers, left := rand.New(rand.NewPCG(1, 2)), make([]Pacer, m.edges), slices.Repeat([]int{m.clients}, m.edges)
 	cost := append(slices.Repeat(Cost{"room:*"}, m.joins), Connect)
 	arriving := map[time.Time][]call{}

@@ -215,7 +215,7 @@ func (r *router) decide() {
 }
 
 func (r *router) forward(c *Call) {
-	r.world.sent++
+	r.sent++
 	ended := false
 	end := func(outcome Outcome, asked time.Duration) {
 		if ended {
@@ -224,9 +224,10 @@ func (r *router) forward(c *Call) {
 		ended = true
 		after := r.Done(r.clock(), c, outcome, asked)
 		r.decide()
-		if outcome == Answered {
+		switch outcome {
+		case Answered:
 			r.answers = append(r.answers, r.elapsed())
-		} else if outcome == TimedOut {
+		case TimedOut:
 			r.late++
 		}
 		r.after(ms/5, func() { c.Owner.(reply)(outcome == Answered, after) })
@@ -250,7 +251,7 @@ func user(i int) turns.Caller { return turns.Caller{User: fmt.Sprint("u", i)} }
 func (w *world) anyRouter() *router { return w.routers[w.random.IntN(len(w.routers))] }
 
 // stockPauses are those of phoenix.js, in milliseconds.
-var stockPauses = map[turns.Class][]time.Duration{
+var stockPauses = map[turns.Class][]int{
 	turns.Connect: {10, 50, 100, 150, 200, 250, 500, 1000, 2000, 5000}, turns.Join: {1000, 2000, 5000, 10_000},
 }
 
@@ -265,7 +266,7 @@ func (w *world) insist(pick func() *router, class turns.Class, who turns.Caller,
 				done()
 			case stock:
 				pauses := stockPauses[class]
-				w.after(min(after, 4*time.Second)+pauses[min(tries, len(pauses))-1]*ms, attempt)
+				w.after(min(after, 4*time.Second)+time.Duration(pauses[min(tries, len(pauses))-1])*ms, attempt)
 			default:
 				w.after(max(after+w.within(after/4), w.within(min(500*ms<<min(tries, 5), 10*time.Second))), attempt)
 			}
