@@ -39,8 +39,8 @@ edge: {settings: {mounts: [{path: /a, max_joins: 1}]}}
 		`edge: {settings: {mounts: [{path: /a, max-joins: 2}]}}`:    edges,
 		`edge: {settings: {mounts: [{path: /b, max_joins: 1}]}}`:    edges + ",Deployment skein-edge",
 		`router: {settings: {history-store: "redis://redis:6379"}}`: "Deployment skein-router",
-		`edge: {settings: {drain-deadline: 5m}}`:                    "Deployment skein-edge",
-		`edge: {settings: {drain-spread: 3s}}`:                      "Deployment skein-edge", // the grace period depends on it
+		`edge: {settings: {drain-deadline: 5m}}`:                    edges + ",Deployment skein-edge", // the grace period depends on it
+		`edge: {settings: {drain-spread: 3s}}`:                      edges + ",Deployment skein-edge",
 		// The old pods keep their file, which has the namespaces.
 		`edge: {env: [{name: SKEIN_NAMESPACES, value: "[]"}]}`: edges + "," + edges + `-\w{8},Deployment skein-edge`,
 	} {
