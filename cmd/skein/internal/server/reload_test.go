@@ -125,6 +125,16 @@ func (s socket) send(event, payload string) string {
 	return s.until(fmt.Sprintf(`%q,"t:ada","phx_reply"`, event))
 }
 
+// join returns when the edge has finished a join, which is a moment after the reply. A reload within
+// that moment would make the client join again. Pushes wait for the end of the join.
+func (s socket) join(params string) {
+	s.t.Helper()
+	if got := s.send("phx_join", params); !strings.Contains(got, `"ok"`) {
+		s.t.Fatal(got)
+	}
+	s.send("joined", "{}")
+}
+
 func TestOpenConnectionsFollowAReload(t *testing.T) {
 	const (
 		common  = "token_keys: KEYS; check_origin: https://app.example; "
@@ -184,9 +194,7 @@ func TestOpenConnectionsFollowAReload(t *testing.T) {
 				t.Fatal(err)
 			}
 			params := fmt.Sprintf(`{"token":%q}`, c.join)
-			if got := s.send("phx_join", params); !strings.Contains(got, `"ok"`) {
-				t.Fatal(got)
-			}
+			s.join(params)
 			if c.between != "" {
 				f.reload(c.between)
 			}
@@ -214,9 +222,10 @@ func TestChannelsOfARemovedKeyNeedANewToken(t *testing.T) {
 	var sockets []socket
 	for _, secret := range []string{oldSecret, oldSecret, newSecret} {
 		s, err := f.connect(sign(t, secret, "*"))
-		if err != nil || !strings.Contains(s.send("phx_join", "{}"), `"ok"`) {
-			t.Fatal("no join:", err)
+		if err != nil {
+			t.Fatal(err)
 		}
+		s.join("{}")
 		sockets = append(sockets, s)
 	}
 	renews, stays, current := sockets[0], sockets[1], sockets[2]
@@ -243,9 +252,10 @@ func TestChannelsOfARemovedKeyNeedANewToken(t *testing.T) {
 func TestLimitsFollowAReload(t *testing.T) {
 	f := startChanging(t, "check_origin: off")
 	s, err := f.connect("")
-	if err != nil || !strings.Contains(s.send("phx_join", "{}"), `"ok"`) {
-		t.Fatal("no join:", err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	s.join("{}")
 	f.reload("check_origin: off; sockets_per_ip: 1; max_frame_size: 1KiB")
 	if second, err := f.connect(""); err == nil && second.Conn != nil {
 		t.Error("a second socket of the address is accepted")
