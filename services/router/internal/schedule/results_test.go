@@ -9,8 +9,13 @@ import (
 	"github.com/skein-mesh/skein/internal/turns"
 )
 
-// seeds is the number of runs of each case.
-const seeds = 2
+// seeds returns the number of runs of each case.
+func seeds() int {
+	if testing.Short() {
+		return 1
+	}
+	return 2
+}
 
 // shapes are distributions of the time of a request, by their mean.
 var shapes = []struct {
@@ -80,7 +85,7 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 					} else if workers == 2 && shape.name == "exponential" { // one slow call blocks half of the backend
 						median = 125 * ms
 					}
-					for seed := range uint64(min(seeds, 64/workers)) {
+					for seed := range uint64(min(seeds(), 64/workers)) {
 						runStorm(newWorld(seed, routers, workers, shape.of(50*ms)), 50*ms, 0, false).check(t, slowdown, median, p99)
 					}
 				})
@@ -90,6 +95,9 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 }
 
 func TestOtherStorms(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs half a minute; make check runs it")
+	}
 	for name, c := range map[string]struct {
 		routers, workers, clients int
 		mean                      time.Duration
@@ -119,7 +127,7 @@ func TestOtherStorms(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(seeds) {
+			for seed := range uint64(seeds()) {
 				w := newWorld(seed, c.routers, c.workers, logNormal(c.mean, 0.2))
 				if c.prepare != nil {
 					c.prepare(w)
@@ -154,7 +162,7 @@ func TestLargeBackendsLoseNothing(t *testing.T) {
 		"fast joins and slow pushes": {workers: 500, joins: 10, pushes: 400, work: mixed, rate: 10/0.0052 + 400/0.8},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(seeds) {
+			for seed := range uint64(seeds()) {
 				w := newWorld(seed, 1, c.workers, c.work)
 				w.routers[0].flood(c.joins, turns.Join, "join", user)
 				w.routers[0].flood(c.pushes, turns.Push, "push", user)
@@ -172,7 +180,7 @@ func TestABackendThatChangesIsFollowed(t *testing.T) {
 	}{"half the workers": {8, 50 * ms}, "twice the workers": {32, 50 * ms}, "half the speed": {16, 100 * ms}, "twice the speed": {16, 25 * ms}} {
 		for _, routers := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s, %d routers", name, routers), func(t *testing.T) {
-				for seed := range uint64(seeds) {
+				for seed := range uint64(seeds()) {
 					w := newWorld(seed, routers, 16, logNormal(50*ms, 0.3))
 					for _, r := range w.routers {
 						r.flood(300/routers, turns.Push, "push", user)
@@ -192,7 +200,7 @@ func TestABackendThatChangesIsFollowed(t *testing.T) {
 }
 
 func TestARouterThatStartsLateGetsItsShare(t *testing.T) {
-	for seed := range uint64(seeds) {
+	for seed := range uint64(seeds()) {
 		w := newWorld(seed, 3, 16, logNormal(50*ms, 0.3))
 		for i, r := range w.routers {
 			w.after(time.Duration(i/2)*20*time.Second, func() { r.flood(100, turns.Push, "push", user) })
