@@ -159,11 +159,16 @@ func overGRPC(t *testing.T, s *server) backend {
 
 func overHTTP(t *testing.T, s *server) backend {
 	t.Helper()
+	return postTo(t, s.http[0])
+}
+
+func postTo(t *testing.T, address string) backend {
+	t.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: concurrentCalls}, Timeout: time.Minute}
 	t.Cleanup(client.CloseIdleConnections)
 	return func(_ context.Context, topic, payload string) error {
 		body := fmt.Sprintf(`{"topic":%q,"event":"bench","payload":%s}`, topic, payload)
-		response, err := client.Post("http://"+s.http+"/v1/publish", "application/json", strings.NewReader(body))
+		response, err := client.Post("http://"+address+"/v1/publish", "application/json", strings.NewReader(body))
 		if err != nil {
 			return err
 		}

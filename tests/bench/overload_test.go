@@ -166,7 +166,7 @@ func (s *server) publishers(t *testing.T, accepted *atomic.Int64) map[string]fun
 			accepted.Add(int64(len(slices.DeleteFunc(response.GetResults(), func(r *routerv1.PublishResult) bool { return r.GetError() != nil }))))
 		},
 		"HTTP": func() {
-			response, err := client.Post("http://"+s.http+"/v1/publish/batch", "application/json", strings.NewReader(body))
+			response, err := client.Post("http://"+s.http[0]+"/v1/publish/batch", "application/json", strings.NewReader(body))
 			if err != nil {
 				t.Error(err)
 				return

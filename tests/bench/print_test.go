@@ -90,7 +90,7 @@ func printLine(row, name string, cells []string, goal string) {
 	for _, cell := range cells {
 		fmt.Fprintf(&line, " %14s |", cell)
 	}
-	fmt.Printf("| %-10s | %-40s |%s %-23s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
+	fmt.Printf("| %-12s | %-40s |%s %-23s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
 }
 
 // number rounds to three digits.

@@ -44,19 +44,28 @@ func sends(t *testing.T, c contender) []figure {
 
 // recognizesKeys repeats a push. Older versions take the key for a part of the ref.
 func recognizesKeys(t *testing.T, s *server) bool {
-	probe := joinSender(t, s, "room:probe", "{}")
+	probe := joinSender(t, s.listen[0], "room:probe", "{}")
 	for range 2 {
 		check(t, probe.push("2;key=same", "bench", payloadOf(1)))
 	}
 	return probe.broadcasts == 1
 }
 
-// handledPushes sends pushes to a handler that returns each as a broadcast. The requests are
-// signed. The CPU time of the handler does not count.
+// handledPushes sends pushes to a handler. The CPU time of the handler does not count.
 func handledPushes(t *testing.T, c contender) []figure {
 	if c.folder == "" {
 		return nil
 	}
+	s := c.start(t, setup{config: withEchoHandler(t)})
+	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
+	each := a.costOfMessage(t, s, joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" }))
+	return []figure{{name: "CPU per push, us", value: each.micros}, {name: "pushes/s", value: each.perSecond}}
+}
+
+// withEchoHandler starts a handler that returns each push as a broadcast, and returns the
+// configuration that uses it. The requests are signed.
+func withEchoHandler(t *testing.T) string {
+	t.Helper()
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /push", func(w http.ResponseWriter, r *http.Request) {
 		var push struct {
@@ -72,10 +81,7 @@ func handledPushes(t *testing.T, c contender) []figure {
 	handler := httptest.NewServer(routes)
 	t.Cleanup(handler.Close)
 	secret := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-	s := c.start(t, setup{config: fmt.Sprintf("handler_secret: [whsec_%s]\nnamespaces: [{topics: 'room:*', push: handler, handler: %q}]\n", secret, handler.URL)})
-	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
-	each := a.costOfMessage(t, s, joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" }))
-	return []figure{{name: "CPU per push, us", value: each.micros}, {name: "pushes/s", value: each.perSecond}}
+	return fmt.Sprintf("handler_secret: [whsec_%s]\nnamespaces: [{topics: 'room:*', push: handler, handler: %q}]\n", secret, handler.URL)
 }
 
 // sender is a client with one channel that waits for the reply to each push.
@@ -85,9 +91,9 @@ type sender struct {
 	broadcasts int // that it has received
 }
 
-func joinSender(t *testing.T, s *server, topic, params string) *sender {
+func joinSender(t *testing.T, edge, topic, params string) *sender {
 	t.Helper()
-	socket, err := wsclient.Open(t.Context(), s.listen[0])
+	socket, err := wsclient.Open(t.Context(), edge)
 	check(t, err)
 	t.Cleanup(func() { socket.Close() })
 	from := &sender{socket: socket, topic: topic}
@@ -121,7 +127,7 @@ func joinSenders(t *testing.T, s *server, topics int, params string) senders {
 	t.Helper()
 	all := senders{}
 	for i := range topics {
-		all[topicName(i)] = joinSender(t, s, topicName(i), params)
+		all[topicName(i)] = joinSender(t, s.listen[(i+1)%len(s.listen)], topicName(i), params)
 	}
 	return all
 }

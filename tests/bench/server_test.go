@@ -30,7 +30,8 @@ type setup struct {
 type server struct {
 	edges, routers []*process.Process
 	listen         []string // of each edge
-	grpc, http     string   // for backends; uWebSockets has no gRPC
+	http           []string // for backends, of each router
+	grpc           string   // of the first router; uWebSockets has no gRPC
 	seed, gossip   string   // of the first router, for edges and for other routers
 	config         string   // file
 }
@@ -78,12 +79,12 @@ func (c contender) addRouter(t *testing.T, s *server, through *tap) *process.Pro
 		args = append(args, "--grpc-advertise", advertised)
 	}
 	if len(s.routers) == 0 {
-		s.grpc, s.http, s.seed, s.gossip = a[1], a[2], advertised, a[3]
+		s.grpc, s.seed, s.gossip = a[1], advertised, a[3]
 	} else {
 		args = append(args, "--join", s.gossip)
 	}
 	p := process.New(t, id, filepath.Join(c.folder, "skein-router"), a[0], args...).With(maxProcs())
-	s.routers = append(s.routers, p)
+	s.routers, s.http = append(s.routers, p), append(s.http, a[2])
 	return p
 }
 
@@ -106,7 +107,7 @@ func startPeer(t *testing.T, want setup) *server {
 			p.Alive(t)
 			return strings.Contains(p.Output.String(), "listening")
 		})
-		s.edges, s.http = append(s.edges, p), address
+		s.edges, s.http = append(s.edges, p), append(s.http, address)
 	}
 	return s
 }

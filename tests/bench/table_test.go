@@ -53,6 +53,10 @@ func TestTable(t *testing.T) {
 		name string
 		load load
 	}{
+		{"full-relay", fullRelay("")},
+		{"full-history", fullRelay("namespaces: [{topics: '*', history: {size: 100}}]")},
+		{"full-handler", fullHandler},
+		{"full-http", fullHTTP},
 		{"rooms", rooms(2000)},
 		{"broadcast", broadcast},
 		{"burst", burst},
