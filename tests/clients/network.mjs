@@ -89,7 +89,7 @@ export class Network {
   #handshake({ url, headers }) {
     const query = new URL(url, "http://edge").searchParams;
     const offered = headers["sec-websocket-protocol"]?.match(/bearer\.phx\.(\S+)/)?.[1];
-    const token = query.get("token") ?? headers["x-phoenix-authtoken"] ?? headers.authorization?.replace(/^Bearer /i, "") ?? (offered && atob(offered));
+    const token = query.get("token") ?? headers["x-phoenix-authtoken"] ?? headers.authorization?.replace(/^Bearer /i, "") ?? (offered && String(Buffer.from(offered, "base64url")));
     this.handshakes.push({ at: performance.now(), token, waits: query.has("_skein_wait") });
     return this.handshakes.at(-1);
   }

@@ -1,0 +1,165 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.channels.Channel
+import kotlinx.coroutines.channels.trySendBlocking
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.withTimeoutOrNull
+import kotlinx.coroutines.yield
+import okhttp3.Request
+import okhttp3.Response
+import okhttp3.WebSocket
+import okhttp3.WebSocketListener
+import okio.ByteString
+import java.net.URLEncoder
+import java.util.concurrent.atomic.AtomicInteger
+import java.util.concurrent.atomic.AtomicReference
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.seconds
+
+internal const val HEARTBEAT_TOPIC = "phoenix"
+
+/** The time for a handshake, a join, a request for a token, or a heartbeat after a change of the network. */
+internal val timeout = 10.seconds
+
+private const val NORMAL_CLOSURE = 1000
+private const val TOO_LARGE = 1009
+private const val PLANNED_MOVE = 1012
+private const val READ_AHEAD = 64 // frames
+private val needToken = setOf(401, 403, 1001, 1008)
+
+/** Where and how a client connects. */
+internal class Endpoint(mount: String, params: Map<String, String>, private val sockets: WebSocket.Factory, val heartbeat: Duration) {
+    private val request: Request
+
+    init {
+        require(heartbeat.isPositive()) { "heartbeatInterval must be positive, but is $heartbeat" }
+        val path = mount.substringBefore('?').trimEnd('/').removeSuffix("/websocket")
+        val added = (params + mapOf("vsn" to "2.0.0", "_skein_wait" to "1")).map { (name, value) -> "${escape(name)}=${escape(value)}" }
+        val query = (listOf(mount.substringAfter('?', "")) + added).filter { it.isNotEmpty() }.joinToString("&")
+        request = Request.Builder().url("$path/websocket?$query").build()
+    }
+
+    // The token travels as that of phoenix.js does. Proxies log URLs, and the interceptors of many apps replace the header Authorization.
+    fun dial(token: Token?, listener: WebSocketListener): WebSocket {
+        val builder = request.newBuilder()
+        if (token != null) builder.header("Sec-WebSocket-Protocol", "phoenix, base64url.bearer.phx.${token.encoded}")
+        return sockets.newWebSocket(builder.build(), listener)
+    }
+
+    private fun escape(text: String) = URLEncoder.encode(text, "UTF-8")
+}
+
+/** Why a connection has ended. [error] is null if that was planned. */
+internal class Ending(val error: ConnectionException? = null, val retryTime: Duration = Duration.ZERO) {
+    val needsToken get() = error?.code in needToken
+    val tooLarge get() = error?.code == TOO_LARGE
+}
+
+/** One WebSocket with its heartbeats. It uses the current token of [tokens]. */
+internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
+    val token = tokens?.current
+
+    // The threads of OkHttp use these too.
+    private val opened = CompletableDeferred<Boolean>()
+    private val frames = Channel<Result<Frame>>(READ_AHEAD)
+    private val firstEnding = AtomicReference<Ending?>()
+    private val arrivals = AtomicInteger()
+
+    private val socket = endpoint.dial(token, Listener())
+    private var wasOpen = false
+    private var isClosed = false
+    private var lastRef = 0L
+    private var largest = 0
+
+    val ending get() = firstEnding.get() ?: Ending()
+
+    /** Tells the author of the largest frame that the edge has refused a frame for its size. */
+    var onLargestRefused: () -> Unit = {}
+        private set
+
+    fun nextRef() = (++lastRef).toString()
+
+    suspend fun open(): Boolean {
+        val result = withTimeoutOrNull(timeout) { opened.await() }
+        if (result == null) end(Ending(ConnectionException("the connection did not open in $timeout")))
+        wasOpen = result == true
+        return wasOpen
+    }
+
+    /** Passes on frames until the connection ends. */
+    suspend fun receive(onError: (SkeinException) -> Unit, onFrame: (Frame) -> Unit): Unit = coroutineScope {
+        val heartbeats = launch {
+            delay(endpoint.heartbeat)
+            while (true) probe(endpoint.heartbeat)
+        }
+        for (frame in frames) {
+            if (isClosed) break
+            frame.fold(onFrame) { onError(ConnectionException("cannot read a frame", cause = it)) }
+            yield() // A burst must not starve the collectors.
+        }
+        heartbeats.cancel()
+    }
+
+    /** If the frame cannot be written, the connection is ending, and the listener learns why. */
+    fun write(frame: Frame, onRefused: () -> Unit = {}) {
+        val text = frame.encode()
+        val size = text.utf8Size()
+        if (socket.send(text) && size > largest) {
+            largest = size
+            onLargestRefused = onRefused
+        }
+    }
+
+    fun close() {
+        if (isClosed) return
+        isClosed = true
+        end(Ending())
+        if (wasOpen) socket.close(NORMAL_CLOSURE, null) else socket.cancel()
+        while (frames.tryReceive().isSuccess) continue // This frees a reader that waits for room.
+    }
+
+    /** Sends a heartbeat, and drops the connection unless something arrives in time. */
+    suspend fun probe(patience: Duration) {
+        val before = arrivals.get()
+        write(Frame(null, nextRef(), HEARTBEAT_TOPIC, "heartbeat"))
+        delay(patience)
+        if (arrivals.get() != before) return
+        end(Ending(ConnectionException("no reply to a heartbeat in $patience")))
+        socket.cancel()
+    }
+
+    private fun end(ending: Ending) {
+        firstEnding.compareAndSet(null, ending)
+        opened.complete(false)
+        frames.close()
+    }
+
+    private inner class Listener : WebSocketListener() {
+        override fun onOpen(webSocket: WebSocket, response: Response) {
+            opened.complete(true)
+        }
+
+        override fun onMessage(webSocket: WebSocket, text: String) = pass { Frame.decode(text) }
+
+        override fun onMessage(webSocket: WebSocket, bytes: ByteString) = pass { Frame.decode(bytes.toByteArray()) }
+
+        override fun onClosing(webSocket: WebSocket, code: Int, reason: String) {
+            val error = ConnectionException("the server closed the connection with $code $reason".trim(), code)
+            end(Ending(error.takeIf { code != PLANNED_MOVE }, retryTimeIn(parseOrNull(reason))))
+        }
+
+        override fun onFailure(webSocket: WebSocket, t: Throwable, response: Response?) {
+            val seconds = response?.header("Retry-After")?.toLongOrNull() ?: 0
+            end(Ending(ConnectionException("the connection failed", response?.let(Responses::status), t), retryTime(seconds.seconds)))
+        }
+
+        // Blocking the thread of OkHttp slows down the server. JSON that is nested too deeply throws an Error, so all are caught.
+        private fun pass(decode: () -> Frame) {
+            arrivals.incrementAndGet()
+            frames.trySendBlocking(runCatching(decode))
+        }
+    }
+}

@@ -1,0 +1,108 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.SupervisorJob
+import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.job
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.plus
+import kotlinx.coroutines.withContext
+import java.util.concurrent.ConcurrentHashMap
+import java.util.concurrent.ConcurrentMap
+
+/** The time from a connect of the app to its disconnect, or to a change of the user. [user] is null until it is known. */
+internal class Login(var user: String? = null)
+
+/** What the channels of a client share: the open connection, the user, and the store. */
+internal class Core(val host: Host, store: Store?) {
+    val storage = store?.let { Storage(host, it) }
+    val state = MutableStateFlow(ConnectionState.Closed)
+
+    /** Other threads use this, so that a second join of a topic can fail at once. */
+    val topics: ConcurrentMap<String, Subscription> = ConcurrentHashMap()
+
+    private val channels = LinkedHashMap<String, Subscription>()
+
+    // The end of the client does not cancel these, because a channel can store its messages only after it has read the earlier ones.
+    private val starts = host.scope + SupervisorJob()
+
+    /** Its user is always that of [login], and so is the user of each queued message. */
+    var connection: Connection? = null
+        private set
+    var login = Login()
+    var closed = false
+        private set
+
+    init {
+        host.launchAlways {
+            try {
+                if (storage != null) host.scope.launch { storage.run() }
+                awaitCancellation()
+            } finally {
+                withContext(NonCancellable) { finish() }
+            }
+        }
+    }
+
+    fun add(channel: Subscription) {
+        channels[channel.topic] = channel
+        if (closed) channel.abandon() else starts.launch { channel.start() }
+    }
+
+    fun remove(channel: Subscription) {
+        topics.remove(channel.topic, channel)
+        if (channels[channel.topic] === channel) channels.remove(channel.topic)
+    }
+
+    fun eachChannel(action: (Subscription) -> Unit) = channels.values.toList().forEach(action)
+
+    fun attach(opened: Connection) {
+        connection = opened
+        state.value = ConnectionState.Open
+        eachChannel { it.joinIfDue() }
+    }
+
+    /** Ends the connection, if there is one. Channels get none of its later frames. */
+    fun detach() {
+        connection?.close()
+        connection = null
+        eachChannel { it.connectionEnded() }
+    }
+
+    fun receive(frame: Frame) {
+        channels[frame.topic]?.receive(frame)
+    }
+
+    /** Makes [user] the user of the current login. */
+    fun identify(user: String) {
+        login.user = user
+        storage?.rememberUser(user)
+        eachChannel { it.outbox.checkUsers() }
+    }
+
+    /** Sends what may be sent. A message that may be too large travels alone, so that the next close can only be its own. */
+    fun flush() {
+        val outboxes = channels.values.map { it.outbox }
+        val suspect = outboxes.find { it.hasSuspectNext }
+        when {
+            suspect == null -> outboxes.forEach { it.flush() }
+            outboxes.all { it.isIdle } -> suspect.sendSuspect()
+        }
+    }
+
+    fun shutDown() {
+        closed = true
+        detach()
+        state.value = ConnectionState.Closed
+        host.scope.cancel()
+    }
+
+    private suspend fun finish() {
+        shutDown()
+        starts.coroutineContext.job.children.forEach { it.join() }
+        eachChannel { it.abandon() }
+        storage?.flush()
+    }
+}

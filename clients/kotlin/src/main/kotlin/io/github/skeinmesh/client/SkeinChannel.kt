@@ -1,0 +1,94 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.StateFlow
+import kotlinx.coroutines.flow.asStateFlow
+import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.JsonObject
+
+/**
+ * A message of a topic.
+ *
+ * @property event its name.
+ * @property payload its JSON, or [JsonNull] for a binary message.
+ * @property bytes the content of a binary message.
+ */
+public class Message(public val event: String, public val payload: JsonElement, public val bytes: ByteArray? = null) {
+    override fun toString(): String = "Message(event=$event, payload=$payload)"
+}
+
+/** The state of a [SkeinChannel]. */
+public sealed interface ChannelState {
+    /** The channel waits for a connection, or pauses. [rejection] is set if the server has rejected the latest join. */
+    public data class Waiting(val rejection: JoinException? = null) : ChannelState
+
+    /** The channel waits for the reply to its join. */
+    public data object Joining : ChannelState
+
+    /** The channel receives and sends. [response] is that of the join handler. */
+    public data class Joined(val response: JsonObject) : ChannelState
+
+    /** The channel has ended for good. [reason] is set if your backend has closed it with one. */
+    public data class Closed(val reason: String? = null) : ChannelState
+}
+
+/** The channel of one topic, from [SkeinClient.join]. You can use it on any thread. */
+public class SkeinChannel internal constructor(private val core: Core, private val subscription: Subscription) {
+    /** The topic of the channel. */
+    public val topic: String = subscription.topic
+
+    /** The state of the channel. */
+    public val state: StateFlow<ChannelState> = subscription.state.asStateFlow()
+
+    /**
+     * The messages of the topic, once and in order. The flow completes after the last message of a closed channel.
+     *
+     * It has one collector at a time, and throws [IllegalStateException] for a second one. Messages wait for a collector that is slow or
+     * absent. Above 1,000 messages or 4 MiB, the channel fetches the rest from the history later, or calls `onLoad`.
+     * Each call of `onLoad` replaces the messages that still wait.
+     *
+     * A message is handled when the collector returns from it, and only then does the stored cursor pass it. If the collector throws or is
+     * cancelled before that, the next one receives the message again. So save messages in the collector, with no buffer before it.
+     */
+    public val messages: Flow<Message> = subscription.inbox.messages
+
+    /** The presence list, with one object of metadata for each connection of a user. It keeps its value while the client is offline. */
+    public val presence: StateFlow<Map<String, List<JsonObject>>> = subscription.presence.list.asStateFlow()
+
+    /**
+     * Sends a message, and returns the response of its reply. It waits through outages for as long as they last.
+     *
+     * Cancelling the caller only ends the wait, so a message does not end with its screen. [enqueue] lets you withdraw one.
+     *
+     * @param key identifies the message across its repetitions, in 1 to 128 bytes.
+     * @throws SendException if the message has failed for good.
+     * @throws IllegalArgumentException if no server would accept the event, the key or the JSON.
+     */
+    public suspend fun send(event: String, payload: JsonObject, key: String = randomKey()): JsonElement =
+        Outgoing(topic, event, payload, key).await(::add)
+
+    /** Does the same as [send], but returns at once. Messages go out in the order of the calls. */
+    public fun enqueue(event: String, payload: JsonObject, key: String = randomKey()): Outgoing =
+        Outgoing(topic, event, payload, key).also(::add)
+
+    /**
+     * Sends a message at most once, and only if the channel is joined. Use it for values that the next one replaces, such as positions.
+     *
+     * @return false if the channel is not joined. A message can be lost after true, too.
+     * @throws IllegalArgumentException if no server would accept the event or the JSON.
+     */
+    public fun push(event: String, payload: JsonObject): Boolean {
+        val copy = checkedCopy(event, payload)
+        if (!subscription.isJoined) return false
+        core.host.post { subscription.push(event, copy) }
+        return true
+    }
+
+    /** Leaves the topic. Unsent messages fail with `channel closed`, and are removed from the store. */
+    public fun leave() {
+        core.topics.remove(topic, subscription)
+        core.host.post(subscription::leave)
+    }
+
+    private fun add(message: Outgoing) = core.host.post { subscription.outbox.add(message) }
+}

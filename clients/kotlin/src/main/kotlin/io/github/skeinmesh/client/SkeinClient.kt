@@ -1,0 +1,106 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.flow.StateFlow
+import kotlinx.coroutines.flow.asStateFlow
+import kotlinx.serialization.json.JsonObject
+import okhttp3.OkHttpClient
+import okhttp3.WebSocket
+import java.io.Closeable
+import java.util.logging.Logger
+import kotlin.time.Duration
+import kotlin.time.Duration.Companion.seconds
+
+/** The state of the connection of a [SkeinClient]. */
+public enum class ConnectionState {
+    /** The app has not connected, or has disconnected. */
+    Closed,
+
+    /** The client gets a token, or opens the WebSocket. */
+    Connecting,
+
+    /** The WebSocket is open. */
+    Open,
+
+    /** The client pauses before its next attempt. */
+    Waiting,
+}
+
+/**
+ * A connection to Skein that loses no message in either direction, or tells the app that it did.
+ *
+ * Its functions return at once. You can call them on any thread, and they take effect in their order.
+ *
+ * @param url the mount, such as `wss://example.com/socket`.
+ * @param scope is the parent of the client's coroutines, and cancelling it has the effect of [close]. All callbacks run on its dispatcher.
+ * @param getToken returns a new token from your backend. If it throws or takes more than 10 s, the client calls it again later.
+ * @param store lets unsent messages and cursors survive the end of the app. Two clients must not use it at the same time.
+ * @param params are added to the URL, for the connect handler.
+ * @param httpClient opens the WebSockets. Pass the [OkHttpClient] of your app to share its threads and its settings for TLS.
+ * @param heartbeatInterval is the time between two heartbeats. A connection that stays silent for this long after one is replaced.
+ * @param onError receives the errors that no caller waits for. The client continues after each. By default, they are logged.
+ * @throws IllegalArgumentException if [url] is not valid, or [heartbeatInterval] is not positive.
+ */
+public class SkeinClient(
+    url: String,
+    scope: CoroutineScope,
+    getToken: (suspend () -> String)? = null,
+    store: Store? = null,
+    params: Map<String, String> = emptyMap(),
+    httpClient: WebSocket.Factory = OkHttpClient(),
+    heartbeatInterval: Duration = 30.seconds,
+    onError: (SkeinException) -> Unit = { Logger.getLogger("Skein").warning(it.message) },
+) : Closeable {
+    private val endpoint = Endpoint(url, params, httpClient, heartbeatInterval)
+    private val core = Core(Host(scope, onError), store)
+    private val connector = Connector(core, endpoint, getToken)
+
+    /** The state of the connection, for example for a sign that the app is offline. */
+    public val state: StateFlow<ConnectionState> = core.state.asStateFlow()
+
+    /**
+     * Connects, and stays connected until [disconnect]. A further call does nothing, unless it names another user.
+     *
+     * @param user names the user, so that unsent messages never go out under another one. The default is the claim `sub` of the tokens.
+     * Name the user if the tokens have no such claim, or if cookies identify the user.
+     */
+    public fun connect(user: String? = null): Unit = core.host.post { connector.connect(user) }
+
+    /** Closes the connection, and drops the token. Channels and unsent messages stay, and continue after the next [connect]. */
+    public fun disconnect(): Unit = core.host.post { connector.disconnect() }
+
+    /** Reconnects at once, or checks that the open connection still works. Call it when the device has a new network. */
+    public fun networkAvailable(): Unit = core.host.post { connector.networkAvailable() }
+
+    /** Gets a new token, and uses it for all channels. Call it when the rights of the user have changed. */
+    public fun refreshToken(): Unit = core.host.post { connector.refreshToken() }
+
+    /**
+     * Joins a topic, and stays joined until [SkeinChannel.leave]. It needs no connection yet.
+     *
+     * @param params go to the join handler.
+     * @param storeCursor lets the channel continue at the next start behind the last message, without a call of [onLoad].
+     * Set it to false if the app keeps the state of this topic only in memory. It has no effect without a store.
+     * @param onRestore receives each message that an earlier run of the app has left unsent. The client sends these messages first.
+     * @param onLoad loads the state of the topic from your backend. It runs after the first join, and whenever messages are missing.
+     * If it throws, the client calls it again later. Messages continue meanwhile, so ignore the ids that you already have.
+     * @throws IllegalStateException if the client already has a channel for [topic].
+     */
+    public fun join(
+        topic: String,
+        params: JsonObject = emptyObject,
+        storeCursor: Boolean = true,
+        onRestore: (Outgoing) -> Unit = {},
+        onLoad: (suspend () -> Unit)? = null,
+    ): SkeinChannel {
+        require(topic.isNotEmpty() && topic != HEARTBEAT_TOPIC) { "\"$topic\" cannot be the name of a topic" }
+        requireAcceptable(params, "the parameters of the join")
+        val subscription = Subscription(core, topic, params, storeCursor, onRestore, onLoad)
+        check(core.topics.putIfAbsent(topic, subscription) == null) { "$topic is already joined; use that channel, or leave it first" }
+        core.host.post { core.add(subscription) }
+        return SkeinChannel(core, subscription)
+    }
+
+    /** Ends the client for good. Unsent messages fail with `channel closed`, but stay in the store for the next client. */
+    override fun close(): Unit = core.host.post { core.shutDown() }
+}

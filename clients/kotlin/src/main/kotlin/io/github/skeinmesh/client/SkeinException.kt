@@ -1,0 +1,62 @@
+package io.github.skeinmesh.client
+
+import kotlinx.serialization.json.JsonElement
+
+/** An error of a [SkeinClient]. Its message includes that of its cause. */
+public sealed class SkeinException(message: String, cause: Throwable? = null) :
+    Exception(if (cause == null) message else "$message: $cause", cause)
+
+/**
+ * A message has failed for good.
+ *
+ * @property event of the message.
+ * @property reason one of the constants of this class, or the `reason` of the reply, or else its status.
+ * @property response of the reply, if there was one.
+ */
+public class SendException(public val event: String, public val reason: String, public val response: JsonElement? = null) :
+    SkeinException("cannot send \"$event\": $reason") {
+    /** The reasons that come from the client. */
+    public companion object {
+        /** The channel has 5,000 unsent messages, or would have more than 16 MiB. */
+        public const val QUEUE_FULL: String = "queue full"
+
+        /** The channel is closed. The message may still have arrived. */
+        public const val CHANNEL_CLOSED: String = "channel closed"
+
+        /** The message belongs to another user. It may have arrived earlier, under that user. */
+        public const val USER_CHANGED: String = "user changed"
+
+        /** The server closes the connection because of the size of this message. */
+        public const val MESSAGE_TOO_LARGE: String = "message too large"
+
+        /** The app has called [Outgoing.cancel]. */
+        public const val CANCELLED: String = "cancelled"
+    }
+}
+
+/**
+ * A join has failed. The client tries again until you leave the channel, because rights and rules change.
+ *
+ * @property topic of the channel.
+ * @property reason the `reason` of the reply, or else its status. It is `timeout` if there was no reply.
+ * @property response of the reply, if there was one.
+ */
+public class JoinException(public val topic: String, public val reason: String, public val response: JsonElement? = null) :
+    SkeinException("cannot join $topic: $reason")
+
+/**
+ * A connection has failed or ended. The client opens another one.
+ *
+ * @property code the HTTP status of a refused handshake, or the close code of the WebSocket, if there was one.
+ */
+public class ConnectionException(message: String, public val code: Int? = null, cause: Throwable? = null) :
+    SkeinException(message, cause)
+
+/** `getToken` has failed. The client calls it again. */
+public class TokenException(cause: Throwable) : SkeinException("cannot get a token", cause)
+
+/** `onLoad` of [topic] has failed. The client calls it again. */
+public class LoadException(public val topic: String, cause: Throwable) : SkeinException("cannot load $topic", cause)
+
+/** The entry [key] of the store cannot be read or written. The client continues from memory. */
+public class StoreException(public val key: String, cause: Throwable) : SkeinException("cannot use \"$key\" of the store", cause)

@@ -1,0 +1,109 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.Deferred
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.async
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.withTimeout
+import kotlinx.serialization.json.Json
+import kotlinx.serialization.json.JsonObject
+import kotlinx.serialization.json.jsonObject
+import kotlin.io.encoding.Base64
+import kotlin.time.Duration.Companion.seconds
+
+private val base64 = Base64.UrlSafe.withPadding(Base64.PaddingOption.ABSENT_OPTIONAL)
+private val changingClaims = setOf("exp", "iat", "nbf", "jti")
+
+/** A token of the app. Only the server can judge one that is not a JWT. */
+internal class Token(val text: String, private val clock: () -> Long = System::currentTimeMillis) {
+    private val claims = runCatching { Json.parseToJsonElement(base64.decode(text.split('.')[1]).decodeToString()).jsonObject }.getOrNull()
+
+    // The clock of the device may be behind, so the lifetime counts too. Android's monotonic clock stops while the device sleeps.
+    private var expires = time("exp")?.let { exp -> minOf(exp, clock() + exp - (time("iat") ?: Double.NEGATIVE_INFINITY)) }
+
+    val encoded get() = base64.encode(text.toByteArray())
+    val subject = claims["sub"].text
+
+    /** Without a subject, this only tells whether two tokens mean the same. It is stored, so it must not reveal the token. */
+    val user = subject ?: "token ${sha256(claims?.let { JsonObject(it - changingClaims).toString() } ?: text)}"
+
+    val isExpired get() = expires?.let { it <= clock() } == true
+
+    /** The next connection should have another token, but may try this one if the backend is down. */
+    var refused = false
+
+    fun expire() {
+        expires = 0.0
+    }
+
+    private fun time(claim: String) = claims[claim].text?.toDoubleOrNull()?.times(1000)
+}
+
+/** Requests the tokens of one session, one at a time. Cancelling [scope] drops the result of a request that is under way. */
+internal class Tokens(
+    private val host: Host,
+    private val scope: CoroutineScope,
+    private val getToken: suspend () -> String,
+    private val onToken: (Token) -> Unit,
+) {
+    var current: Token? = null
+        private set
+    private var request: Deferred<Boolean>? = null
+    private var renewal: Job? = null
+    private var freshness: Job? = null
+
+    /** Returns whether [current] can open a connection. A new token always can, because the clock of the device may be ahead. */
+    suspend fun prepare(): Boolean = current?.let { !it.isExpired && !it.refused } == true || request() || current?.isExpired == false
+
+    /** Waits until there is a better token than [used]. Channels share the requests, and a token that is less than a second old. */
+    suspend fun replace(used: Token?) {
+        val isBetter = current?.isExpired == false && (current !== used || freshness?.isActive == true)
+        if (!isBetter) renew()
+    }
+
+    fun skipPause() {
+        renewal?.cancel() // Its callers begin another one.
+    }
+
+    fun refresh(then: () -> Unit) {
+        scope.launch {
+            request?.join() // It may have begun before the change of the rights.
+            skipPause()
+            renew()
+            then()
+        }
+    }
+
+    private suspend fun renew() {
+        val old = current
+        while (current === old) {
+            scope.ensureActive()
+            val running = renewal?.takeIf { it.isActive } ?: scope.launch {
+                val backoff = Backoff()
+                while (current === old && !request()) delay(backoff.next())
+            }
+            renewal = running
+            running.join()
+        }
+    }
+
+    private suspend fun request(): Boolean {
+        val running = request?.takeIf { it.isActive } ?: scope.async {
+            attempt { withTimeout(timeout) { host.callApp(getToken) }.also { require(it.isNotEmpty()) { "the token is empty" } } }
+                .onSuccess { accept(Token(it)) }
+                .onFailure { host.report(TokenException(it)) }
+                .isSuccess
+        }
+        request = running
+        return running.await()
+    }
+
+    private fun accept(token: Token) {
+        current = token
+        freshness = scope.launch { delay(1.seconds) }
+        onToken(token)
+    }
+}
