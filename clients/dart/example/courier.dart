@@ -1,0 +1,36 @@
+import 'package:skein_client/skein_client.dart';
+
+/// Your own code, which calls your backend and your database.
+abstract interface class Jobs {
+  Future<String> fetchToken();
+  Future<void> loadAll();
+  Future<void> save(Object? job);
+}
+
+class Courier {
+  Courier(Uri url, String id, Store store, this._jobs)
+    : client = SkeinClient(url, getToken: _jobs.fetchToken, store: store) {
+    client.connect(user: id);
+    _own = client.join('courier:$id', onLoad: _jobs.loadAll);
+    _fleet = client.join('fleet');
+  }
+
+  final SkeinClient client;
+  final Jobs _jobs;
+  late final SkeinChannel _own;
+  late final SkeinChannel _fleet;
+
+  /// Saves each new job, until the client is closed.
+  Future<void> receiveJobs() async {
+    await for (final message in _own.messages) {
+      if (message.event == 'job') await _jobs.save(message.payload);
+    }
+  }
+
+  /// Completes when the backend has the report, however long that takes.
+  Future<void> delivered(int job) => _own.send('delivered', {'job': job});
+
+  /// Does nothing while there is no connection.
+  void moved(double lat, double lng) =>
+      _fleet.push('position', {'lat': lat, 'lng': lng});
+}

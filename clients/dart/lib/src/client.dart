@@ -1,0 +1,291 @@
+import 'dart:async';
+import 'dart:developer';
+
+import 'channel.dart';
+import 'connection.dart';
+import 'frame.dart';
+import 'outbox.dart';
+import 'outgoing.dart';
+import 'platform/platform.dart';
+import 'states.dart';
+import 'store.dart';
+import 'tokens.dart';
+import 'transport.dart';
+import 'users.dart';
+
+/// A connection to Skein that stays open, and its channels.
+///
+/// ```dart
+/// final client = SkeinClient(url, getToken: fetchToken)..connect(user: 'ada');
+/// final room = client.join('room:1', onLoad: loadMessages);
+/// room.messages.listen(show);
+/// await room.send('message', {'text': 'Hello'});
+/// ```
+abstract interface class SkeinClient {
+  /// Creates a client for a [url] such as `wss://example.com/socket`.
+  ///
+  /// The client calls [getToken] whenever it needs a new token. A call that
+  /// throws, or that takes more than 10 seconds, is repeated after a pause.
+  /// The connect handler receives the [params]. With a [store], unsent messages
+  /// and cursors survive the end of the app.
+  ///
+  /// A connection is replaced if nothing arrives for one [heartbeatInterval]
+  /// after a heartbeat. [onError] receives the errors that the client recovers
+  /// from: those of connections, of the store, and of the app's callbacks. By
+  /// default, they go to the [log] of `dart:developer`.
+  factory SkeinClient(
+    Uri url, {
+    FutureOr<String> Function()? getToken,
+    Map<String, String> params,
+    Store? store,
+    Duration heartbeatInterval,
+    void Function(Object error, StackTrace stackTrace)? onError,
+  }) = Client;
+
+  /// The current state.
+  ClientState get state;
+
+  /// The changes of [state], as a broadcast stream.
+  Stream<ClientState> get states;
+
+  /// Connects, and reconnects until [disconnect] or [close].
+  ///
+  /// Unsent messages never go out under another [user]. Without this name, the
+  /// user is the claim `sub` of the token, and so is unknown until a token has
+  /// arrived. If the client is connected already, the call has an effect only
+  /// if it names another user.
+  void connect({String? user});
+
+  /// Closes the connection, and drops the token.
+  ///
+  /// Channels and unsent messages stay, and continue after the next [connect].
+  void disconnect();
+
+  /// Reports that the device has a network again, or another one.
+  ///
+  /// The client skips its pause before the next connection. If it is connected,
+  /// it reconnects unless the server responds within 10 seconds.
+  void networkAvailable();
+
+  /// Gets a new token for all channels, because the user's rights have changed.
+  ///
+  /// Returns `false` if `getToken` has failed, or the client is disconnected.
+  Future<bool> refreshToken();
+
+  /// Joins [topic] with [params], as soon as there is a connection.
+  ///
+  /// [onLoad] is called whenever the app must load its state from its backend:
+  /// after the first join, and after messages were lost. It is repeated until
+  /// it succeeds. Messages continue meanwhile, so ignore those with known ids.
+  ///
+  /// A channel with a cursor continues there, and calls [onLoad] only if
+  /// messages were lost. The cursor is [since], or else the one in the store.
+  /// So set [storeCursor] to `false` unless the app stores its state too.
+  ///
+  /// [onRestore] receives each unsent message of an earlier run of the app.
+  /// Without it, the errors of these messages go to `onError`.
+  ///
+  /// Throws a [StateError] if the client has a channel for the topic already.
+  SkeinChannel join(
+    String topic, {
+    Map<String, Object?> params = const {},
+    FutureOr<void> Function()? onLoad,
+    void Function(Outgoing message)? onRestore,
+    bool storeCursor = true,
+    String? since,
+  });
+
+  /// Disconnects, closes all channels, and waits for the store.
+  ///
+  /// Unsent messages fail, but they stay in the store, so the next client sends
+  /// them. This client cannot be used afterwards.
+  Future<void> close();
+}
+
+/// Owns what the channels of a client share.
+final class Client implements SkeinClient {
+  Client(
+    Uri url, {
+    FutureOr<String> Function()? getToken,
+    Map<String, String> params = const {},
+    Store? store,
+    Duration heartbeatInterval = const Duration(seconds: 30),
+    void Function(Object error, StackTrace stackTrace)? onError,
+    Dial dial = PlatformTransport.new,
+  }) : _onError = onError ?? _log {
+    if (heartbeatInterval <= Duration.zero) {
+      throw ArgumentError.value(
+        heartbeatInterval,
+        'heartbeatInterval',
+        'Must be positive',
+      );
+    }
+    this.store = JsonStore(store, report);
+    connection = Connection(
+      _endpoint(url, params),
+      dial: dial,
+      tokens: getToken == null
+          ? null
+          : Tokens(getToken, onToken: _tokenArrived, onError: report),
+      heartbeatInterval: heartbeatInterval,
+      onState: _stateChanged,
+      onFrame: (frame) => channels[frame.topic]?.receive(frame),
+      onTooLarge: (source) {
+        if (source is QueuedMessage) sizeGuard.blame(source);
+      },
+      onError: report,
+    );
+  }
+
+  late final Connection connection;
+  late final JsonStore store;
+  late final users = Users(store);
+  final sizeGuard = SizeGuard();
+  final channels = <String, Channel>{};
+
+  final void Function(Object error, StackTrace stackTrace) _onError;
+  final _states = StreamController<ClientState>.broadcast();
+  Future<void>? _closing;
+
+  @override
+  ClientState get state => connection.state;
+
+  @override
+  Stream<ClientState> get states => _states.stream;
+
+  @override
+  void connect({String? user}) {
+    _checkNotClosed();
+    if (state != ClientState.closed &&
+        (user == null || user == users.givenName)) {
+      return;
+    }
+    disconnect();
+    users.begin(user, hasTokens: connection.tokens != null);
+    _userLearned();
+    connection.start();
+  }
+
+  @override
+  void disconnect() {
+    connection
+      ..stop()
+      ..tokens?.forget();
+  }
+
+  @override
+  void networkAvailable() => connection.networkAvailable();
+
+  @override
+  Future<bool> refreshToken() async {
+    final tokens =
+        connection.tokens ?? (throw StateError('The client has no getToken'));
+    await tokens.pending; // It may have begun before the rights have changed.
+    if (state == ClientState.closed || !await tokens.renew()) return false;
+    for (final channel in channels.values) {
+      channel.tokenRefreshed();
+    }
+    return true;
+  }
+
+  @override
+  SkeinChannel join(
+    String topic, {
+    Map<String, Object?> params = const {},
+    FutureOr<void> Function()? onLoad,
+    void Function(Outgoing message)? onRestore,
+    bool storeCursor = true,
+    String? since,
+  }) {
+    _checkNotClosed();
+    checkJson(topic, 'topic');
+    checkJson(since, 'since');
+    if (channels.containsKey(topic)) {
+      throw StateError(
+        'The client has a channel for "$topic" already; use it, or leave it first',
+      );
+    }
+    return channels[topic] = Channel(
+      this,
+      topic,
+      params: params,
+      since: since,
+      storeCursor: storeCursor,
+      onLoad: onLoad,
+      onRestore: onRestore,
+    );
+  }
+
+  @override
+  Future<void> close() => _closing ??= _close();
+
+  /// Passes an error to the app later, so that the caller's state stays intact.
+  void report(Object error, StackTrace stackTrace) =>
+      scheduleMicrotask(() => _onError(error, stackTrace));
+
+  Future<void> _close() async {
+    disconnect();
+    await [for (final channel in channels.values) channel.restored].wait;
+    for (final channel in [...channels.values]) {
+      channel.suspend();
+    }
+    _states.close().ignore();
+    await store.close();
+  }
+
+  void _checkNotClosed() {
+    if (_closing != null) throw StateError('The client is closed');
+  }
+
+  void _stateChanged(ClientState state) {
+    _states.add(state);
+    for (final channel in channels.values) {
+      if (state == ClientState.open) {
+        channel.join();
+      } else {
+        channel.connectionEnded();
+      }
+    }
+  }
+
+  void _tokenArrived(Token token) {
+    // A connection keeps its user, so a new user needs another one.
+    if (users.learnFrom(token) && state != ClientState.waiting) {
+      connection.start();
+    }
+    _userLearned();
+  }
+
+  void _userLearned() {
+    for (final channel in channels.values) {
+      channel.userLearned();
+    }
+  }
+
+  static Uri _endpoint(Uri url, Map<String, String> params) {
+    if (!(url.isScheme('ws') || url.isScheme('wss')) ||
+        url.host.isEmpty ||
+        url.hasFragment) {
+      throw ArgumentError.value(
+        url,
+        'url',
+        'Must look like wss://example.com/socket',
+      );
+    }
+    return url.replace(
+      pathSegments: [
+        ...url.pathSegments.where((segment) => segment.isNotEmpty),
+        'websocket',
+      ],
+      queryParameters: {
+        ...url.queryParametersAll,
+        ...params,
+        'vsn': '2.0.0',
+        '_skein_wait': '1',
+      },
+    );
+  }
+
+  static void _log(Object error, StackTrace stackTrace) =>
+      log('$error', name: 'skein', level: 900, stackTrace: stackTrace);
+}

@@ -1,0 +1,198 @@
+import 'dart:async';
+import 'dart:convert';
+
+import 'backoff.dart';
+import 'exceptions.dart';
+import 'frame.dart';
+import 'states.dart';
+import 'tokens.dart';
+import 'transport.dart';
+
+/// Keeps one WebSocket open, from [start] to [stop].
+final class Connection {
+  Connection(
+    this._url, {
+    required this.dial,
+    required this.tokens,
+    required this.heartbeatInterval,
+    required this.onState,
+    required this.onFrame,
+    required this.onTooLarge,
+    required this.onError,
+  });
+
+  static const _kicked = {1001, 1008};
+  static const _tooLarge = 1009;
+  static const _moved = 1012;
+  static const _refused = 4429;
+
+  final Uri _url;
+  final Dial dial;
+  final Tokens? tokens;
+  final Duration heartbeatInterval;
+  final void Function(ClientState state) onState;
+  final void Function(Frame frame) onFrame;
+
+  /// Receives the source of the largest frame, if a frame was too large.
+  final void Function(Object? source) onTooLarge;
+  final void Function(Object error, StackTrace stackTrace) onError;
+  final _backoff = Backoff.connections();
+
+  ClientState _state = ClientState.closed;
+  int _attempts = 0;
+  int _refs = 0;
+  bool _wantsNewToken = false;
+
+  // These belong to the current attempt.
+  Transport? _transport;
+  Timer? _timer;
+  ({int size, Object? source}) _largest = (size: 0, source: null);
+  bool _isSilent = false;
+  bool _isProbing = false;
+
+  /// The token with which the WebSocket was opened.
+  Token? token;
+
+  ClientState get state => _state;
+
+  bool get isOpen => _state == ClientState.open;
+
+  String nextRef() => '${++_refs}';
+
+  /// Connects at once, and replaces the connection if there is one.
+  void start() {
+    _drop(ClientState.connecting);
+    unawaited(_connect(_attempts));
+  }
+
+  void stop() {
+    _drop(ClientState.closed);
+    _backoff.reset();
+  }
+
+  /// Skips a pause, or checks soon that the connection has survived.
+  void networkAvailable() {
+    tokens?.skipPause();
+    _backoff.skip();
+    if (!isOpen || _isProbing) return;
+    _isProbing = true;
+    _beat(patience);
+  }
+
+  /// Writes a frame whose [payload] is JSON, if the connection is open.
+  void write(
+    String? joinRef,
+    String ref,
+    String topic,
+    String event,
+    String payload, {
+    Object? source,
+  }) {
+    if (!isOpen) return;
+    final text =
+        '[${[joinRef, ref, topic, event].map(jsonEncode).join(',')},$payload]';
+    final size = utf8.encode(text).length;
+    if (size > _largest.size) _largest = (size: size, source: source);
+    _transport?.send(text);
+  }
+
+  Future<void> _connect(int attempt) async {
+    if (tokens case final tokens? when _wantsNewToken || !tokens.isValid) {
+      final isNew = await tokens.renew();
+      if (attempt != _attempts) return;
+      // Without a valid token, the edge might admit the client without a user.
+      if (!isNew && !tokens.isValid) return _retry();
+    }
+    _wantsNewToken = false;
+    final token = this.token = tokens?.current;
+    // If the clock of the device is far ahead, even a new token seems expired.
+    final wasValid = token?.isValid ?? false;
+    _timer = Timer(
+      patience,
+      () => _ended(const ConnectionException('the handshake has timed out')),
+    );
+    _transport = dial(
+      _url,
+      token: token?.text,
+      onOpen: () => wasValid && !token!.isValid ? _retry() : _opened(),
+      onMessage: _received,
+      onEnd: _ended,
+    );
+  }
+
+  void _opened() {
+    _schedule(heartbeatInterval);
+    _enter(ClientState.open);
+  }
+
+  void _schedule(Duration delay) {
+    _timer?.cancel();
+    _timer = Timer(delay, () {
+      if (_isSilent) {
+        return _ended(const ConnectionException('the heartbeat has no reply'));
+      }
+      _beat(heartbeatInterval);
+    });
+  }
+
+  void _beat(Duration deadline) {
+    _isSilent = true;
+    write(null, nextRef(), 'phoenix', 'heartbeat', '{}');
+    _schedule(deadline);
+  }
+
+  void _received(Object message) {
+    _isSilent = _isProbing = false;
+    _backoff.reset();
+    final Frame frame;
+    try {
+      frame = Frame.decode(message);
+    } on FormatException catch (error) {
+      return _ended(ConnectionException(error.message));
+    }
+    onFrame(frame);
+  }
+
+  void _ended(ConnectionException cause) {
+    final ConnectionException(:closeCode, :httpStatus) = cause;
+    // Browsers report a rejected handshake only as a close code.
+    final isStatusHidden = !isOpen && closeCode != null;
+    _wantsNewToken =
+        isStatusHidden ||
+        httpStatus == 401 ||
+        httpStatus == 403 ||
+        _kicked.contains(closeCode);
+    final largest = _largest.source;
+    _retry(refusal: closeCode == _refused ? _refusalIn(cause.message) : null);
+    if (closeCode == _tooLarge) onTooLarge(largest);
+    if (closeCode != _moved) onError(cause, StackTrace.empty);
+  }
+
+  void _retry({Object? refusal}) {
+    _drop(ClientState.waiting);
+    _backoff.wait(start, refusal: refusal);
+  }
+
+  void _drop(ClientState next) {
+    _attempts++;
+    _backoff.cancel();
+    _timer?.cancel();
+    _transport?.close();
+    _transport = null;
+    _largest = (size: 0, source: null);
+    _isSilent = _isProbing = false;
+    _enter(next);
+  }
+
+  void _enter(ClientState state) {
+    if (state != _state) onState(_state = state);
+  }
+
+  static Object? _refusalIn(String reason) {
+    try {
+      return jsonDecode(reason);
+    } on FormatException {
+      return null; // A proxy has changed it, so the usual pause applies.
+    }
+  }
+}

@@ -1,0 +1,75 @@
+/// The reason why a message was given up.
+sealed class SendException implements Exception {
+  const SendException(this.reason);
+
+  /// The cause as text, which is the same in all of Skein's clients.
+  final String reason;
+
+  @override
+  String toString() => 'SendException: $reason';
+}
+
+/// The reply was neither `ok` nor a temporary error.
+final class RejectedException extends SendException {
+  /// Creates the exception for a reply.
+  const RejectedException(super.reason, this.status, this.response);
+
+  /// The status of the reply, usually `error`.
+  final String status;
+
+  /// The response of the reply.
+  final Object? response;
+}
+
+/// The channel already has 5,000 unsent messages, or 16 MiB of them.
+final class QueueFullException extends SendException {
+  /// Creates the exception.
+  const QueueFullException() : super('queue full');
+}
+
+/// The channel is closed. The message may still have arrived.
+final class ChannelClosedException extends SendException {
+  /// Creates the exception.
+  const ChannelClosedException() : super('channel closed');
+}
+
+/// The message belongs to an earlier user, under whom it may have arrived.
+final class UserChangedException extends SendException {
+  /// Creates the exception.
+  const UserChangedException() : super('user changed');
+}
+
+/// The message exceeds the size limit of the server.
+final class MessageTooLargeException extends SendException {
+  /// Creates the exception.
+  const MessageTooLargeException() : super('message too large');
+}
+
+/// The app has canceled the message. It may still have arrived.
+final class CanceledException extends SendException {
+  /// Creates the exception.
+  const CanceledException() : super('canceled');
+}
+
+/// A connection has failed or ended. The client reconnects by itself.
+final class ConnectionException implements Exception {
+  /// Creates the exception.
+  const ConnectionException(this.message, {this.closeCode, this.httpStatus});
+
+  /// The reason in the close frame, or a description of the failure.
+  final String message;
+
+  /// The close code, if the WebSocket has reported one.
+  final int? closeCode;
+
+  /// The status of a rejected handshake. Browsers hide it.
+  final int? httpStatus;
+
+  @override
+  String toString() => [
+    'ConnectionException:',
+    if (closeCode != null) 'close code $closeCode',
+    if (httpStatus != null) 'status $httpStatus',
+    if (message.isNotEmpty) message,
+  ].join(' ');
+}

@@ -1,0 +1,61 @@
+import 'frame.dart';
+
+/// The users of a topic by their keys, each with one entry for each connection.
+///
+/// An entry has the metadata of the connection, and its id in `phx_ref`.
+typedef PresenceList = Map<String, List<Map<String, Object?>>>;
+
+/// Follows the presence list of a channel.
+final class Presence {
+  /// The latest list. A change replaces it, so the app can keep an old one.
+  PresenceList list = const {};
+
+  // The diffs that have arrived before the state of the current join.
+  List<Object?>? _early = [];
+
+  /// Keeps the list until the new join has brought its state.
+  void joined() => _early = [];
+
+  void applyState(Object? state) {
+    list = _listOf(state);
+    final early = _early ?? const [];
+    _early = null;
+    early.forEach(applyDiff);
+  }
+
+  /// Returns whether the diff was applied, instead of waiting for the state.
+  bool applyDiff(Object? diff) {
+    _early?.add(diff);
+    if (_early != null) return false;
+    final next = {...list};
+    for (final MapEntry(:key, :value) in _listOf(
+      diff.member<Object>('joins'),
+    ).entries) {
+      next[key] = List.unmodifiable([..._without(next[key], value), ...value]);
+    }
+    for (final MapEntry(:key, :value) in _listOf(
+      diff.member<Object>('leaves'),
+    ).entries) {
+      next[key] = List.unmodifiable(_without(next[key], value));
+    }
+    list = Map.unmodifiable(next..removeWhere((_, entries) => entries.isEmpty));
+    return true;
+  }
+
+  static Iterable<Map<String, Object?>> _without(
+    List<Map<String, Object?>>? entries,
+    List<Map<String, Object?>> others,
+  ) {
+    final refs = {for (final entry in others) entry['phx_ref']};
+    return entries?.where((entry) => !refs.contains(entry['phx_ref'])) ??
+        const [];
+  }
+
+  static PresenceList _listOf(Object? json) => Map.unmodifiable({
+    if (json is Map<String, Object?>)
+      for (final MapEntry(:key, :value) in json.entries)
+        key: List<Map<String, Object?>>.unmodifiable(
+          value.member<List<Object?>>('metas') ?? const [],
+        ),
+  });
+}

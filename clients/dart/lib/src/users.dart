@@ -1,0 +1,88 @@
+import 'dart:convert';
+
+import 'store.dart';
+import 'tokens.dart';
+
+/// What identifies a user: a name, or else what a token says about the user.
+typedef User = ({String id, bool isName});
+
+/// The time from a connect to the next one, or to a change of the user.
+final class Login {
+  Login([this.user]);
+
+  /// The user, once it is known.
+  User? user;
+}
+
+/// Decides whether a message belongs to the current user.
+final class Users {
+  Users(this._store);
+
+  final JsonStore _store;
+
+  /// The login to which a new message belongs.
+  Login current = Login();
+
+  /// The name that the app has given, which takes precedence over tokens.
+  String? givenName;
+
+  /// Completes when the store's last user is known.
+  late final Future<void> restored = _store.read('user').then((name) {
+    if (!_hasLearned && name is String) _lastName = name;
+  });
+
+  bool _hasBegun = false;
+  bool _hasLearned = false;
+  String? _lastName;
+
+  /// Begins a login. The first one also has the messages from before it.
+  void begin(String? name, {required bool hasTokens}) {
+    if (_hasBegun) current = Login();
+    _hasBegun = true;
+    givenName = name;
+    if (name != null || !hasTokens) {
+      _learn((id: name ?? '', isName: name != null));
+    }
+  }
+
+  /// Notes the user of a new token, and returns whether the user has changed.
+  bool learnFrom(Token token) {
+    if (givenName != null) return false;
+    final user = _userOf(token);
+    final known = current.user;
+    final hasChanged = known != null && known.isName && known != user;
+    if (hasChanged) current = Login();
+    _learn(user);
+    return hasChanged;
+  }
+
+  /// Whether the current user is known, and may differ from that of [login].
+  bool isOther(Login login) =>
+      current.user != null && login.user != current.user;
+
+  /// The name under which the data of [login] is stored. It is never a token.
+  String? storedName(Login login) => switch (login.user) {
+    null => _lastName,
+    (:final id, :final isName) => isName ? id : null,
+  };
+
+  /// The login of data that was stored under [name].
+  Login loginOf(Object? name) =>
+      name is String ? Login((id: name, isName: true)) : current;
+
+  void _learn(User user) {
+    current.user = user;
+    final name = storedName(current);
+    if (!_hasLearned || name != _lastName) _store.write('user', () => name);
+    _hasLearned = true;
+    _lastName = name;
+  }
+
+  static User _userOf(Token token) {
+    final claims = token.claims;
+    if (claims == null) return (id: token.text, isName: false);
+    if (claims['sub'] case final sub?) return (id: '$sub', isName: true);
+    final lasting = {...claims, 'exp': 0, 'iat': 0, 'nbf': 0, 'jti': 0};
+    return (id: jsonEncode(lasting), isName: false);
+  }
+}

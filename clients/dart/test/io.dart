@@ -1,0 +1,63 @@
+import 'dart:io';
+
+import 'package:skein_client/skein_client.dart';
+
+import 'scene.dart';
+
+Future<void> _withStore(
+  Future<void> Function(Store store, Directory directory) test,
+) async {
+  final parent = await Directory.systemTemp.createTemp('skein');
+  final directory = Directory('${parent.path}/new/store');
+  try {
+    await test(Store.file(directory.path), directory);
+  } finally {
+    await parent.delete(recursive: true);
+  }
+}
+
+final Tests platformTests = {
+  'each key has its own file inside the directory': (_) =>
+      _withStore((store, directory) async {
+        final keys = [
+          'a:b',
+          'a/b',
+          'A:b',
+          '..',
+          '',
+          '😀',
+          'x' * 2000,
+          '${'x' * 2000}y',
+        ];
+        expect(await store.read('a:b'), null);
+        await store.write('a:b', null);
+        await [for (final key in keys) store.write(key, 'ö$key')].wait;
+        expect(await keys.map(store.read).wait, keys.map((key) => 'ö$key'));
+        expect(
+          directory
+              .listSync()
+              .map((file) => file.path.toLowerCase())
+              .toSet()
+              .length,
+          keys.length,
+        );
+        await [for (final key in keys) store.write(key, null)].wait;
+        expect(directory.listSync().length, 0);
+      }),
+  'a reader never sees half a value': (_) => _withStore((store, _) async {
+    const size = 1024 * 1024;
+    await store.write('key', 'a' * size);
+    for (final letter in 'bcdefghij'.split('')) {
+      var isWriting = true;
+      final write = store
+          .write('key', letter * size)
+          .whenComplete(() => isWriting = false);
+      while (isWriting) {
+        expect((await store.read('key'))?.length, size);
+      }
+      await write;
+    }
+  }),
+  'there is no browser store': (_) =>
+      expectThrows<UnsupportedError>(Store.browser),
+};
