@@ -294,6 +294,23 @@ func TestRefusalsOfTheBackend(t *testing.T) {
 			t.Errorf("of the other pushes, %d were answered and %d failed", len(*took), *failed)
 		}
 	})
+	t.Run("one tenant", func(t *testing.T) {
+		w := newWorld(1, 1, 8, constant(50*ms))
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Caller.Tenant == "acme", 30 * time.Second }
+		w.routers[0].flood(20, turns.Push, "push", func(i int) turns.Caller { return turns.Caller{Tenant: "acme", User: user(i).User} })
+		took, failed := w.pushes(2, turns.Caller{Tenant: "globex", User: "bob"})
+		if w.run(time.Minute, nil); *failed > 0 || took.quantile(1) > 150*ms {
+			t.Errorf("the pushes of another tenant take up to %s, and %d failed", took.quantile(1), *failed)
+		}
+	})
+	t.Run("two tenants", func(t *testing.T) {
+		w := newWorld(1, 1, 8, constant(50*ms))
+		w.app.refuses = func(*Call) (bool, time.Duration) { return true, 10 * time.Second }
+		w.routers[0].flood(300, turns.Push, "push", func(i int) turns.Caller { return turns.Caller{Tenant: fmt.Sprint(i % 2), User: user(i).User} })
+		if w.run(20*time.Second, nil); w.sent > 20 {
+			t.Errorf("the backend got %d calls", w.sent)
+		}
+	})
 	t.Run("one user", func(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
 		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Caller == user(0), time.Minute }

@@ -65,8 +65,8 @@ const (
 	maxPause     = time.Minute            // of one kind of calls
 )
 
-// pressure follows the refusals of the backend itself. A backend also refuses single users that
-// exceed a rate limit, so only refusals of several callers in a row affect the others.
+// pressure follows the refusals of the backend itself. A backend also refuses single users or tenants
+// that exceed a rate limit, so only refusals of several callers in a row affect the others.
 type pressure struct {
 	callers []turns.Caller // refused since the latest response
 	at      time.Time      // of the latest refusal that concerned the whole backend
@@ -78,6 +78,10 @@ func (p *pressure) answered() { p.callers, p.paused = p.callers[:0], time.Time{}
 
 // busy reports whether a refusal shows that the backend has too many calls.
 func (p *pressure) busy(now time.Time, who turns.Caller, asked time.Duration) bool {
+	oneTenant := who.Tenant != "" && !slices.ContainsFunc(p.callers, func(other turns.Caller) bool { return other.Tenant != who.Tenant })
+	if oneTenant && len(p.callers) == busyCallers-1 {
+		return false
+	}
 	if len(p.callers) < busyCallers && !slices.Contains(p.callers, who) {
 		p.callers = append(p.callers, who)
 	}
