@@ -35,12 +35,21 @@ func CallerOf(s Source, tenantClaim string) Caller {
 	if tenantClaim == "" {
 		return who
 	}
-	tenant := lookUp([]byte(s.GetClaims()), tenantClaim)
+	tenant := lookUpIn("claims.", s.GetClaims(), tenantClaim)
 	if tenant == "" {
-		tenant = lookUp([]byte(assigns), tenantClaim)
+		tenant = lookUpIn("assigns.", assigns, tenantClaim)
 	}
 	who.Tenant = strings.Clone(strings.ToValidUTF8(tenant[:min(len(tenant), maxTenant)], ""))
 	return who
+}
+
+// lookUpIn also accepts a name that begins with its source, as the keys of presence lists do.
+func lookUpIn(source, object, name string) string {
+	value := lookUp([]byte(object), name)
+	if inner, prefixed := strings.CutPrefix(name, source); prefixed && value == "" {
+		return lookUp([]byte(object), inner)
+	}
+	return value
 }
 
 // lookUp returns a string or number in a JSON object, or "". A dot leads into an inner object,

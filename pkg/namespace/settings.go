@@ -41,6 +41,8 @@ func (s Settings) Validate() error {
 		p.Add(checkTarget("connect-handler", s.ConnectHandler))
 	}
 	p.Check(s.ConnectTimeout > 0, "connect-timeout: must be positive, got %s", s.ConnectTimeout)
+	p.Check(!strings.ContainsAny(s.TenantClaim, "{}") && !strings.Contains("."+s.TenantClaim+".", "..") || s.TenantClaim == "",
+		"tenant-claim: want the name of a claim or an assign, such as org_id or app_metadata.org, got %q", s.TenantClaim)
 	s.validateEvents(&p)
 	return p.Err()
 }

@@ -116,6 +116,18 @@ func TestDefaultSettingsAreValid(t *testing.T) {
 	}
 }
 
+func TestNamesOfTheTenantClaim(t *testing.T) {
+	for name, valid := range map[string]bool{
+		"": true, "org": true, "claims.app_metadata.org": true, "https://app.example/org": true, "{org}": false, "a..b": false, ".org": false, "org.": false,
+	} {
+		s := namespace.DefaultSettings()
+		s.TenantClaim = name
+		if err := s.Validate(); (err == nil) != valid {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
+
 func TestTargetsOfHandlers(t *testing.T) {
 	for target, valid := range map[string]bool{
 		"https://app.example/skein": true, "HTTP://web_1:8000": true, "http://[::1]:80/a%20b/": true, "https://u:p%2F@app/api?code=a=": true,
