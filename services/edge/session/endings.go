@@ -141,7 +141,7 @@ func causeOf(why phx.Ending) string {
 	case phx.EndedIdle:
 		return "the client sent no heartbeat or poll in time"
 	case phx.EndedPolicy:
-		return "the client broke a rule, such as the limit of sockets for its address"
+		return "the client broke a rule, such as the limit of sockets for its address, or a newer connection of its user took its place"
 	case phx.EndedRestart:
 		return "the edge drains, or moves the client to another edge"
 	case phx.EndedSlow:

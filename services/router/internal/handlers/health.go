@@ -154,7 +154,7 @@ func (h *backendHealth) down() *adminv1.Finding {
 		Check: "handler-down", Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
 			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
-		Meaning: "Clients cannot join these topics, or their pushes fail. Channels that are joined stay joined.",
+		Meaning: "Clients cannot join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
 		Advice:  "Check that the backend runs, that routers reach its address, and its log. The metric skein_router_handler_calls_total counts its calls by outcome.",
 	}
 }

@@ -55,9 +55,9 @@ func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 	waiting := s.GetWaitingPushes() + s.GetWaitingJoins() + s.GetWaitingConnects() + s.GetWaitingBackground()
 	f := &adminv1.Finding{
 		Check: "handler-saturated", Subject: s.GetTarget(),
-		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity at this router is %.3g calls at a time or %.0f per second; %d calls wait, and %d were told to try again later",
-			s.GetTarget(), strings.Join(s.GetUses(), ", "), s.GetCapacity(), s.GetRate(), waiting, s.GetDeferred()),
-		Meaning: "The backend works, and gets as many calls as it can serve. Pushes go first. New clients wait, or receive overloaded and try again.",
+		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity at this router is %.3g calls at a time or %.0f per second; %d calls wait now, and it has refused %d since its start",
+			s.GetTarget(), strings.Join(s.GetUses(), ", "), s.GetCapacity(), s.GetRate(), waiting, s.GetRefused()),
+		Meaning: "The backend works, and gets as many calls as it can serve, now or within the last 10 s. Pushes go first. New clients wait, or receive overloaded and try again.",
 		Advice:  "After a restart or an outage, this ends by itself. If it lasts, add workers to the backend, or admit clients with tokens.",
 	}
 	if s.GetCapacity() >= float64(s.GetCeiling()) {
