@@ -31,7 +31,7 @@ type pending struct {
 // publish does the same as [Client.publish], in one call with other messages.
 func (b *batcher) publish(ctx context.Context, m *routerv1.PublishRequest) (Receipt, error) {
 	p := &pending{m, make(chan Result, 1)}
-	b.add(ctx, p)
+	b.add(moveTrace(ctx, m), p)
 	select {
 	case r := <-p.done:
 		return r.Receipt, r.Err
@@ -66,7 +66,7 @@ func (b *batcher) withdraw(p *pending) bool {
 }
 
 // send calls the router until no message is pending. ctx has only the values of the first
-// caller's context.
+// caller's context, without its trace.
 func (b *batcher) send(ctx context.Context) {
 	for batch := b.next(); batch != nil; batch = b.next() {
 		messages := make([]*routerv1.PublishRequest, 0, len(batch))

@@ -31,6 +31,7 @@ const (
 // next routers in turn until ctx ends. With repeat, it also tries again if the call may
 // have been executed.
 func (c *Client) call(ctx context.Context, repeat bool, f func(context.Context, router) error) error {
+	ctx = withTrace(ctx)
 	done := false // an attempt may have been executed
 	for tries := 1; ; tries++ {
 		current := c.current.Load()

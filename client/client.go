@@ -1,4 +1,3 @@
-// Package client connects Go backends to Skein. It publishes to topics, subscribes to
 // Package client connects Go backends to Skein. It publishes to topics, subscribes to them,
 // reads their history, disconnects clients and lists online users, through any of several
 // routers.

@@ -34,6 +34,11 @@ type Message struct {
 	// key. It skips the history.
 	LatestKey string
 
+	// Traceparent and Tracestate are the W3C trace context of the message. Without them, a publish
+	// continues the trace of its context. A received message has them if its trace is recorded;
+	// see [Message.Context].
+	Traceparent, Tracestate string
+
 	// Of received messages only.
 	Cursor    string    // position in the history of the topic; "" if it has none
 	Published time.Time // time at which Skein received the message
@@ -57,6 +62,7 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 	encoded := &routerv1.PublishRequest{
 		Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey, LatestKey: m.LatestKey,
 		ExcludeConnectionId: m.ExcludeConnectionID, ExcludeUser: m.ExcludeUser, SkipHistory: m.SkipHistory,
+		Traceparent: m.Traceparent, Tracestate: m.Tracestate,
 	}
 	switch payload := m.Payload.(type) {
 	case nil:
@@ -80,7 +86,7 @@ func jsonPayload(text []byte) *payloadv1.Payload {
 
 // decode converts a message from the API of the routers.
 func decode(m *routerv1.Message) Message {
-	decoded := Message{Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor()}
+	decoded := Message{Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor(), Traceparent: m.GetTraceparent(), Tracestate: m.GetTracestate()}
 	if at := m.GetPublished(); at != nil {
 		decoded.Published = at.AsTime()
 	}

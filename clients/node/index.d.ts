@@ -42,6 +42,10 @@ export interface PublishOptions {
    * the message replaces a waiting one with the same topic, event and key. It skips the history.
    */
   latestKey?: string;
+  /** The W3C trace context that the message continues. OpenTelemetry's `propagation.inject` sets it. */
+  traceparent?: string;
+  /** The W3C trace state that belongs to `traceparent`. */
+  tracestate?: string;
 }
 
 export interface OutgoingMessage extends PublishOptions {
@@ -69,6 +73,10 @@ export interface Message {
   cursor: string;
   /** The time at which Skein received the message. */
   published: Date | null;
+  /** The W3C trace context, if the trace of the message is recorded. OpenTelemetry's `propagation.extract` reads it. */
+  traceparent?: string;
+  /** The W3C trace state that belongs to `traceparent`. */
+  tracestate?: string;
 }
 
 export interface Subscription {

@@ -187,8 +187,8 @@ function only(target, fields) {
 }
 
 /** encode converts a message for the API of the routers. */
-function encode({ topic, event, payload, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey }) {
-  const message = { topic, event, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey };
+function encode({ topic, event, payload, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey, traceparent, tracestate }) {
+  const message = { topic, event, idempotencyKey, excludeConnectionId, excludeUser, skipHistory, latestKey, traceparent, tracestate };
   if (ArrayBuffer.isView(payload)) message.payload = { binary: Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength) };
   else if (payload instanceof ArrayBuffer) message.payload = { binary: Buffer.from(payload) };
   else if (typeof payload === "object" && payload !== null) message.payload = { json: JSON.stringify(payload) };
@@ -215,12 +215,14 @@ function* batches(messages) {
 }
 
 /** decode converts a message from the API of the routers. */
-function decode({ topic, event, payload, cursor, published }) {
+function decode({ topic, event, payload, cursor, published, traceparent, tracestate }) {
   return {
     topic,
     event,
     payload: payload?.binary ?? JSON.parse(payload?.json ?? "{}"),
     cursor,
     published: published && new Date(published.seconds * 1000 + published.nanos / 1e6),
+    ...(traceparent && { traceparent }),
+    ...(tracestate && { tracestate }),
   };
 }

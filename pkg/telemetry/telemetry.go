@@ -45,6 +45,8 @@ type Config struct {
 	TraceRatio   float64    `conf:"trace-ratio"   usage:"share of new traces that are recorded, 0 to 1; traces that began in a client or backend are recorded if it records them. Without this option, OTEL_TRACES_SAMPLER applies" explicit:"TraceRatioSet"`
 	TraceTopics  []string   `conf:"trace-topics"  usage:"share of new traces that are recorded for some topics, each TOPIC=RATIO, such as room:*=0.5; skein trace changes them temporarily"`
 
+	TracePersonalData bool `conf:"trace-personal-data" usage:"let spans name users, connections, topics, events, keys and addresses, and quote errors; with false, they keep only namespaces, cursors, counts and the types of errors"`
+
 	AllowedHosts hostcheck.Names `conf:"allowed-hosts" usage:"host names in URLs of the admin port, and of a router's HTTP API without api-keys, such as metrics.example.com; IP addresses, names without a dot and private names (.svc, .internal, .local) always work"`
 
 	// TraceRatioSet gives TraceRatio precedence over OTEL_TRACES_SAMPLER even if it equals the default.
@@ -53,7 +55,7 @@ type Config struct {
 
 // Default returns the log level info, and a ratio of one recorded trace in a hundred.
 func Default() Config {
-	return Config{LogLevel: slog.LevelInfo, TraceRatio: 0.01}
+	return Config{LogLevel: slog.LevelInfo, TraceRatio: 0.01, TracePersonalData: true}
 }
 
 // Validate returns all errors in c.
@@ -196,9 +198,12 @@ func (t *Telemetry) startTraces(ctx context.Context, cfg Config, env *environmen
 	sampler := sdktrace.ParentBased(sdktrace.NeverSample())
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
 	if env.traces.url != "" {
-		exporter, err := newSpanExporter(ctx, env.traces, t.Log)
-		if err != nil {
+		var exporter sdktrace.SpanExporter
+		if exporter, err = newSpanExporter(ctx, env.traces, t.Log); err != nil {
 			return err
+		}
+		if !cfg.TracePersonalData {
+			exporter = privateExporter{exporter}
 		}
 		sampler = t.Sampling.sampler()
 		options = append(options, sdktrace.WithBatcher(exporter))

@@ -9,6 +9,8 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/skein-mesh/skein/internal/tracing"
 )
 
 // TopicKey is the attribute with the topic of a span. Metrics never have it, because
@@ -65,6 +67,7 @@ func describe(span trace.Span, topic string, kind trace.SpanKind) {
 	if topic == "" {
 		return
 	}
+	topic = tracing.Clean(topic)
 	span.SetAttributes(TopicKey.String(topic))
 	var name, operation string
 	switch kind {

@@ -6,6 +6,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -17,17 +19,25 @@ import (
 type connectBackend struct {
 	*callout.Callout
 	tracer telemetry.Tracer
-	routed func() bool // reports whether the edge reaches a router
+	routed func() bool        // reports whether the edge reaches a router
+	edge   channel.Connection // the part that all connections share
 }
 
 // Connect implements [admit.Backend].
 func (a connectBackend) Connect(ctx context.Context, r *handshake.Request, claims []byte) (admit.ConnectResponse, error) {
 	ctx, span := a.tracer.Begin(ctx, "", "edge connect", trace.SpanKindServer)
-	if span != nil {
-		defer span.End()
-	}
 	resp, err := a.Callout.Connect(ctx, r, claims)
-	telemetry.Fail(span, err)
+	if span != nil {
+		a.edge.ID = r.Connection
+		tracing.Text(span, tracing.Connection, a.edge.Text())
+		tracing.Text(span, tracing.User, resp.User)
+		if resp.Refused {
+			tracing.Fail(span, "connect_refused", resp.Reason)
+		} else if err != nil {
+			tracing.Fail(span, "connect_failed", err.Error())
+		}
+		span.End()
+	}
 	return admit.ConnectResponse{
 		User: resp.User, Assigns: resp.Assigns, Refused: resp.Refused, Status: resp.Status, Reason: resp.Reason,
 	}, a.blame(err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -67,7 +68,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	p := &mountServer{path: m.Path, index: len(e.mounts), edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
-		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer, e.uplink.Ready}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
+		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer, e.uplink.Ready, channel.Connection{Edge: e.cfg.ID, Incarnation: e.incarnation}}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
 		Supabase: e.cfg.supabaseKeys(m),
 	})
 	if err != nil {
@@ -75,7 +76,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	}
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users}, Tracer: traces{tel.Tracer}, Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users}, Tracer: tracesOf(tel.Tracer), Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings,

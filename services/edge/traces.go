@@ -4,25 +4,85 @@ import (
 	"context"
 	"net/http"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/session"
 )
 
-// traces records the requests of clients. It implements [session.Tracer].
-type traces struct{ telemetry.Tracer }
+// traces records the requests of clients. It implements [session.Tracer] and [protocol.Recorder].
+type traces struct{ tracer telemetry.Tracer }
+
+// tracesOf returns nil if the process records nothing, so that sessions skip all work for spans.
+func tracesOf(t telemetry.Tracer) session.Tracer {
+	if !t.Records() {
+		return nil
+	}
+	return traces{t}
+}
 
 // Begin implements [session.Tracer].
-func (t traces) Begin(within []byte, topic, name string) (own []byte, end func(error)) {
+func (t traces) Begin(within []byte, topic, name string) ([]byte, func(error)) {
+	own, end := t.Record(protocol.SpanName(name), topic, within)
+	if end == nil {
+		return nil, nil
+	}
+	return own, func(err error) { end(protocol.Report{Facts: protocol.Facts{Err: err}}) }
+}
+
+// Record implements [protocol.Recorder].
+func (t traces) Record(name protocol.SpanName, topic string, within []byte) ([]byte, func(protocol.Report)) {
 	ctx := telemetry.Context(context.Background(), within) //nolint:forbidigo // there is no other context for a message
-	ctx, span := t.Tracer.Begin(ctx, topic, name, trace.SpanKindServer)
+	own, span := t.tracer.Begin(ctx, topic, string(name), kindOf(name))
 	if span == nil {
 		return nil, nil
 	}
-	return telemetry.Bytes(ctx), func(failed error) {
-		telemetry.Fail(span, failed)
+	return telemetry.Bytes(own), func(r protocol.Report) {
+		describe(span, r)
+		if r.Link != nil {
+			span.AddLink(trace.LinkFromContext(telemetry.Context(ctx, r.Link)))
+		}
 		span.End()
+	}
+}
+
+func kindOf(name protocol.SpanName) trace.SpanKind {
+	switch name {
+	case protocol.PublishSpan:
+		return trace.SpanKindProducer
+	case protocol.ReplaySpan:
+		return trace.SpanKindConsumer
+	case protocol.ReadSpan:
+		return trace.SpanKindInternal
+	default:
+		return trace.SpanKindServer
+	}
+}
+
+func describe(span trace.Span, r protocol.Report) {
+	tracing.Text(span, tracing.User, r.User)
+	tracing.Text(span, tracing.Connection, r.Connection.Text())
+	tracing.Text(span, tracing.Namespace, r.Namespace)
+	tracing.Text(span, tracing.Event, r.Event)
+	tracing.Text(span, tracing.Key, r.Key)
+	tracing.Position(span, tracing.Since, r.Since)
+	tracing.Position(span, tracing.Cursor, r.Start)
+	if b := r.Message; b != nil {
+		span.SetAttributes(attribute.Int("skein.payload_bytes", len(b.Payload)))
+		tracing.Text(span, tracing.Event, b.Event)
+		tracing.Position(span, tracing.MessageID, b.Position)
+		tracing.Excludes(span, b.ExceptUser, b.Except)
+	}
+	switch none := (channel.Position{}); {
+	case r.Err != nil:
+		tracing.Fail(span, r.Outcome.String(), r.Err.Error())
+	case r.Since != none && r.Start != none:
+		span.SetAttributes(tracing.Recovered.Bool(r.Recovered))
 	}
 }
 

@@ -26,7 +26,7 @@ func TestFanoutSpan(t *testing.T) {
 	original := telemetry.Bytes(ctx)
 	b := &meshv1.Broadcast{Topic: "room:1", Event: "e", Payload: []byte("{}"), Except: &meshv1.Connection{Edge: "a", Id: 1}, Trace: original}
 
-	within, end := spans{tracer}.Order(b)
+	within, end := spans{tracer: tracer}.Order(b)
 	end(exchange.Fanout{Interests: 2, Floods: 1, Dropped: 1})
 
 	ended := recorder.Ended()

@@ -20,6 +20,8 @@ const historyTimeout = 5 * time.Second
 
 // historyReader reads histories at the routers that own their topics.
 type historyReader struct {
+	*counts // of the subscriptions that resume
+
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
 	has      func(topic string) bool

@@ -102,6 +102,11 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r := &Router{deps: deps}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.Histories != nil)
+	counted, err := newCounts(tel.Meter)
+	if err != nil {
+		return nil, fmt.Errorf("metrics: %w", err)
+	}
+	options.Trace = spans{tel.Tracer, counted}
 	x, sites, err := newExchange(cfg, deps, options, r.hasHistory)
 	if err != nil {
 		return nil, err
@@ -116,7 +121,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
-	histories := &historyReader{x, m, r.hasHistory}
+	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
 	deps.backends, deps.routes = r.backends, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {

@@ -1,10 +1,13 @@
 package router
 
 import (
+	"cmp"
+
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -13,7 +16,10 @@ import (
 // spans traces broadcasts through the exchange. It creates one span for forwarding to the
 // owner and one for the delivery to all receivers. Spans of the next process are their
 // children.
-type spans struct{ tracer telemetry.Tracer }
+type spans struct {
+	tracer telemetry.Tracer
+	counts *counts
+}
 
 // Order implements [exchange.Trace].
 func (s spans) Order(b *meshv1.Broadcast) (*meshv1.Broadcast, func(exchange.Fanout)) {
@@ -21,7 +27,11 @@ func (s spans) Order(b *meshv1.Broadcast) (*meshv1.Broadcast, func(exchange.Fano
 	if span == nil {
 		return b, nil
 	}
-	span.SetAttributes(attribute.String("skein.event", b.GetEvent()), attribute.Int("skein.payload_bytes", len(b.GetPayload())))
+	span.SetAttributes(attribute.Int("skein.payload_bytes", len(b.GetPayload())))
+	except := b.GetExcept()
+	tracing.Text(span, tracing.Event, b.GetEvent())
+	tracing.Position(span, tracing.MessageID, channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()})
+	tracing.Excludes(span, except.GetUser(), channel.Connection{Edge: except.GetEdge(), Incarnation: except.GetIncarnation(), ID: except.GetId()})
 	return within(b, own), func(f exchange.Fanout) {
 		span.SetAttributes(
 			attribute.Int("skein.rows", f.Interests), attribute.Int("skein.floods", f.Floods),
@@ -36,11 +46,21 @@ func (s spans) Forward(b *meshv1.Broadcast, owner string) (*meshv1.Broadcast, fu
 	if span == nil {
 		return b, nil
 	}
-	span.SetAttributes(attribute.String("skein.owner", owner))
+	span.SetAttributes(tracing.Owner.String(owner))
 	return within(b, own), func(o exchange.Outcome) {
 		if o.Error != meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED {
-			span.SetStatus(codes.Error, o.Error.String())
+			tracing.Fail(span, o.Error.String(), cmp.Or(o.Reason, o.Error.String()))
 		}
+		span.End()
+	}
+}
+
+// Repeated counts a publish that the owner ignores. Its span takes the place of the fan-out.
+func (s spans) Repeated(b *meshv1.Broadcast, first channel.Position) {
+	s.counts.repetitions.Add(1)
+	if _, span := s.tracer.Continue(b.GetTrace(), b.GetTopic(), "router repetition", trace.SpanKindInternal); span != nil {
+		span.SetAttributes(tracing.Repeated.Bool(true))
+		tracing.Position(span, tracing.MessageID, first)
 		span.End()
 	}
 }

@@ -34,6 +34,8 @@ var layers = []struct {
 	{"services/edge/socket/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/edge/admit/", []string{"services/edge/internal/backoff/", "services/edge/handshake/", "services/edge/session/", "pkg/"}},
+	{"services/edge/replay/", []string{"services/edge/internal/replay/", "pkg/channel/", "proto/gen/skein/mesh/"}},
+	{"services/edge/internal/replay/", []string{"services/edge/hub/", "pkg/channel/", "proto/gen/skein/mesh/"}},
 	{"services/edge/callout/", []string{"services/edge/internal/callout/"}},
 	{"services/edge/internal/callout/", []string{"services/edge/handshake/", "services/edge/session/", "pkg/", "proto/gen/"}},
 	{"services/edge/presence/", []string{"services/edge/session/", "pkg/", "proto/gen/skein/mesh/", "proto/gen/skein/presence/"}},

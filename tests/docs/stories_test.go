@@ -24,7 +24,7 @@ var stories = []story{
 			"bin/skein publish presence:garden", "bin/skein presence presence:garden",
 		),
 		blocksOf("docs/try-a-fleet.md", "make build", "bin/skein members", "edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`),
-		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/observability.md", "skein trace room:lobby"}},
+		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/traces.md", "skein trace room:lobby"}},
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},
 	{"the backend of the README", []ref{{readme, "flask run"}}, readmeBackend},

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -58,6 +59,9 @@ type span struct {
 	TraceID, SpanID, ParentSpanID, Name, TraceState string
 	Kind                                            int
 	Attributes                                      []attribute
+	Links                                           []struct{ SpanID string }
+	Events                                          []struct{ Attributes []attribute }
+	Status                                          struct{ Message string }
 
 	resource []attribute
 	process  string // id of the process, followed by the constant calling for a client span
@@ -72,12 +76,17 @@ const kindClient = 3
 
 type attribute struct {
 	Key   string
-	Value struct{ StringValue, IntValue string }
+	Value struct {
+		StringValue, IntValue string
+		BoolValue             *bool
+	}
 }
 
 func find(list []attribute, key string) string {
 	for _, a := range list {
-		if a.Key == key {
+		if a.Key == key && a.Value.BoolValue != nil {
+			return strconv.FormatBool(*a.Value.BoolValue)
+		} else if a.Key == key {
 			return a.Value.StringValue + a.Value.IntValue
 		}
 	}

@@ -59,6 +59,8 @@ func TestTraces(t *testing.T) {
 	t.Run("calls of a handler", func(t *testing.T) { handlerTraces(t, c, f) })
 	t.Run("message of a backend", func(t *testing.T) { backendsMessage(t, c, f) })
 	t.Run("standard variables", func(t *testing.T) { standardVariables(t, c) })
+	t.Run("followed messages", func(t *testing.T) { followedMessages(t, c) })
+	t.Run("without personal data", func(t *testing.T) { withoutPersonalData(t, c) })
 }
 
 // The web page sends the id of its trace. The message passes through three processes.

@@ -85,3 +85,19 @@ func ancestors(spans []span, name string) []span {
 	}
 	return path
 }
+
+// adasHandler returns the URL of a handler that names every user ada, and rejects her pushes.
+func adasHandler(t *testing.T) string {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		switch r.URL.Path {
+		case "/connect":
+			fmt.Fprint(w, `{"user":"ada"}`)
+		case "/push":
+			fmt.Fprint(w, `{"reply":{"status":"error","response":{"reason":"ada is muted"}}}`)
+		}
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}

@@ -117,6 +117,18 @@ test("a repeated publish with the same key has no effect", async () => {
   assert.deepEqual(numbers(await backend.history("room:key")), [1, 3]);
 });
 
+test("each message of a batch keeps its trace for subscribers and in the history", async () => {
+  const stop = new AbortController();
+  const got = await listen(backend, { topics: ["room:traced"], signal: stop.signal });
+  const traces = [{ traceparent: `00-${"a".repeat(32)}-${"1".repeat(16)}-01`, tracestate: "app=1" }, {}, { traceparent: `00-${"b".repeat(32)}-${"2".repeat(16)}-01` }];
+  await backend.publishBatch(traces.map((trace) => ({ topic: "room:traced", event: "e", ...trace })));
+  await eventually("the backend receives them", () => got.messages.length === 3);
+  const contexts = ({ messages }) => messages.map(({ traceparent, tracestate }) => [traceparent, tracestate]);
+  assert.deepEqual(contexts(got), contexts({ messages: traces }));
+  assert.deepEqual(contexts(await backend.history("room:traced")), contexts({ messages: traces }));
+  stop.abort();
+});
+
 test("a broken connection is uncertain, unless the message has a key", async () => {
   const link = await linkTo(fleet.routers[0].grpc);
   const single = client({}, [link.address]);

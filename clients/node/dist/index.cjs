@@ -20,57 +20,57 @@ iption":{"oneofs":{"_since":{"oneof":["since"]}},"fields":{"pattern":{"type":"st
 "SubscribeResponse":{"oneofs":{"kind":{"oneof":["subscribed","message","resumed"]}},"fields":{"subscribed":{"type":"Subscribed","id":1},"message":{"type":"Messa\
 ge","id":2},"resumed":{"type":"Resumed","id":3}}},"Resumed":{"fields":{"topic":{"type":"string","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"str\
 ing","id":3}}},"Subscribed":{"fields":{"router":{"type":"string","id":1}}},"Message":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"string","id":2},
-"payload":{"type":"skein.payload.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{"type":"google.protobuf.Timestamp","id":5}}},"HistoryRequest":{
-"fields":{"topic":{"type":"string","id":1},"since":{"type":"string","id":2},"pageSize":{"type":"uint32","id":3}}},"HistoryResponse":{"fields":{"messages":{"rule":"\
-repeated","type":"Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{"type":"string","id":3},"more":{"type":"bool","id":4}}},"DisconnectRequest":{"on\
-eofs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"type":"string","id":1},"connectionId":{"type":"string","id":2},"reason":{"type":"string","\
-id":3}}},"DisconnectResponse":{"fields":{"connections":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2}}},"CloseChannelsRequest":{"oneofs":{"target":{"\
-oneof":["user","connectionId","allUsers"]}},"fields":{"topic":{"type":"string","id":1},"user":{"type":"string","id":2},"connectionId":{"type":"string","id":3},"\
-allUsers":{"type":"bool","id":4},"reason":{"type":"string","id":5}}},"CloseChannelsResponse":{"oneofs":{"_prefix":{"oneof":["prefix"]}},"fields":{"channels":{"t\
-ype":"uint32","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"bool","id":3,"options":{"proto3_optional":true}}}}}}}},"payload":{"nested":{"v1":{"opti\
-ons":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/payload/v1;payloadv1"},"nested":{"Payload":{"oneofs":{"kind":{"oneof":["json","binary"]}},"field\
-s":{"json":{"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},"presence":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/prot\
-o/gen/skein/presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{"List":{"requestType":"ListRequest","responseType":"ListResponse"},"Count":{"reques\
-tType":"CountRequest","responseType":"CountResponse"},"Watch":{"requestType":"WatchRequest","responseType":"WatchResponse","responseStream":true},"IsOnline":{"r\
-equestType":"IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{"fields":{"key":{"type":"string","id":1},"ref":{"type":"string","id":2},"refPrev":{
-"type":"string","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fields":{"topic":{"type":"string","id":1},"pageSize":{"type":"uint32","id":2},"pageTok\
-en":{"type":"string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"repeated","type":"Presence","id":1},"nextPageToken":{"type":"string","id":2}}},"Co\
-untRequest":{"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"CountResponse":{"fields":{"counts":{"rule":"repeated","type":"TopicCount","id":1}}},
-"TopicCount":{"fields":{"topic":{"type":"string","id":1},"presences":{"type":"uint32","id":2},"keys":{"type":"uint32","id":3}}},"WatchRequest":{"fields":{"topic":{
-"type":"string","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool","id":1},"more":{"type":"bool","id":2},"joins":{"rule":"repeated","type":"Presence","\
-id":3},"leaves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequest":{"fields":{"keys":{"rule":"repeated","type":"string","id":1},"topics":{"rule":"\
-repeated","type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{"rule":"repeated","type":"string","id":1},"occupied":{"rule":"repeated","type":"stri\
-ng","id":2}}}}}}},"handler":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/handler/v1;handlerv1"},"nested":{"ChannelHandl\
-er":{"methods":{"Connect":{"requestType":"ConnectRequest","responseType":"ConnectResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"\
-Push":{"requestType":"PushRequest","responseType":"PushResponse"},"Leave":{"requestType":"LeaveRequest","responseType":"LeaveResponse"},"CheckOrigin":{"requestT\
-ype":"CheckOriginRequest","responseType":"CheckOriginResponse"}}},"Header":{"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2}}},"Connec\
-tInfo":{"fields":{"mount":{"type":"string","id":1},"transport":{"type":"string","id":2},"uri":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"p\
-eerPort":{"type":"uint32","id":5},"userAgent":{"type":"string","id":6},"origin":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":8},"\
-traceContextHeaders":{"rule":"repeated","type":"Header","id":9},"secWebsocketHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","\
-id":11},"cookies":{"keyType":"string","type":"string","id":12},"headers":{"keyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionI\
-d":{"type":"string","id":1},"params":{"keyType":"string","type":"string","id":2},"info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"Conne\
-ctResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"user":{"type":"string","id":2},"assigns":{"type":"string","id":3}}},"Rejection":{"fields":{"reas\
-on":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"fields":{"connectionId":{"type":"string","id":1},"topic":{"type":"string","id":2},
-"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"type":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool",
-"id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{
-"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},
-"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"expiresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"\
-string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"P\
-ushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"st\
-ring","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"as\
-signs":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bo\
-ol","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},
-"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"top\
-ic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"\
-string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UN\
-SPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,
-"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"\
-ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"Hand\
-leEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"Handle\
-EventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string",
-"id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobu\
-f":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"n\
-anos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
+"payload":{"type":"skein.payload.v1.Payload","id":3},"cursor":{"type":"string","id":4},"published":{"type":"google.protobuf.Timestamp","id":5},"traceparent":{"t\
+ype":"string","id":6},"tracestate":{"type":"string","id":7}}},"HistoryRequest":{"fields":{"topic":{"type":"string","id":1},"since":{"type":"string","id":2},"pag\
+eSize":{"type":"uint32","id":3}}},"HistoryResponse":{"fields":{"messages":{"rule":"repeated","type":"Message","id":1},"recovered":{"type":"bool","id":2},"cursor":{
+"type":"string","id":3},"more":{"type":"bool","id":4}}},"DisconnectRequest":{"oneofs":{"target":{"oneof":["user","connectionId"]}},"fields":{"user":{"type":"str\
+ing","id":1},"connectionId":{"type":"string","id":2},"reason":{"type":"string","id":3}}},"DisconnectResponse":{"fields":{"connections":{"type":"uint32","id":1},
+"edges":{"type":"uint32","id":2}}},"CloseChannelsRequest":{"oneofs":{"target":{"oneof":["user","connectionId","allUsers"]}},"fields":{"topic":{"type":"string","\
+id":1},"user":{"type":"string","id":2},"connectionId":{"type":"string","id":3},"allUsers":{"type":"bool","id":4},"reason":{"type":"string","id":5}}},"CloseChann\
+elsResponse":{"oneofs":{"_prefix":{"oneof":["prefix"]}},"fields":{"channels":{"type":"uint32","id":1},"edges":{"type":"uint32","id":2},"prefix":{"type":"bool","\
+id":3,"options":{"proto3_optional":true}}}}}}}},"payload":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/payload/v1;paylo\
+adv1"},"nested":{"Payload":{"oneofs":{"kind":{"oneof":["json","binary"]}},"fields":{"json":{"type":"string","id":1},"binary":{"type":"bytes","id":2}}}}}}},"pres\
+ence":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/presence/v1;presencev1"},"nested":{"PresenceService":{"methods":{"Li\
+st":{"requestType":"ListRequest","responseType":"ListResponse"},"Count":{"requestType":"CountRequest","responseType":"CountResponse"},"Watch":{"requestType":"Wa\
+tchRequest","responseType":"WatchResponse","responseStream":true},"IsOnline":{"requestType":"IsOnlineRequest","responseType":"IsOnlineResponse"}}},"Presence":{"\
+fields":{"key":{"type":"string","id":1},"ref":{"type":"string","id":2},"refPrev":{"type":"string","id":3},"meta":{"type":"string","id":4}}},"ListRequest":{"fiel\
+ds":{"topic":{"type":"string","id":1},"pageSize":{"type":"uint32","id":2},"pageToken":{"type":"string","id":3}}},"ListResponse":{"fields":{"presences":{"rule":"\
+repeated","type":"Presence","id":1},"nextPageToken":{"type":"string","id":2}}},"CountRequest":{"fields":{"topics":{"rule":"repeated","type":"string","id":1}}},"\
+CountResponse":{"fields":{"counts":{"rule":"repeated","type":"TopicCount","id":1}}},"TopicCount":{"fields":{"topic":{"type":"string","id":1},"presences":{"type":"\
+uint32","id":2},"keys":{"type":"uint32","id":3}}},"WatchRequest":{"fields":{"topic":{"type":"string","id":1}}},"WatchResponse":{"fields":{"state":{"type":"bool",
+"id":1},"more":{"type":"bool","id":2},"joins":{"rule":"repeated","type":"Presence","id":3},"leaves":{"rule":"repeated","type":"Presence","id":4}}},"IsOnlineRequ\
+est":{"fields":{"keys":{"rule":"repeated","type":"string","id":1},"topics":{"rule":"repeated","type":"string","id":2}}},"IsOnlineResponse":{"fields":{"online":{
+"rule":"repeated","type":"string","id":1},"occupied":{"rule":"repeated","type":"string","id":2}}}}}}},"handler":{"nested":{"v1":{"options":{"go_package":"github\
+.com/skein-mesh/skein/proto/gen/skein/handler/v1;handlerv1"},"nested":{"ChannelHandler":{"methods":{"Connect":{"requestType":"ConnectRequest","responseType":"Co\
+nnectResponse"},"Join":{"requestType":"JoinRequest","responseType":"JoinResponse"},"Push":{"requestType":"PushRequest","responseType":"PushResponse"},"Leave":{"\
+requestType":"LeaveRequest","responseType":"LeaveResponse"},"CheckOrigin":{"requestType":"CheckOriginRequest","responseType":"CheckOriginResponse"}}},"Header":{
+"fields":{"name":{"type":"string","id":1},"value":{"type":"string","id":2}}},"ConnectInfo":{"fields":{"mount":{"type":"string","id":1},"transport":{"type":"stri\
+ng","id":2},"uri":{"type":"string","id":3},"peerAddress":{"type":"string","id":4},"peerPort":{"type":"uint32","id":5},"userAgent":{"type":"string","id":6},"orig\
+in":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":8},"traceContextHeaders":{"rule":"repeated","type":"Header","id":9},"secWebsocke\
+tHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","id":11},"cookies":{"keyType":"string","type":"string","id":12},"headers":{"k\
+eyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionId":{"type":"string","id":1},"params":{"keyType":"string","type":"string","id":2},
+"info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"ConnectResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"user":{"type":"st\
+ring","id":2},"assigns":{"type":"string","id":3}}},"Rejection":{"fields":{"reason":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"f\
+ields":{"connectionId":{"type":"string","id":1},"topic":{"type":"string","id":2},"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"t\
+ype":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{
+"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},
+"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"exp\
+iresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},
+"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"\
+string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"\
+presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event",
+"id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Reje\
+ction","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},
+"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{
+"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},
+"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REP\
+LACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},
+"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"R\
+ejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{
+"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["us\
+er","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string",
+"id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"\
+bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\
@@ -138,11 +138,12 @@ topic,event})=>`publish "${event}" on "${topic}"`;var receipt=({owner,cursor,war
 key,ref,refPrev,meta:JSON.parse(meta||"{}")});function texts(name,list){if(!Array.isArray(list)||list.some(item=>typeof item!=="string"))throw new TypeError(`${name}\
  must be a list of strings, such as ["42"]`);return list}function only(target,fields){const set=fields.filter(field=>target?.[field]);if(set.length!==1)throw new TypeError(
 `the target needs exactly one of ${fields.join(", ")}`);return{[set[0]]:target[set[0]],reason:target.reason??""}}function encode({topic,event,payload,idempotencyKey,
-excludeConnectionId,excludeUser,skipHistory,latestKey}){const message={topic,event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,latestKey};if(ArrayBuffer.
-isView(payload))message.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof ArrayBuffer)message.payload=
-{binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message.payload={json:JSON.stringify(payload)};else if(payload!==void 0)throw new TypeError(
-`${publishing(message)}: the payload must be an object or bytes, got ${payload}`);if(size(message)>MAX_PAYLOAD)throw new TypeError(`${publishing(message)}: the \
-payload has ${size(message)} bytes; the maximum is ${MAX_PAYLOAD}`);return message}var size=({payload})=>payload?Buffer.byteLength(payload.binary??payload.json):
-0;function*batches(messages){let batch=[];let bytes=0;for(const message of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message)>MAX_BATCH_BYTES){
-yield batch;[batch,bytes]=[[],0]}batch.push(message);bytes+=size(message)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,published}){
-return{topic,event,payload:payload?.binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*1e3+published.nanos/1e6)}}0&&(module.exports={Client,SkeinError,handlerService});
+excludeConnectionId,excludeUser,skipHistory,latestKey,traceparent,tracestate}){const message={topic,event,idempotencyKey,excludeConnectionId,excludeUser,skipHistory,
+latestKey,traceparent,tracestate};if(ArrayBuffer.isView(payload))message.payload={binary:Buffer.from(payload.buffer,payload.byteOffset,payload.byteLength)};else if(payload instanceof
+ArrayBuffer)message.payload={binary:Buffer.from(payload)};else if(typeof payload==="object"&&payload!==null)message.payload={json:JSON.stringify(payload)};else if(payload!==
+void 0)throw new TypeError(`${publishing(message)}: the payload must be an object or bytes, got ${payload}`);if(size(message)>MAX_PAYLOAD)throw new TypeError(`${publishing(
+message)}: the payload has ${size(message)} bytes; the maximum is ${MAX_PAYLOAD}`);return message}var size=({payload})=>payload?Buffer.byteLength(payload.binary??
+payload.json):0;function*batches(messages){let batch=[];let bytes=0;for(const message of messages){if(batch.length===MAX_BATCH||batch.length>0&&bytes+size(message)>
+MAX_BATCH_BYTES){yield batch;[batch,bytes]=[[],0]}batch.push(message);bytes+=size(message)}if(batch.length>0)yield batch}function decode({topic,event,payload,cursor,
+published,traceparent,tracestate}){return{topic,event,payload:payload?.binary??JSON.parse(payload?.json??"{}"),cursor,published:published&&new Date(published.seconds*
+1e3+published.nanos/1e6),...traceparent&&{traceparent},...tracestate&&{tracestate}}}0&&(module.exports={Client,SkeinError,handlerService});

@@ -160,6 +160,8 @@ type tailLine struct {
 	Payload json.RawMessage `json:"payload,omitempty"`
 	Binary  []byte          `json:"binary,omitempty"` // base64
 	Cursor  string          `json:"cursor,omitempty"` // position in the history of the topic
+
+	Traceparent string `json:"traceparent,omitempty"`
 }
 
 func (a *app) printMessage(m *routerv1.Message) error {
@@ -167,7 +169,7 @@ func (a *app) printMessage(m *routerv1.Message) error {
 	if m.GetPublished() != nil {
 		published = m.GetPublished().AsTime().Local()
 	}
-	line := tailLine{Time: published, Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor()}
+	line := tailLine{Time: published, Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor(), Traceparent: m.GetTraceparent()}
 	text := cmp.Or(m.GetPayload().GetJson(), "{}")
 	if payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Binary); ok {
 		line.Binary = payload.Binary

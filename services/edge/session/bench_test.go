@@ -27,16 +27,16 @@ func (instantBackend) Leave(*namespace.Namespace, session.Caller, session.LeaveR
 // benched returns a session that has joined the topics room:lobby, which is relayed,
 // and app:lobby, which has a handler. Mesh and handler respond before their methods
 // return, so that only the work of this package is measured.
-func benched(b *testing.B) *session.Session {
-	b.Helper()
+func benched(tb testing.TB, tracer session.Tracer) *session.Session {
+	tb.Helper()
 	limits := session.DefaultLimits()
 	limits.Rate = 1e9 // frames are counted, but the limit is never reached
-	m := newMeshOf(b, limits, session.Deps{Backend: instantBackend{}}, namespace.Namespace{Topics: "room:*"},
+	m := newMeshOf(tb, limits, session.Deps{Backend: instantBackend{}, Tracer: tracer}, namespace.Namespace{Topics: "room:*"},
 		namespace.Namespace{Topics: "app:*", Join: namespace.JoinHandler, Push: namespace.PushHandler, Handler: "app"})
 	m.deps.Mesh = instantMesh{m}
 	shared, err := session.NewShared(m.deps, limits)
 	if err != nil {
-		b.Fatal(err)
+		tb.Fatal(err)
 	}
 	s := session.New(&bare{id: 1}, shared, session.Client{})
 	for _, topic := range []string{"room:lobby", "app:lobby"} {
@@ -66,7 +66,7 @@ func BenchmarkJoin(b *testing.B) {
 
 func benchmark(b *testing.B, messages ...string) {
 	b.Helper()
-	s := benched(b)
+	s := benched(b, nil)
 	body := fmt.Sprintf(`{"body":"%0200d"}`, 7)
 	for i, m := range messages {
 		messages[i] = strings.Replace(m, "BODY", body, 1)

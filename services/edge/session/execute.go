@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/skein-mesh/skein/pkg/grant"
-	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
@@ -44,11 +43,7 @@ func (s *Session) call(effect protocol.Effect) {
 	deps := s.shared
 	switch e := effect.(type) {
 	case protocol.Publish:
-		p := e.Push
-		if within := spanOf(p.Span()).context; within != nil {
-			e.Broadcast.Trace = within
-		}
-		deps.Mesh.Publish(e.Broadcast, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
+		s.publish(e)
 	case protocol.CallPush:
 		p := e.Push
 		e.Caller.Trace = spanOf(p.Span()).context
@@ -67,13 +62,7 @@ func (s *Session) call(effect protocol.Effect) {
 		c := e.Channel
 		deps.Tokens.Verify(e.Token, func(g *grant.Grant, err error) { s.verified(protocol.Verified{Channel: c, Grant: g, Err: err}) })
 	case protocol.Read:
-		c := e.Channel
-		done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
-		if e.Latest > 0 {
-			deps.Histories.ReadLatest(c.Topic(), e.Latest, done)
-		} else {
-			deps.Histories.Read(c.Topic(), e.After, done)
-		}
+		s.read(e)
 	default:
 		s.list(effect)
 	}
@@ -129,12 +118,20 @@ func (s *Session) observe(effect protocol.Effect) {
 	deps := s.shared
 	switch e := effect.(type) {
 	case protocol.BeginSpan:
-		if context, end := deps.Tracer.Begin(e.Within, e.Topic, e.Name); end != nil {
-			e.Host = span{context, end}
+		if own := deps.beginSpan(e.Name, e.Topic, e.Within); own.end != nil {
+			e.Host = own
 		}
 	case protocol.EndSpan:
 		if end := spanOf(e.Span).end; end != nil {
-			end(e.Err)
+			end(s.report(e.Topic, e.Facts))
+		}
+	case protocol.Replayed:
+		s.traceReplay(e)
+	case protocol.Resumed:
+		if e.Recovered {
+			deps.recovered.Add(1)
+		} else {
+			deps.gaps.Add(1)
 		}
 	case protocol.Rejected:
 		if deps.Rejected != nil {
@@ -155,18 +152,4 @@ func (s *Session) observe(effect protocol.Effect) {
 	default:
 		panic(fmt.Sprintf("session: the effect %T has no case", effect)) //nolint:forbidigo // only a new effect without a case gets here
 	}
-}
-
-// span is an optional span: the zero value is not recorded.
-type span struct {
-	context []byte
-	end     func(failed error)
-}
-
-func spanOf(s *protocol.Span) span {
-	if s == nil {
-		return span{}
-	}
-	recorded, _ := s.Host.(span)
-	return recorded
 }

@@ -93,7 +93,10 @@ type Shared struct {
 
 	rules     live.Value[Rules]
 	start     time.Time
+	recorder  protocol.Recorder // nil without a tracer
 	counts    counts
+	recovered atomic.Uint64 // joins with a cursor that missed nothing
+	gaps      atomic.Uint64 // the other joins with a cursor
 	finishing finishing
 	closures  sync.Map // the [closure] of each *Session that is closing
 }
@@ -103,13 +106,13 @@ func NewShared(deps Deps, limits Limits) (*Shared, error) {
 	if deps.Budget == nil {
 		deps.Budget = NewBudget(DefaultReplayBytes)
 	}
-	s := &Shared{Deps: deps, start: time.Now()}
+	s := &Shared{Deps: deps, start: time.Now(), recorder: recorderOf(deps.Tracer)}
 	rules, err := s.NewRules(Options{Namespaces: deps.Namespaces, Limits: limits, CloseOnError: deps.CloseOnError, CloseReasonEvent: deps.CloseReasonEvent})
 	if err != nil {
 		return nil, err
 	}
 	s.rules = live.Fixed(*rules)
-	return s, s.counts.observe(deps.Meter, deps.Mount)
+	return s, s.observe()
 }
 
 // RejectedJoins yields the number of rejected joins since the start for each reason, as in
@@ -127,16 +130,19 @@ type counts [protocol.Outcomes]atomic.Uint64
 func (c *counts) add(o protocol.Outcome) { c[o].Add(1) }
 
 // observe reports the counters when they are collected.
-func (c *counts) observe(meter metric.Meter, mount string) error {
-	all := metrics.New(meter)
+func (s *Shared) observe() error {
+	all := metrics.New(s.Meter)
 	messages := all.Counter("skein.edge.protocol", "{event}", "What became of clients' messages and channels, by reason.")
+	resumes := all.Counter("skein.edge.resumes", "{join}", "Joins of clients and streams with a cursor, by result: recovered, or gap if messages are lost.")
 	var at []string
-	if mount != "" {
-		at = []string{"mount", mount}
+	if s.Mount != "" {
+		at = []string{"mount", s.Mount}
 	}
 	return all.Observe(func(o metric.Observer) {
 		for i := range protocol.Outcomes {
-			metrics.Int(o, messages, c[i].Load(), append(at, "reason", i.String())...)
+			metrics.Int(o, messages, s.counts[i].Load(), append(at, "reason", i.String())...)
 		}
+		metrics.Int(o, resumes, s.recovered.Load(), append(at, "result", "recovered")...)
+		metrics.Int(o, resumes, s.gaps.Load(), append(at, "result", "gap")...)
 	})
 }

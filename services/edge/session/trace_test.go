@@ -2,10 +2,14 @@ package session_test
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"sync"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/wsframe"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -49,5 +53,51 @@ func TestSpansEndOnce(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// recorder records the spans that have a parent, and describes those of replays.
+type recorder struct {
+	session.Tracer
+
+	replays []string
+}
+
+// Record implements [protocol.Recorder].
+func (r *recorder) Record(name protocol.SpanName, _ string, within []byte) ([]byte, func(protocol.Report)) {
+	if within == nil {
+		return nil, nil
+	}
+	return within, func(report protocol.Report) {
+		if name == protocol.ReplaySpan {
+			r.replays = append(r.replays, fmt.Sprint(report.User, " ", report.Message.Position.Offset))
+		}
+	}
+}
+
+func TestReplayIsTracedOnEveryPageForItsReceiversOnly(t *testing.T) {
+	l, spans := &log{epoch: 1, page: 2}, &recorder{}
+	for i := range 6 {
+		l.next("e")
+		l.all[i].Trace = []byte("message")
+	}
+	l.all[2].Trace, l.all[3].ExceptUser = nil, "ada"
+	m := newMeshOf(t, session.DefaultLimits(), session.Deps{Histories: l, Tracer: spans}, namespace.Namespace{Topics: "*", History: namespace.History{Size: 100}})
+	m.resume(l, m.clientOf(1, session.Client{User: "ada"}), `{"_skein":{"since":"s:1:1"}}`)
+	l.answer()
+	if want := []string{"ada 2", "ada 5", "ada 6"}; !slices.Equal(spans.replays, want) {
+		t.Errorf("got %q, want %q", spans.replays, want)
+	}
+}
+
+func TestUnsampledMessagesAllocateNothingForSpans(t *testing.T) {
+	allocations := func(tracer session.Tracer, frame string) float64 {
+		s, data := benched(t, tracer), []byte(frame)
+		return testing.AllocsPerRun(1000, func() { s.Message(wsframe.Text, data) })
+	}
+	for _, frame := range []string{`["1","2","room:lobby","e",{}]`, `["1","2","app:lobby","e",{}]`, `["1","1","room:lobby","phx_join",{}]`} {
+		if with, without := allocations(&recorder{}, frame), allocations(nil, frame); with > without {
+			t.Errorf("%s: %v allocations with a tracer, and %v without", frame, with, without)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package uplink
 
 import (
-	"errors"
 	"testing"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -34,38 +33,29 @@ func traced(t *testing.T, ratio float64) (*Uplink, *tracetest.SpanRecorder) {
 	}), spans
 }
 
-func TestOneTraceFollowsASampledMessage(t *testing.T) {
-	u, spans := traced(t, 1)
-	var answers []error
-	b, done := u.traced(channel.Broadcast{Topic: "room:1", Event: "e", Payload: []byte("{}")},
-		func(err error) { answers = append(answers, err) })
-	h := &three{}
-	u.deliver(h, &meshv1.Broadcast{Topic: b.Topic, Trace: b.Trace})
-	done(channel.ErrUnavailable)
-	if len(answers) != 1 || !errors.Is(answers[0], channel.ErrUnavailable) {
-		t.Errorf("answers: %v", answers)
-	}
+func TestDeliveryContinuesTheTraceOfItsMessage(t *testing.T) {
+	u, spans := traced(t, 0)
+	parent := telemetry.FromTraceparent(t.Context(), "00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01")
+	u.deliver(&three{}, &meshv1.Broadcast{Topic: "room:1", Trace: telemetry.Bytes(parent), Epoch: 1, Offset: 2})
 	ended := spans.Ended()
-	if len(ended) != 2 || ended[0].Name() != "edge deliver" || ended[1].Name() != "edge publish" {
+	if len(ended) != 1 || ended[0].Name() != "edge deliver" || ended[0].Parent().SpanID().String() != "1112131415161718" {
 		t.Fatalf("spans: %v", ended)
 	}
-	if ended[0].Parent().SpanID() != ended[1].SpanContext().SpanID() {
-		t.Error("the delivery is not in the trace of the publish")
-	}
 	attributes := attribute.NewSet(ended[0].Attributes()...)
-	if n, ok := attributes.Value("skein.subscribers"); !ok || n.AsInt64() != 3 {
+	if n, _ := attributes.Value("skein.subscribers"); n.AsInt64() != 3 {
 		t.Errorf("subscribers: %v", n)
+	}
+	if id, _ := attributes.Value("messaging.message.id"); id.AsString() != "s:1:2" {
+		t.Errorf("cursor: %v", id)
 	}
 }
 
 func TestUnsampledMessageHasNoTrace(t *testing.T) {
-	u, spans := traced(t, 0)
-	b, done := u.traced(channel.Broadcast{Topic: "room:1"}, func(error) {})
-	done(nil)
+	u, spans := traced(t, 1)
 	h := &three{}
 	u.deliver(h, &meshv1.Broadcast{Topic: "room:1"})
-	if b.Trace != nil || len(spans.Ended()) != 0 || len(h.got) != 1 {
-		t.Errorf("trace %x, %d spans, %d deliveries", b.Trace, len(spans.Ended()), len(h.got))
+	if len(spans.Ended()) != 0 || len(h.got) != 1 {
+		t.Errorf("%d spans, %d deliveries", len(spans.Ended()), len(h.got))
 	}
 }
 

@@ -108,7 +108,6 @@ func (u *Uplink) Unsubscribe(topic string) { u.core.drop(topic) }
 // one [SweepInterval].
 func (u *Uplink) Publish(b channel.Broadcast, done func(error)) {
 	u.counters.published.Add(1)
-	b, done = u.traced(b, done)
 	if err := u.core.publish(b, done); err != nil {
 		u.counters.answered(err, 0)
 		done(err)

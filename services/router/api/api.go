@@ -117,7 +117,7 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	}
 	defer s.leave()
 	done := make(result, 1)
-	s.publish(traceOf(ctx, req), done, p)
+	s.publishRequest(ctx, req, done, p)
 	select {
 	case o := <-done:
 		if err := explain(o).Err(); err != nil {
@@ -168,12 +168,13 @@ func (s *Server) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 	for i, m := range messages {
 		p, invalid := prepare(m)
 		if invalid != nil {
+			s.traceInvalid(ctx, m, invalid)
 			results[i] = &routerv1.PublishResult{Error: publishError(invalid)}
 			continue
 		}
 		waiting++
 		p.Seq = uint64(i)
-		s.publish(traceOf(ctx, m), done, p)
+		s.publishRequest(ctx, m, done, p)
 	}
 	errs := map[exchange.Outcome]*routerv1.PublishError{} // shared, so that a rejection costs less than a publish
 	for ; waiting > 0; waiting-- {

@@ -66,11 +66,17 @@ func (f *feed) add(e entry) {
 	}
 }
 
+// resumeCounter is a [Histories] that counts the topics that subscriptions resume at a cursor.
+type resumeCounter interface{ Resumed(recovered bool) }
+
 // resume reports whether f continues after its cursor, and sends what the backend has missed.
 func (s *Server) resume(stream routerv1.RouterService_SubscribeServer, f *feed) error {
 	page, err := s.read(stream.Context(), f.topic, f.start, 0)
 	if err != nil {
 		return err
+	}
+	if c, ok := s.histories.(resumeCounter); ok && f.start.Epoch != 0 {
+		c.Resumed(page.recovered)
 	}
 	after := f.start
 	if after.Epoch == 0 || !page.recovered {

@@ -22,7 +22,7 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 			p.Key = newKey()
 		}
 	}
-	s.publish(ctx, handlerOrigin(done), p)
+	s.publish(ctx, handlerOrigin(done), p, publisher{key: keys.Idempotency, connection: keys.Sender})
 }
 
 // newKey returns a key that no other publish has.

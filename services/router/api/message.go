@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -13,8 +14,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -151,6 +154,9 @@ func message(b *meshv1.Broadcast) *routerv1.Message {
 	m := &routerv1.Message{Topic: b.GetTopic(), Event: b.GetEvent(), Payload: payload, Cursor: cursorOf(positionOf(b))}
 	if us := b.GetPublishedUs(); us > 0 {
 		m.Published = timestamppb.New(time.UnixMicro(int64(us))) //nolint:gosec // a time
+	}
+	if len(b.GetTrace()) > 0 {
+		m.Traceparent, m.Tracestate = tracing.Headers(telemetry.Context(context.Background(), b.GetTrace())) //nolint:forbidigo // the message contains the trace
 	}
 	return m
 }

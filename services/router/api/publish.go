@@ -4,27 +4,69 @@ import (
 	"context"
 	"net/http"
 	"time"
+	"unicode/utf8"
 
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
+// publisher is what the span of a publish says about its source. Each field may be empty.
+type publisher struct {
+	key        string            // that the backend has chosen
+	connection string            // whose push has caused the publish
+	call       trace.SpanContext // if the message has a trace of its own
+}
+
+// publishRequest is publish for the message of a call. p is the prepared form of req.
+func (s *Server) publishRequest(ctx context.Context, req *routerv1.PublishRequest, origin exchange.Origin, p *meshv1.Publish) {
+	from := publisher{key: req.GetIdempotencyKey()}
+	if req.GetTraceparent() != "" {
+		from.call = trace.SpanContextFromContext(ctx)
+	}
+	s.publish(traceOf(ctx, req), origin, p, from)
+}
+
 // publish passes a message of a backend to the exchange, and records a span if the
 // message is traced. origin receives the outcome with the seq of m.
-func (s *Server) publish(ctx context.Context, origin exchange.Origin, m *meshv1.Publish) {
+func (s *Server) publish(ctx context.Context, origin exchange.Origin, m *meshv1.Publish, from publisher) {
 	b := m.GetBroadcast()
 	ctx, span := s.tracer.Begin(ctx, b.GetTopic(), "router publish", trace.SpanKindProducer)
 	if span != nil {
+		s.describe(span, b.GetTopic(), b.GetEvent(), from)
 		origin = traced{origin, span}
 	}
 	b.Trace = telemetry.Bytes(ctx)
 	b.PublishedUs = uint64(max(time.Now().UnixMicro(), 0))
 	s.exchange.Publish(exchange.FromBackend, origin, m)
+}
+
+func (s *Server) describe(span trace.Span, topic, event string, from publisher) {
+	tracing.Text(span, tracing.Event, event)
+	tracing.Text(span, tracing.Connection, from.connection)
+	if utf8.ValidString(from.key) { // the others are digests of the key in the span of the push
+		tracing.Text(span, tracing.Key, from.key)
+	}
+	if ns := s.namespaceOf(topic); ns != nil {
+		tracing.Text(span, tracing.Namespace, ns.Topics)
+	}
+	if from.call.IsSampled() {
+		span.AddLink(trace.Link{SpanContext: from.call})
+	}
+}
+
+// traceInvalid records an invalid message of a batch, whose call succeeds.
+func (s *Server) traceInvalid(ctx context.Context, m *routerv1.PublishRequest, invalid *status.Status) {
+	if _, span := s.tracer.Begin(traceOf(ctx, m), m.GetTopic(), "router publish", trace.SpanKindProducer); span != nil {
+		s.describe(span, m.GetTopic(), m.GetEvent(), publisher{key: m.GetIdempotencyKey()})
+		tracing.Fail(span, invalid.Code().String(), invalid.Message())
+		span.End()
+	}
 }
 
 // traceOf returns ctx with the trace context of a message, if it has a valid one.
@@ -46,8 +88,12 @@ type traced struct {
 // Done implements [exchange.Origin].
 func (t traced) Done(seq uint64, o exchange.Outcome) {
 	if s := explain(o); s != nil {
-		t.span.SetStatus(codes.Error, s.Message())
+		tracing.Fail(t.span, s.Code().String(), s.Message())
 	}
+	if o.Repeated {
+		t.span.SetAttributes(tracing.Repeated.Bool(true))
+	}
+	tracing.Position(t.span, tracing.MessageID, o.Position)
 	t.span.End()
 	t.Origin.Done(seq, o)
 }

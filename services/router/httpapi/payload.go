@@ -20,10 +20,13 @@ type message struct {
 	Binary    []byte          `json:"binary,omitzero"` // base64
 	Cursor    string          `json:"cursor,omitempty"`
 	Published *time.Time      `json:"published,omitempty"`
+
+	Traceparent string `json:"traceparent,omitempty"`
+	Tracestate  string `json:"tracestate,omitempty"`
 }
 
 func newMessage(m *routerv1.Message) message {
-	result := message{Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor()}
+	result := message{Topic: m.GetTopic(), Event: m.GetEvent(), Cursor: m.GetCursor(), Traceparent: m.GetTraceparent(), Tracestate: m.GetTracestate()}
 	if at := m.GetPublished(); at != nil {
 		published := at.AsTime()
 		result.Published = &published

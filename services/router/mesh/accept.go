@@ -130,7 +130,7 @@ func (a *accepted) close() {
 
 // Done implements [exchange.Origin].
 func (a *accepted) Done(seq uint64, o exchange.Outcome) {
-	a.out.Add(response{seq: seq, refused: o.Error, reason: o.Reason, uncertain: o.Uncertain, position: o.Position})
+	a.out.Add(response{seq: seq, refused: o.Error, reason: o.Reason, uncertain: o.Uncertain, repeated: o.Repeated, position: o.Position})
 }
 
 // response is a response to a peer: the outcome of a forwarded publish, or the seq of
@@ -140,6 +140,7 @@ type response struct {
 	refused       meshv1.PublishError
 	reason        string
 	uncertain     bool
+	repeated      bool
 	position      channel.Position // of the publish in the history of its topic
 	subscriptions uint64
 }
@@ -155,7 +156,9 @@ func packResponse(items []response) *meshv1.PeerResponse {
 			m.SubscriptionsAck = it.subscriptions
 			continue
 		}
-		m.Acks = append(m.Acks, &meshv1.PublishAck{Seq: it.seq, Error: it.refused, Reason: it.reason, Uncertain: it.uncertain, Epoch: it.position.Epoch, Offset: it.position.Offset})
+		m.Acks = append(m.Acks, &meshv1.PublishAck{
+			Seq: it.seq, Error: it.refused, Reason: it.reason, Uncertain: it.uncertain, Repeated: it.repeated, Epoch: it.position.Epoch, Offset: it.position.Offset,
+		})
 	}
 	return m
 }

@@ -2,14 +2,15 @@ package outbox
 
 import (
 	"context"
+	"net/http"
 	"strings"
 
-	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -20,8 +21,9 @@ const attachTries = 6
 
 // act sends a row that closes channels or disconnects clients.
 func (p *routers) act(ctx context.Context, r *row) error {
-	if trace.SpanContextFromContext(telemetry.FromTraceparent(ctx, r.traceparent)).IsValid() {
-		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", r.traceparent)
+	within := telemetry.FromHeader(ctx, http.Header{"Traceparent": {r.traceparent}, "Tracestate": {r.tracestate}})
+	if parent, state := tracing.Headers(within); parent != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "traceparent", parent, "tracestate", state)
 	}
 	var edges uint32
 	err := p.try(ctx, func(conn *grpc.ClientConn) (err error) {

@@ -40,10 +40,12 @@ type Config struct {
 	APIKeyFile   string          `conf:"api-key-file" usage:"file with the API key for routers, instead of api-key; a new key in it applies without a restart"`
 	OTLPEndpoint string          `conf:"otlp-endpoint" usage:"URL of an OTLP collector for traces, such as http://127.0.0.1:4317; if it is empty, the OTEL_* variables decide"`
 	LogLevel     slog.Level      `conf:"log-level"     usage:"minimum level of log lines: debug, info, warn or error"`
+
+	TracePersonalData bool `conf:"trace-personal-data" usage:"let spans name users, connections, topics, events and keys, and quote errors"`
 }
 
 // Default returns the default options.
-func Default() Config { return Config{Options: DefaultOptions()} }
+func Default() Config { return Config{Options: DefaultOptions(), TracePersonalData: true} }
 
 // Validate returns all errors in c.
 func (c *Config) Validate() error { return errors.Join(c.Options.Validate(), c.Telemetry().Validate()) }
@@ -51,6 +53,6 @@ func (c *Config) Validate() error { return errors.Join(c.Options.Validate(), c.T
 // Telemetry returns the options for logs, traces and the admin port.
 func (c *Config) Telemetry() telemetry.Config {
 	t := telemetry.Default()
-	t.LogLevel, t.AllowedHosts, t.OTLPEndpoint = c.LogLevel, c.AllowedHosts, c.OTLPEndpoint
+	t.LogLevel, t.AllowedHosts, t.OTLPEndpoint, t.TracePersonalData = c.LogLevel, c.AllowedHosts, c.OTLPEndpoint, c.TracePersonalData
 	return t
 }

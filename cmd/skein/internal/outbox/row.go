@@ -8,11 +8,10 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
-	tracecodes "go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -114,17 +113,25 @@ func (r *row) beginSpan(ctx context.Context, tracer telemetry.Tracer) {
 		return
 	}
 	r.span.SetAttributes(attribute.Int64("skein.outbox.row", r.id), attribute.Float64("skein.outbox.wait_seconds", r.waited), attribute.Int("skein.outbox.retries", r.tries))
-	carrier := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, carrier)
-	r.traceparent, r.tracestate = carrier["traceparent"], carrier["tracestate"]
+	tracing.Text(r.span, tracing.Event, r.event)
+	tracing.Text(r.span, tracing.Key, cmp.Or(r.key, r.uuid))
+	tracing.Text(r.span, tracing.User, r.user)
+	tracing.Text(r.span, tracing.Connection, r.connection)
+	r.traceparent, r.tracestate = tracing.Headers(ctx)
 }
 
 func (r *row) endSpan() {
 	if r.span == nil {
 		return
 	}
-	if r.outcome != published {
-		r.span.SetStatus(tracecodes.Error, cmp.Or(r.problem, "the row waits for another round"))
+	switch r.outcome {
+	case published:
+	case invalid:
+		tracing.Fail(r.span, codes.InvalidArgument.String(), r.problem)
+	case failed:
+		tracing.Fail(r.span, r.code.String(), r.problem)
+	case untried:
+		tracing.Fail(r.span, codes.Unavailable.String(), "the row waits for another round")
 	}
 	r.span.End()
 }

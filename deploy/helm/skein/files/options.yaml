@@ -96,6 +96,7 @@ edge:
   otlp_endpoint: false
   trace_ratio: false
   trace_topics: false
+  trace_personal_data: false
   allowed_hosts: false
   watch_config: true
 router:
@@ -121,6 +122,7 @@ router:
   otlp_endpoint: false
   trace_ratio: false
   trace_topics: false
+  trace_personal_data: false
   allowed_hosts: false
   watch_config: true
   namespaces: true
@@ -172,6 +174,7 @@ presence:
   otlp_endpoint: false
   trace_ratio: false
   trace_topics: false
+  trace_personal_data: false
   allowed_hosts: false
   watch_config: true
   min_moves: true
@@ -207,6 +210,7 @@ outbox:
   api_key_file: false
   otlp_endpoint: false
   log_level: false
+  trace_personal_data: false
   router: false
   presence: false
   timeout: false

@@ -19,7 +19,12 @@ const (
 // ReadHistory reads a part of the history of a topic. done is called once, from any
 // goroutine, with [channel.ErrNoHistory] or an error of [session.Backend] if the call failed.
 func (c *Callout) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
-	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, cost: overhead}.lasting(historyTimeout)
+	c.ReadHistoryWithin(nil, req, done)
+}
+
+// ReadHistoryWithin is [Callout.ReadHistory] within a trace, which may be nil.
+func (c *Callout) ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
+	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, cost: overhead, trace: trace}.lasting(historyTimeout)
 	o.latest = o.deadline // a router needs no time for it
 	send(c, o, req, client.ReadHistory, done)
 }

@@ -241,20 +241,6 @@ func (s *step) connectionID() string {
 	return id.Text()
 }
 
-func (s *step) beginSpan(span *Span, topic, name string) {
-	if s.Traced {
-		span.Topic, span.Name, span.Within = topic, name, s.who().trace
-		s.do(BeginSpan{span})
-	}
-}
-
-func (s *step) endSpan(span *Span, err error) {
-	if s.Traced {
-		span.Err = err
-		s.do(EndSpan{span})
-	}
-}
-
 // each calls do for all channels, and then continues their queues.
 func (s *step) each(do func(c *Channel)) {
 	all := append([]*Channel(nil), s.channels...)

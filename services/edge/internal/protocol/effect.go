@@ -96,6 +96,7 @@ type (
 		Channel *Channel
 		After   channel.Position
 		Latest  int
+		Span    *Span // of the join; nil afterwards
 	}
 	// CallJoin lets the handler decide about a join.
 	CallJoin struct {
@@ -124,6 +125,7 @@ type (
 	Publish struct {
 		Push      *Push
 		Broadcast channel.Broadcast
+		User, Key string // for the span; the key is that of the client
 	}
 )
 
@@ -182,15 +184,16 @@ type (
 	BeginSpan struct{ *Span }
 	// EndSpan ends a span.
 	EndSpan struct{ *Span }
+	// Replayed reports broadcasts that a channel receives from the history, for their traces.
+	Replayed struct {
+		Channel    *Channel
+		User       string
+		Broadcasts []channel.Broadcast
+		Join       *Span // nil after the join
+	}
+	// Resumed counts a successful join with a cursor.
+	Resumed struct{ Recovered bool }
 )
-
-// Span is the trace of a join or a push.
-type Span struct {
-	Topic, Name string
-	Within      []byte // context of the parent
-	Err         error  // reason of a failure; set before [EndSpan]
-	Host        any    // belongs to the executor of the effects
-}
 
 func (Outcome) isEffect()      {}
 func (Send) isEffect()         {}
@@ -221,3 +224,5 @@ func (Banned) isEffect()       {}
 func (Outdated) isEffect()     {}
 func (BeginSpan) isEffect()    {}
 func (EndSpan) isEffect()      {}
+func (Replayed) isEffect()     {}
+func (Resumed) isEffect()      {}

@@ -82,16 +82,18 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		return old // nobody needs the channel
 	}
 	m := waited.Message
+	name, _ := m.Topic.Text()
 	if waited.shed {
+		s.traceRefusal(attempt{name: JoinSpan, topic: name}, nil, JoinFailed, channel.ErrOverloaded)
 		s.do(JoinFailed)
 		s.report(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
 		return old
 	}
-	name, _ := m.Topic.Text()
 	ns := s.Namespaces.Of(name)
 	params := Payload{m.Payload, m.Binary}
 	r, counted, err := readJoin(s, old, ns, name, params)
 	if err != nil {
+		s.traceRefusal(attempt{name: JoinSpan, topic: name}, nil, counted, err)
 		s.do(Rejected{name, s.User(), err.Error(), ""})
 		if errors.Is(err, errUnmatched) {
 			s.unmatched(m, counted)
@@ -109,7 +111,8 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 		j.params = Payload{bytes.Clone(m.Payload), m.Binary}
 		s.bytes += int32(len(m.Payload)) //nolint:gosec // of one frame
 	}
-	s.beginSpan(&j.span, c.topic, "edge join")
+	j.span.Facts.Since = r.Resume.Since
+	s.beginSpan(&j.span, JoinSpan, c.topic)
 	if old == nil {
 		s.channels = append(s.channels, c)
 	} else {
@@ -206,13 +209,13 @@ func (j *join) next(s *step) {
 	handled, reads := c.ns.Join == namespace.JoinHandler, j.Resume.needed() && !s.closed
 	switch {
 	case j.abandoned(s):
-		j.finish(s, errClosed)
+		j.finish(s, dropped, errClosed)
 		c.end(s, j.leaveReason(s, LeftClosed))
 	case !j.subscribed && !s.closed:
 		j.subscribe(s, subscribing, nil)
 	case j.stage < readingHead && handled && reads:
 		j.stage = readingHead
-		s.do(Read{Channel: c})
+		s.do(Read{Channel: c, Span: &j.span})
 	case j.stage < calling && handled && j.givenUp(s):
 		j.turnDown(s, "the client has stopped waiting", rejection{j.refusal(channel.ErrTimeout), channel.ErrTimeout, JoinRefused}, 0)
 	case j.stage < calling && handled:
@@ -220,7 +223,7 @@ func (j *join) next(s *step) {
 		s.do(CallJoin{c, c.ns, c.caller(s), j.params, &j.span})
 	case j.stage < reading && reads && (!handled || j.Resume.wantsPast()):
 		j.stage = reading
-		s.do(j.Resume.read(c))
+		s.do(j.Resume.read(c, &j.span))
 	default:
 		j.accept(s)
 	}
@@ -410,7 +413,7 @@ func (j *join) paged(s *step, e Page) {
 		j.fail(s, channel.ErrUnavailable) // the broadcasts since the snapshot are lost
 	case j.Resume.Since != (channel.Position{}) && j.Resume.Latest > 0 && !e.Page.Recovers(j.Resume.Since) && !j.readsLatest:
 		j.readsLatest = true
-		s.do(Read{Channel: j.c, Latest: j.Resume.Latest})
+		s.do(Read{Channel: j.c, Latest: j.Resume.Latest, Span: &j.span})
 	default:
 		j.page = e.Page
 		j.next(s)

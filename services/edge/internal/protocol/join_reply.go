@@ -16,9 +16,6 @@ import (
 // errJoinCrashed has the reason that Phoenix sends if join/3 raises an exception.
 const errJoinCrashed crashError = "join crashed"
 
-// errRefused is the error in the span of a rejected join.
-var errRefused = errors.New("refused")
-
 // accept ends a join that has passed all stages, unless something has happened in the meantime.
 func (j *join) accept(s *step) {
 	c := j.c
@@ -50,6 +47,7 @@ func (j *join) accept(s *step) {
 		j.admit(s, joined)
 	default:
 		j.stage, j.live = opening, live
+		j.span.Facts.Start = live.Start
 		s.do(&j.live)
 	}
 }
@@ -109,6 +107,7 @@ func (e Opened) apply(s *step) {
 	case s.gone():
 		j.admit(s, detached)
 	case e.Err == nil:
+		j.reportResume(s)
 		j.admit(s, joined)
 		c.progressed(s, e.Progressed)
 	case j.kicked != nil:
@@ -128,7 +127,7 @@ func (j *join) admit(s *step, p phase) {
 		c.list(s, j.entry)
 	}
 	s.do(JoinedOK)
-	j.finish(s, nil)
+	j.finish(s, JoinedOK, nil)
 	switch {
 	case s.banned:
 		c.end(s, LeftKicked)
@@ -154,13 +153,13 @@ func (c *Channel) setAdmitted(s *step) {
 }
 
 // finish removes the join from its channel.
-func (j *join) finish(s *step, err error) {
+func (j *join) finish(s *step, counted Outcome, err error) {
 	j.release(s)
 	j.c.work = nil
 	if rest := j.work; len(rest.queue) > 0 { // copied, to release the memory of the join
 		j.c.work = &work{queue: rest.queue}
 	}
-	s.endSpan(&j.span, err)
+	s.endSpan(&j.span, j.c, counted, err)
 	if j.old != nil {
 		j.old.unlist(s, LeftReplaced)
 	}
@@ -233,16 +232,14 @@ func (j *join) reply(s *step) {
 	s.do(r.counted)
 	s.report(frames[0], r.err)
 	s.send(frames[1:]...)
+	j.finish(s, r.counted, r.err)
 	switch r.counted {
 	case JoinFailed:
-		j.finish(s, r.err)
 		c.end(s, LeftLost)
 		c.reconnect(s, LeftLost)
 	case JoinUnauthorized:
-		j.finish(s, errRefused)
 		c.end(s, LeftExpired)
 	default:
-		j.finish(s, errRefused)
 		c.end(s, LeftCrashed)
 	}
 	if j.kicked != nil {

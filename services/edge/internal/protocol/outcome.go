@@ -13,7 +13,7 @@ const (
 	JoinUnmatched                   // join: the topic is in no namespace
 	pushed                          // push relayed, or sent to a handler
 	pushDenied                      // push: not allowed by the namespace or the token
-	pushFailed                      // push: not accepted by the mesh, or without a response from the handler
+	PushFailed                      // push: not accepted by the mesh, or without a response from the handler
 	unreplied                       // push whose channel ended before the reply
 	broadcastFailed                 // broadcast of a handler that the mesh did not accept
 	unmatchedTopic                  // message for a topic that is not joined
@@ -45,7 +45,7 @@ func (o Outcome) String() string {
 		JoinUnmatched:    "join_unmatched",
 		pushed:           "pushed",
 		pushDenied:       "push_denied",
-		pushFailed:       "push_failed",
+		PushFailed:       "push_failed",
 		unreplied:        "unreplied",
 		broadcastFailed:  "broadcast_failed",
 		unmatchedTopic:   "unmatched_topic",

@@ -53,15 +53,16 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 	}
 	r := s.dialect(c.ns).Push(c.ns, c.options(), event, m)
 	p := &Push{c: c, ref: m.Ref, topic: m.Topic, quiet: r.Quiet && !keyed, keyed: keyed}
+	a := attempt{PushSpan, c.topic, r.Event, key}
 	switch w := c.work; {
 	case w != nil && !s.closed && !w.replaceBy.IsZero() && !s.Now.Before(w.replaceBy):
-		p.refuse(s, pushFailed, channel.ErrUnavailable)
+		p.deny(s, a, PushFailed, channel.ErrUnavailable)
 	case keyed && follows && w != nil && w.keyFailed:
-		p.refuse(s, pushFailed, errEarlier)
+		p.deny(s, a, PushFailed, errEarlier)
 	case waited.shed:
-		p.refuse(s, pushFailed, errShed())
+		p.deny(s, a, PushFailed, errShed())
 	case keyed && (key == "" || len(key) > pushkey.MaxLen):
-		p.refuse(s, pushDenied, rights.Error(fmt.Sprintf("key must be 1 to %d bytes", pushkey.MaxLen)))
+		p.deny(s, a, pushDenied, rights.Error(fmt.Sprintf("key must be 1 to %d bytes", pushkey.MaxLen)))
 	case r.Kind == RenewsToken || r.Kind == ReplacesToken:
 		startRenewal(s, p, r)
 	case r.Kind == ReadsID:
@@ -72,13 +73,13 @@ func startPush(s *step, c *Channel, event string, waited message) bool {
 		change, err := updated(s, c, m)
 		p.track(s, change, err)
 	default:
-		return p.decide(s, r, m, key)
+		return p.decide(s, r, m, a)
 	}
 	return true
 }
 
 // decide applies the rules of the namespace to an event for other clients.
-func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
+func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 	c, handled := p.c, p.c.ns.Push == namespace.PushHandler
 	b := channel.Broadcast{Topic: c.topic, Event: r.Event, Binary: m.Binary, Payload: m.Payload}
 	var change presenceChange
@@ -87,7 +88,7 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
 	case len(r.Event) > channel.MaxEventLen:
 		err = rights.Error(fmt.Sprintf("event is longer than the limit of %d bytes", channel.MaxEventLen))
 	case invalid != nil: // reserved for the protocol, or not a string
-		return p.crash(s, rights.Error(invalid.Error()))
+		return p.crash(s, a, rights.Error(invalid.Error()))
 	case err != nil:
 	case r.Kind != Broadcasts:
 		change, err = tracked(s, c, r)
@@ -96,35 +97,36 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, key string) bool {
 	case handled && c.lostUser(s):
 		err = grant.ErrExpired
 	case !handled && (!m.Object && !m.Binary || b.Validate() != nil):
-		return p.crash(s, ErrNoFields)
+		return p.crash(s, a, ErrNoFields)
 	}
 	switch {
 	case err != nil:
-		p.refuse(s, pushDenied, err)
+		p.deny(s, a, pushDenied, err)
 	case handled && c.relays > 0: // Pushes that were relayed before a reload are still in flight.
 		return false
 	case handled:
-		p.callHandler(s, b, key, change)
+		p.callHandler(s, b, a.key, change)
 	case r.Kind != Broadcasts:
 		p.track(s, change, nil)
 	default:
 		if r.ExcludeSender {
 			b.Except = s.Connection
 		}
-		p.relay(s, b, m, key)
+		p.relay(s, b, m, a)
 	}
 	return true
 }
 
 // crash handles a push that would raise an exception in a Phoenix channel. A client that repeats
 // its pushes receives the reason instead.
-func (p *Push) crash(s *step, why error) bool {
+func (p *Push) crash(s *step, a attempt, why error) bool {
 	switch {
 	case p.keyed:
-		p.refuse(s, pushDenied, why)
+		p.deny(s, a, pushDenied, why)
 	case p.c.relaying():
 		return false
 	default:
+		s.traceRefusal(a, p.c, crashed, why)
 		p.c.crash(s)
 	}
 	return true
@@ -142,21 +144,21 @@ func (p *Push) track(s *step, change presenceChange, err error) {
 
 // relay publishes a push. The mesh acknowledges it after it has delivered the broadcast to this
 // client. A push with a key makes later ones wait, so that none overtakes it if it fails.
-func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, key string) {
+func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 	c := p.c
-	b.Key, b.Trace = p.scoped(s, b, key), s.who().trace
+	b.Key, b.Trace = p.scoped(s, b, a.key), s.who().trace
 	classify(s, c.ns, &b, "")
 	if c.ns.Sender == "" {
 		b.Payload = bytes.Clone(b.Payload)
 	} else {
 		var err error
 		if b.Payload, err = withSender(s, c, m); err != nil {
-			p.refuse(s, pushDenied, err)
+			p.deny(s, a, pushDenied, err)
 			return
 		}
 	}
 	s.do(pushed)
-	s.do(Publish{p, b})
+	s.do(Publish{p, b, s.userOf(c), a.key})
 	s.pending++
 	if p.keyed {
 		c.working().push = p
@@ -200,7 +202,7 @@ func (e Published) apply(s *step) {
 	case p.call != nil:
 		p.published(s, e.Err)
 	case e.Err != nil:
-		p.refuse(s, pushFailed, e.Err)
+		p.refuse(s, PushFailed, e.Err)
 		p.finish(s)
 	default:
 		p.reply(s, p.ok(), nil)
@@ -220,6 +222,12 @@ func (p *Push) finish(s *step) {
 }
 
 func (p *Push) ok() wsframe.Frame { return p.c.version.OK(p.c.ref, p.ref, p.topic) }
+
+// deny refuses a push that has no span yet.
+func (p *Push) deny(s *step, a attempt, counted Outcome, err error) {
+	s.traceRefusal(a, p.c, counted, err)
+	p.refuse(s, counted, err)
+}
 
 func (p *Push) refuse(s *step, counted Outcome, err error) {
 	s.do(counted)

@@ -36,7 +36,8 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, key string, change pres
 	caller := p.c.caller(s)
 	caller.Key, caller.ScopedKey = key, p.call.key
 	s.do(pushed)
-	s.beginSpan(p.Span(), p.c.topic, "edge push")
+	p.call.span.Facts = Facts{Event: b.Event, Key: key}
+	s.beginSpan(p.Span(), PushSpan, p.c.topic)
 	s.do(CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
 }
 
@@ -46,8 +47,8 @@ func (e PushReplied) apply(s *step) {
 	case errors.Is(e.Err, channel.ErrCrashed):
 		p.handlerCrashed(s, e.Err)
 	case e.Err != nil:
-		p.refuse(s, pushFailed, e.Err)
-		p.endCall(s, e.Err)
+		p.refuse(s, PushFailed, e.Err)
+		p.endCall(s, PushFailed, e.Err)
 	default:
 		p.respond(s, e.Response)
 	}
@@ -59,7 +60,7 @@ func (p *Push) handlerCrashed(s *step, err error) {
 		p.reply(s, p.c.version.Refusal(p.c.ref, p.ref, p.topic, reasonCrash), crashError(reasonCrash))
 	}
 	p.c.crash(s)
-	p.endCall(s, err)
+	p.endCall(s, crashed, err)
 }
 
 // respond executes the response of a handler. If a part of it is invalid, nothing is executed,
@@ -81,7 +82,7 @@ func (p *Push) respond(s *step, r PushResponse) {
 		s.send(pushes...)
 	}
 	for _, b := range broadcasts {
-		s.do(Publish{p, b})
+		s.do(Publish{p, b, s.userOf(c), k.span.Facts.Key})
 	}
 	k.stop, k.stopReason, k.publishing = r.Stop, r.StopReason, len(broadcasts)+1
 	p.published(s, r.Failed) // the router has published the other broadcasts
@@ -152,10 +153,14 @@ func (p *Push) published(s *step, err error) {
 	if k.stop && c.close(s, LeftStopped, k.stopReason) {
 		s.do(stopped)
 	}
-	p.endCall(s, k.failure)
+	if k.failure != nil {
+		p.endCall(s, broadcastFailed, k.failure)
+	} else {
+		p.endCall(s, pushDenied, k.rejection)
+	}
 }
 
-func (p *Push) endCall(s *step, err error) {
-	s.endSpan(p.Span(), err)
+func (p *Push) endCall(s *step, counted Outcome, err error) {
+	s.endSpan(p.Span(), p.c, counted, err)
 	p.finish(s)
 }

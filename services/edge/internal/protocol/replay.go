@@ -35,11 +35,11 @@ func (r *Resume) needed() bool { return r.resumes() || r.Latest > 0 }
 // wantsPast reports whether the join needs more than the latest position.
 func (r *Resume) wantsPast() bool { return r.Since != (channel.Position{}) || r.Latest > 0 }
 
-func (r *Resume) read(c *Channel) Read {
+func (r *Resume) read(c *Channel, join *Span) Read {
 	if r.Since == (channel.Position{}) {
-		return Read{Channel: c, Latest: r.Latest}
+		return Read{Channel: c, Latest: r.Latest, Span: join}
 	}
-	return Read{Channel: c, After: r.Since}
+	return Read{Channel: c, After: r.Since, Span: join}
 }
 
 func (j *join) recovered() bool { return !j.readsLatest && j.page.Recovers(j.Resume.Since) }
@@ -65,6 +65,18 @@ func (j *join) startReplay(s *step) GoLive {
 	}
 	j.c.extra.replay = r
 	return GoLive{CatchUp: r.catchUp(s, j.c, page), Form: j.Resume.Form, Start: start}
+}
+
+// reportResume tells operators what a client with a cursor has received in its reply.
+func (j *join) reportResume(s *step) {
+	if !j.Resume.needed() {
+		return
+	}
+	if j.Resume.Since != (channel.Position{}) {
+		j.span.Facts.Recovered = j.recovered()
+		s.do(Resumed{j.span.Facts.Recovered})
+	}
+	s.traceReplay(j.c, j.page, j.live.Start, &j.span)
 }
 
 var errNoObject = errors.New("the reply to a join with _skein must be a JSON object")
@@ -204,6 +216,7 @@ func (e Page) apply(s *step) {
 	default:
 		r.reading = false
 		s.do(r.catchUp(s, c, e.Page))
+		s.traceReplay(c, e.Page, r.last, nil)
 	}
 	s.advance(c)
 }

@@ -240,6 +240,9 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 func (c *Channel) relaying() bool { return c != nil && c.phase == joined && c.relays > 0 }
 
 func (s *step) unmatched(m phx.Message, counted Outcome) {
+	if s.Traced && counted == unmatchedTopic { // a join has its own span
+		s.traceRefusal(attempt{name: PushSpan, topic: plain(m.Topic), event: plain(m.Event)}, nil, counted, errUnmatched)
+	}
 	s.do(counted)
 	s.report(s.version.Refusal(phx.Null, m.Ref, m.Topic, errUnmatched.Error()), errUnmatched)
 }

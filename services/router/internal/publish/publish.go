@@ -34,6 +34,8 @@ type Outcome struct {
 
 	// Uncertain is set with an error if the owner may have ordered the message.
 	Uncertain bool
+	// Repeated is set if the history already had the key of the message, so that nothing was delivered.
+	Repeated bool
 	// Position of the message in the history of its topic; zero if the topic has none.
 	Position channel.Position
 	// Reason explains the error, such as that of the history store. It may be empty.

@@ -75,7 +75,7 @@ func (t *Table) Take(id string, from publish.Link, seq uint64) *Forward {
 // owner has changed, or does not know whether its store has the message.
 func (t *Table) Acknowledged(f *Forward, ack *meshv1.PublishAck) {
 	o := publish.Outcome{
-		Owner: f.queue.target, Error: ack.GetError(), Uncertain: ack.GetUncertain(), Reason: ack.GetReason(),
+		Owner: f.queue.target, Error: ack.GetError(), Uncertain: ack.GetUncertain(), Reason: ack.GetReason(), Repeated: ack.GetRepeated(),
 		Position: channel.Position{Epoch: ack.GetEpoch(), Offset: ack.GetOffset()},
 	}
 	temporary := o.Error == publish.Unavailable && (o.Reason == "" || o.Uncertain)

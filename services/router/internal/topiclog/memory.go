@@ -167,7 +167,7 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 	b, at := k.Append(r.GetBroadcast(), string(r.GetKey()), k.written)
 	m.count(k)
 	if b == nil {
-		m.c.Done(r, publish.Outcome{Owner: m.c.Owners.Self, Position: at})
+		m.c.Done(r, publish.Outcome{Owner: m.c.Owners.Self, Position: at, Repeated: true})
 		return
 	}
 	m.c.Deliver(r, b)

@@ -179,7 +179,7 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 			s.c.Done(r, overtaken())
 		case results[i].Repeated: // the router that added it may have failed before it delivered it
 			s.c.Subscribers.Announce(t.topic, results[i].Position)
-			s.c.Done(r, publish.Outcome{Owner: s.c.Owners.Self, Position: results[i].Position})
+			s.c.Done(r, publish.Outcome{Owner: s.c.Owners.Self, Position: results[i].Position, Repeated: true})
 		default:
 			s.c.Deliver(r, history.Stamp(r.GetBroadcast(), results[i].Position))
 		}

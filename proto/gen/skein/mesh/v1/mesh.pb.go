@@ -623,7 +623,10 @@ type PublishAck struct {
 	// Uncertain is set with an error if the broadcast may have been published.
 	Uncertain bool `protobuf:"varint,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
 	// Reason explains the error to a backend, such as the error of the history store.
-	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Repeated is set if the history already had the key, so that nothing was delivered. Only
+	// routers receive it.
+	Repeated      bool `protobuf:"varint,7,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +701,13 @@ func (x *PublishAck) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *PublishAck) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
 }
 
 // AttachResponse is a batch from a router. The edge processes the fields in the order of
@@ -2718,7 +2728,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04site\x18\x04 \x01(\tR\x04site\x12\x14\n" +
 	"\x05chain\x18\x05 \x01(\x06R\x05chain\x12\x1d\n" +
 	"\n" +
-	"site_order\x18\x06 \x01(\x04R\tsiteOrder\"\xb5\x01\n" +
+	"site_order\x18\x06 \x01(\x04R\tsiteOrder\"\xd1\x01\n" +
 	"\n" +
 	"PublishAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x121\n" +
@@ -2726,7 +2736,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x1c\n" +
 	"\tuncertain\x18\x05 \x01(\bR\tuncertain\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"\x9d\x03\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1a\n" +
+	"\brepeated\x18\a \x01(\bR\brepeated\"\x9d\x03\n" +
 	"\x0eAttachResponse\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12'\n" +
 	"\x04view\x18\x02 \x01(\v2\x13.skein.mesh.v1.ViewR\x04view\x128\n" +

@@ -794,7 +794,12 @@ type Message struct {
 	// has no history.
 	Cursor string `protobuf:"bytes,4,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Published is the time at which a router or edge received the message.
-	Published     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=published,proto3" json:"published,omitempty"`
+	Published *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=published,proto3" json:"published,omitempty"`
+	// Traceparent is the W3C trace context that a subscriber continues. It is empty unless the
+	// trace of the message is recorded.
+	Traceparent string `protobuf:"bytes,6,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// Tracestate is the W3C trace state that belongs to traceparent.
+	Tracestate    string `protobuf:"bytes,7,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -862,6 +867,20 @@ func (x *Message) GetPublished() *timestamppb.Timestamp {
 		return x.Published
 	}
 	return nil
+}
+
+func (x *Message) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *Message) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
+	}
+	return ""
 }
 
 // HistoryRequest selects messages of one topic.
@@ -1401,13 +1420,17 @@ const file_skein_router_v1_router_proto_rawDesc = "" +
 	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"$\n" +
 	"\n" +
 	"Subscribed\x12\x16\n" +
-	"\x06router\x18\x01 \x01(\tR\x06router\"\xbc\x01\n" +
+	"\x06router\x18\x01 \x01(\tR\x06router\"\xfe\x01\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x123\n" +
 	"\apayload\x18\x03 \x01(\v2\x19.skein.payload.v1.PayloadR\apayload\x12\x16\n" +
 	"\x06cursor\x18\x04 \x01(\tR\x06cursor\x128\n" +
-	"\tpublished\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tpublished\"Y\n" +
+	"\tpublished\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tpublished\x12 \n" +
+	"\vtraceparent\x18\x06 \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\a \x01(\tR\n" +
+	"tracestate\"Y\n" +
 	"\x0eHistoryRequest\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\tR\x05since\x12\x1b\n" +

@@ -1,0 +1,79 @@
+// Package tracing has the attributes of spans, so that all services name a user, a connection, a
+// key or a cursor in the same way. OpenTelemetry's semantic conventions decide where they have a name.
+package tracing
+
+import (
+	"context"
+	"strings"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+)
+
+// Attributes that applications or their users choose, or that identify a user.
+const (
+	User               attribute.Key = "enduser.id"
+	Connection         attribute.Key = "messaging.client.id" // as handlers receive it
+	Event              attribute.Key = "skein.event"
+	Key                attribute.Key = "skein.idempotency_key"
+	ExcludedUser       attribute.Key = "skein.exclude_user"
+	ExcludedConnection attribute.Key = "skein.exclude_connection_id"
+)
+
+// Attributes without personal data.
+const (
+	Namespace attribute.Key = "messaging.destination.template"
+	MessageID attribute.Key = "messaging.message.id" // the cursor of a message
+	Since     attribute.Key = "skein.since"          // the cursor with which a client resumes
+	Cursor    attribute.Key = "skein.cursor"         // the cursor after which a channel begins
+	Recovered attribute.Key = "skein.recovered"
+	Repeated  attribute.Key = "skein.repeated"
+	Owner     attribute.Key = "skein.owner"
+	ErrorType attribute.Key = "error.type"
+)
+
+// Clean returns text that a span can have. Clients choose some texts, and one that is not UTF-8
+// would fail the export of its whole batch.
+func Clean(text string) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), channel.MaxTopicLen)], "\uFFFD"))
+}
+
+// Text sets an attribute, unless its value is empty.
+func Text(span trace.Span, key attribute.Key, value string) {
+	if value != "" {
+		span.SetAttributes(key.String(Clean(value)))
+	}
+}
+
+// Position sets an attribute to a cursor, unless the position is in no history.
+func Position(span trace.Span, key attribute.Key, at channel.Position) {
+	if at.Epoch != 0 {
+		span.SetAttributes(key.String(at.String()))
+	}
+}
+
+// Excludes names the clients that do not receive a message.
+func Excludes(span trace.Span, user string, connection channel.Connection) {
+	Text(span, ExcludedUser, user)
+	if connection.ID != 0 {
+		Text(span, ExcludedConnection, connection.Text())
+	}
+}
+
+// Fail marks a span as failed. kind is one of a few constants, and stays in spans without personal
+// data. The description can contain anything.
+func Fail(span trace.Span, kind, description string) {
+	span.SetAttributes(ErrorType.String(kind))
+	span.SetStatus(codes.Error, Clean(description))
+}
+
+// Headers returns the W3C trace context of ctx. Both values are empty if it has none.
+func Headers(ctx context.Context) (traceparent, tracestate string) {
+	carrier := propagation.MapCarrier{}
+	propagation.TraceContext{}.Inject(ctx, carrier)
+	return carrier["traceparent"], carrier["tracestate"]
+}

@@ -1,0 +1,212 @@
+// Package replay reads the histories of topics for the hub and the sessions of an edge. It
+// combines the reads of a topic: when many clients reconnect at the same time, the owner of
+// the topic receives only a few calls.
+package replay
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/hub"
+)
+
+const (
+	// Timeout is the maximum time for which a read is repeated while no router has the
+	// history.
+	Timeout = 9 * time.Second
+	// maxPage is the maximum size of the payloads of a page, in bytes.
+	maxPage = 4 << 20
+	// maxGrowing is the number of pages that may consist of several responses at the same time.
+	maxGrowing = 4
+)
+
+// Source reads a part of a history at a router.
+type Source interface {
+	// ReadHistory calls done once, from any goroutine. [channel.ErrUnavailable] and
+	// [channel.ErrTimeout] mean that a later call can succeed.
+	ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
+}
+
+// tracedSource is a [Source] whose calls can continue a trace.
+type tracedSource interface {
+	ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
+}
+
+// Reader reads histories. It implements [hub.Histories]. All methods may be called
+// concurrently.
+type Reader struct {
+	source Source
+	decode func(*meshv1.Broadcast) channel.Broadcast
+
+	mu      sync.Mutex // guards the fields below
+	batches map[key]*batch
+	growing int // calls that have a part of their page
+}
+
+// New returns a reader. decode converts the broadcasts of routers.
+func New(source Source, decode func(*meshv1.Broadcast) channel.Broadcast) *Reader {
+	return &Reader{source: source, decode: decode, batches: map[key]*batch{}}
+}
+
+// key identifies reads that one call can serve.
+type key struct {
+	topic  string
+	epoch  uint64
+	latest int
+}
+
+// batch has the reads that wait for the next call. While a batch exists, a call is in
+// progress. Reads never use the result of a call that began before them, because it can
+// lack broadcasts that the edge does not receive.
+type batch struct{ waiting []read }
+
+type read struct {
+	after uint64 // offset
+	trace []byte // nil for none
+	done  func(*hub.Page, error)
+}
+
+// Read implements [hub.Histories].
+func (r *Reader) Read(topic string, after channel.Position, done func(*hub.Page, error)) {
+	r.ReadWithin(nil, topic, after, 0, done)
+}
+
+// ReadLatest implements [hub.Histories].
+func (r *Reader) ReadLatest(topic string, n int, done func(*hub.Page, error)) {
+	r.ReadWithin(nil, topic, channel.Position{}, n, done)
+}
+
+// ReadWithin reads the latest broadcasts, or those after a position, within a trace. A call that
+// serves several reads belongs to the first of their traces.
+func (r *Reader) ReadWithin(trace []byte, topic string, after channel.Position, latest int, done func(*hub.Page, error)) {
+	r.add(key{topic, after.Epoch, latest}, read{after.Offset, trace, done})
+}
+
+func (r *Reader) add(k key, one read) {
+	r.mu.Lock()
+	b := r.batches[k]
+	if b != nil {
+		b.waiting = append(b.waiting, one)
+		r.mu.Unlock()
+		return
+	}
+	r.batches[k] = &batch{}
+	r.mu.Unlock()
+	r.begin(k, []read{one})
+}
+
+// begin calls the owner for a list of reads. The first broadcast is the earliest that any
+// of them needs.
+func (r *Reader) begin(k key, reads []read) {
+	c := &call{reader: r, key: k, reads: reads, began: time.Now(), page: &hub.Page{}, epoch: k.epoch, latest: k.latest}
+	after := reads[0].after
+	for _, one := range reads {
+		after = min(after, one.after)
+		if c.trace == nil {
+			c.trace = one.trace
+		}
+	}
+	c.next(after)
+}
+
+// call reads one page, which can need several requests.
+type call struct {
+	reader  *Reader
+	key     key
+	reads   []read
+	trace   []byte
+	began   time.Time
+	page    *hub.Page
+	bytes   int
+	epoch   uint64 // of the next request
+	latest  int    // of the next request
+	growing bool
+}
+
+func (c *call) next(after uint64) {
+	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: after, Latest: uint32(c.latest)} //nolint:gosec // a small number
+	done := func(resp *meshv1.ReadHistoryResponse, err error) { c.handle(after, resp, err) }
+	if source, ok := c.reader.source.(tracedSource); ok {
+		source.ReadHistoryWithin(c.trace, req, done)
+	} else {
+		c.reader.source.ReadHistory(req, done)
+	}
+}
+
+// retryInterval is the time between two calls while no router has the history.
+const retryInterval = 50 * time.Millisecond
+
+func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error) {
+	if again := errors.Is(err, channel.ErrUnavailable) || errors.Is(err, channel.ErrTimeout); again && time.Since(c.began) < Timeout {
+		time.AfterFunc(retryInterval, func() { c.next(after) })
+		return
+	}
+	if err != nil {
+		time.AfterFunc(0, func() { c.end(err) }) // a source can refuse immediately, while the caller holds a lock
+		return
+	}
+	last := channel.Position{Epoch: resp.GetEpoch(), Offset: resp.GetOffset()}
+	if n := len(c.page.Broadcasts); n > 0 && (!resp.GetComplete() || last.Epoch != c.page.Last.Epoch) {
+		c.page = &hub.Page{} // the beginning of the page has expired
+	}
+	c.page.Last = last
+	for _, b := range resp.GetMessages() {
+		d := c.reader.decode(b)
+		d.Published = b.GetPublishedUs()
+		c.page.Broadcasts = append(c.page.Broadcasts, d)
+		c.bytes += len(d.Payload)
+	}
+	switch n := len(c.page.Broadcasts); {
+	case n == 0:
+	case n < c.latest && c.page.Broadcasts[0].Position.Offset > 1: // the size of a response may have cut off the older ones
+		after := last.Offset - min(last.Offset, uint64(c.latest)) //nolint:gosec // positive
+		c.page, c.bytes, c.epoch, c.latest = &hub.Page{}, 0, last.Epoch, 0
+		c.next(after)
+		return
+	case c.page.Broadcasts[n-1].Position != last && c.bytes < maxPage && c.mayGrow():
+		c.next(c.page.Broadcasts[n-1].Position.Offset)
+		return
+	}
+	c.end(nil)
+}
+
+// mayGrow reports whether the call may keep its page while it waits for more.
+func (c *call) mayGrow() bool {
+	r := c.reader
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !c.growing && r.growing < maxGrowing {
+		c.growing = true
+		r.growing++
+	}
+	return c.growing
+}
+
+// end passes the page to all reads, and begins the next call.
+func (c *call) end(err error) {
+	r := c.reader
+	r.mu.Lock()
+	if c.growing {
+		r.growing--
+	}
+	waiting := r.batches[c.key].waiting
+	if len(waiting) > 0 {
+		r.batches[c.key] = &batch{}
+	} else {
+		delete(r.batches, c.key)
+	}
+	r.mu.Unlock()
+	if len(waiting) > 0 {
+		r.begin(c.key, waiting)
+	}
+	for _, one := range c.reads {
+		if err != nil {
+			one.done(nil, err)
+		} else {
+			one.done(c.page, nil)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package session
+
+import (
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/services/edge/hub"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+)
+
+// maxReplaySpans limits the spans for one page of one client. Without it, a storm of reconnects
+// would create a span for each client and each traced message.
+const maxReplaySpans = 32
+
+// recorderOf returns nil for nil. A tracer that is no recorder receives only joins and pushes.
+func recorderOf(t Tracer) protocol.Recorder {
+	if r, ok := t.(protocol.Recorder); ok || t == nil {
+		return r
+	}
+	return plainRecorder{t}
+}
+
+type plainRecorder struct{ tracer Tracer }
+
+// Record implements [protocol.Recorder].
+func (r plainRecorder) Record(name protocol.SpanName, topic string, within []byte) ([]byte, func(protocol.Report)) {
+	if name != protocol.JoinSpan && name != protocol.PushSpan {
+		return nil, nil
+	}
+	context, end := r.tracer.Begin(within, topic, string(name))
+	if end == nil {
+		return nil, nil
+	}
+	return context, func(r protocol.Report) { end(r.Err) }
+}
+
+// span is an optional span: the zero value is not recorded.
+type span struct {
+	context []byte
+	end     func(protocol.Report)
+}
+
+func spanOf(s *protocol.Span) span {
+	if s == nil {
+		return span{}
+	}
+	recorded, _ := s.Host.(span)
+	return recorded
+}
+
+func (s *Shared) beginSpan(name protocol.SpanName, topic string, within []byte) (own span) {
+	if s.recorder != nil {
+		own.context, own.end = s.recorder.Record(name, topic, within)
+	}
+	return own
+}
+
+// report adds what the session knows to the facts of a span.
+func (s *Session) report(topic string, facts protocol.Facts) protocol.Report {
+	r := protocol.Report{Facts: facts, Connection: s.connection()}
+	if ns := s.shared.CurrentNamespaces().Of(topic); ns != nil {
+		r.Namespace = ns.Topics
+	}
+	return r
+}
+
+// publish passes a broadcast to the mesh. If it is traced, it carries the context of its span.
+func (s *Session) publish(e protocol.Publish) {
+	p, b := e.Push, e.Broadcast
+	if within := spanOf(p.Span()).context; within != nil {
+		b.Trace = within
+	}
+	own := s.shared.beginSpan(protocol.PublishSpan, b.Topic, b.Trace)
+	if own.end == nil {
+		s.shared.Mesh.Publish(b, func(err error) { s.post(protocol.Published{Push: p, Err: err}) })
+		return
+	}
+	b.Trace = own.context
+	r := s.report(b.Topic, protocol.Facts{User: e.User, Key: e.Key, Outcome: protocol.PushFailed})
+	r.Message = new(b)
+	s.shared.Mesh.Publish(b, func(err error) {
+		r.Err = err
+		own.end(r)
+		s.post(protocol.Published{Push: p, Err: err})
+	})
+}
+
+// tracedHistories are [hub.Histories] whose calls can continue a trace.
+type tracedHistories interface {
+	ReadWithin(trace []byte, topic string, after channel.Position, latest int, done func(*hub.Page, error))
+}
+
+// read reads a history, in a span of its own if the join is traced. The reads of several joins
+// share a call, which can be in only one of their traces.
+func (s *Session) read(e protocol.Read) {
+	c, histories := e.Channel, s.shared.Histories
+	done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
+	var own span
+	traced, ok := histories.(tracedHistories)
+	if within := spanOf(e.Span).context; ok && within != nil {
+		own = s.shared.beginSpan(protocol.ReadSpan, c.Topic(), within)
+	}
+	switch end, after := own.end, e.After; {
+	case end != nil:
+		traced.ReadWithin(own.context, c.Topic(), after, e.Latest, func(p *hub.Page, err error) {
+			end(s.report(c.Topic(), protocol.Facts{Since: after, Err: err, Outcome: protocol.JoinFailed}))
+			done(p, err)
+		})
+	case e.Latest > 0:
+		histories.ReadLatest(c.Topic(), e.Latest, done)
+	default:
+		histories.Read(c.Topic(), after, done)
+	}
+}
+
+// traceReplay adds a span to the trace of each message that the client receives from the history.
+func (s *Session) traceReplay(e protocol.Replayed) {
+	topic, spans := e.Channel.Topic(), 0
+	for i := 0; i < len(e.Broadcasts) && spans < maxReplaySpans; i++ {
+		b := &e.Broadcasts[i]
+		if b.Trace == nil || b.ExceptUser != "" && b.ExceptUser == e.User {
+			continue
+		}
+		spans++
+		if own := s.shared.beginSpan(protocol.ReplaySpan, topic, b.Trace); own.end != nil {
+			r := s.report(topic, protocol.Facts{User: e.User})
+			r.Message, r.Link = b, spanOf(e.Join).context
+			own.end(r)
+		}
+	}
+}
