@@ -136,6 +136,29 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the history store: publishes to topics with a history fail"
           runbook_url: docs/runbook.md#skeinhistorystoredown
+      - alert: SkeinResumesFail
+        # Some gaps are normal, because some clients are away for longer than a history lasts.
+        expr: |
+          sum by (fleet) (rate(skein_edge_resumes_total{result="gap"}[5m]))
+            > 0.1 + 0.25 * sum by (fleet) (rate(skein_edge_resumes_total[5m]))
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "more than 25 % of the clients that resume have lost messages, and reload"
+          runbook_url: docs/runbook.md#skeinresumesfail
+      - alert: SkeinEventsSkipped
+        expr: sum by (fleet, reason) (increase(skein_presence_events_skipped_total[10m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "the backend does not receive all events about users and topics: {{ $labels.reason }}"
+          runbook_url: docs/runbook.md#skeineventsskipped
+      - alert: SkeinTokenKeysStale
+        expr: increase(skein_token_refresh_failures_total{reason="jwks"}[20m]) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot fetch the JWKS, and checks tokens with its earlier keys"
+          runbook_url: docs/runbook.md#skeintokenkeysstale
       - alert: SkeinSiteCutOff
         expr: max_over_time(skein_site_connected[1m]) == 0
         for: 1m

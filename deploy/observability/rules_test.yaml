@@ -282,3 +282,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: e3}
             exp_annotations: {summary: "e3 needs a restart for 2 of its changed options", runbook_url: "docs/runbook.md#skeinrestartneeded"}
+  - name: resumes, events and keys
+    interval: 15s
+    input_series:
+      - {series: 'skein_edge_resumes_total{fleet="short history",instance="e1",result="gap"}', values: '0+30x200'}
+      - {series: 'skein_edge_resumes_total{fleet="short history",instance="e1",result="recovered"}', values: '0+30x200'}
+      - {series: 'skein_edge_resumes_total{fleet="some sleep",instance="e1",result="gap"}', values: '0+30x200'}
+      - {series: 'skein_edge_resumes_total{fleet="some sleep",instance="e1",result="recovered"}', values: '0+300x200'}
+      - {series: 'skein_edge_resumes_total{fleet="crash of a router",instance="e1",result="gap"}', values: '0x50 9000x150'}
+      - {series: 'skein_presence_events_skipped_total{instance="p1",reason="queue_full"}', values: '0x50 7x150'}
+      - {series: 'skein_token_refresh_failures_total{instance="e1",reason="jwks"}', values: '0+1x200'}
+      - {series: 'skein_token_refresh_failures_total{instance="e2",reason="jwks"}', values: '0x10 1x190'}   # one request fails
+    alert_rule_test:
+      - {alertname: SkeinResumesFail, eval_time: 5m, exp_alerts: []}
+      - {alertname: SkeinEventsSkipped, eval_time: 5m, exp_alerts: []}
+      - {alertname: SkeinTokenKeysStale, eval_time: 20m, exp_alerts: []}
+      - alertname: SkeinResumesFail
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: ticket, fleet: short history}
+            exp_annotations: {summary: "more than 25 % of the clients that resume have lost messages, and reload", runbook_url: "docs/runbook.md#skeinresumesfail"}
+      - alertname: SkeinEventsSkipped
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: ticket, reason: queue_full}
+            exp_annotations: {summary: "the backend does not receive all events about users and topics: queue_full", runbook_url: "docs/runbook.md#skeineventsskipped"}
+      - alertname: SkeinTokenKeysStale
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: e1, reason: jwks}
+            exp_annotations: {summary: "e1 cannot fetch the JWKS, and checks tokens with its earlier keys", runbook_url: "docs/runbook.md#skeintokenkeysstale"}

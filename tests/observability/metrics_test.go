@@ -4,10 +4,13 @@ package observability
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/skein-mesh/skein/tests/process"
@@ -56,6 +59,19 @@ func queries(t *testing.T) map[string][]string {
 	return all
 }
 
+func TestPrometheusAcceptsTheQueriesOfThePanels(t *testing.T) {
+	t.Parallel()
+	text := "groups:\n- name: panels\n  rules:\n"
+	for title, list := range queries(t) {
+		for i, query := range list {
+			text += fmt.Sprintf("  - {alert: %q, expr: %q}\n", fmt.Sprint(title, i), strings.ReplaceAll(query, "$__rate_interval", "1m"))
+		}
+	}
+	if out, err := exec.Command("promtool", "check", "rules", configFile(t, text)).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // After a fleet has used most features, every metric of the dashboard and the alerts
 // exists. No metric contains a topic or a user.
 func TestUsedMetricsExist(t *testing.T) {
@@ -88,14 +104,9 @@ bridge: redis://127.0.0.1:1
 			t.Errorf("%s has a metric with the forbidden label %s", m.ID, label)
 		}
 	}
-	// These need PostgreSQL. tests/outbox checks that a reader exports them.
-	there = append(there, "skein_outbox_oldest_row_age_seconds", "skein_outbox_database_up", "skein_outbox_rows")
-	// This one has series only while callers with a tenant call a handler.
-	there = append(there, "skein_router_handler_tenant_calls")
 	check := func(where, query string) {
 		for _, name := range used(query) {
-			// The fleet of this test has no certificates. pkg/tlsfiles tests their metric.
-			if name != "skein_tls_certificate_expiry_seconds" && !slices.Contains(there, name) {
+			if !absent.MatchString(name) && !slices.Contains(there, name) {
 				t.Errorf("%s uses %s, which no process exports", where, name)
 			}
 		}
@@ -112,5 +123,10 @@ bridge: redis://127.0.0.1:1
 		return agreeing.MatchString(f.edges[0].get(t, "/metrics"))
 	})
 }
+
+// absent matches the metrics that need a feature or an event that the fleet of the test lacks.
+// docs/reference/metrics checks that the sources create them.
+var absent = regexp.MustCompile(`^skein_(outbox_|tls_|token_|presence_(events|kubernetes)_|router_handler_tenant_calls$|rebalance_moves_total$|` +
+	`(presence_)?refused_total$|presence_slow_streams_total$|cluster_seeds_failures_total$)`)
 
 var agreeing = regexp.MustCompile(`(?m)^skein_edge_uplink_view_agreeing\{[^}]*\} 2$|^skein_edge_uplink_view_agreeing 2$`)

@@ -19,6 +19,8 @@ type metric struct {
 	name, kind string // as in Prometheus
 	otlp, help string
 	file       string
+	variable   string // or field that holds the instrument
+	labels     []string
 }
 
 // setFile has the type metrics.Set, whose methods pass their arguments on to a meter.
@@ -30,6 +32,7 @@ var instrument = regexp.MustCompile(`^(?:Int64|Float64)(?:Observable)?(Counter|U
 // find returns the metrics of all programs. It fails for a metric that it cannot describe.
 func find(root fs.FS) (all []metric, _ error) {
 	var errs []error
+	uses := labelUses{}
 	visit := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
@@ -38,33 +41,39 @@ func find(root fs.FS) (all []metric, _ error) {
 		if err != nil {
 			return err
 		}
-		found, err := findInFile(path, text)
+		found, err := findInFile(path, text, uses)
 		all, errs = append(all, found...), append(errs, err)
 		return nil
 	}
 	for _, folder := range []string{"cmd", "dashboard", "internal", "pkg", "services"} {
 		errs = append(errs, fs.WalkDir(root, folder, visit))
 	}
+	for i, m := range all {
+		all[i].labels = uses.of(m)
+	}
 	return all, errors.Join(errs...)
 }
 
-func findInFile(path string, text []byte) (all []metric, _ error) {
+// findInFile returns the metrics that a file creates, and adds the labels that it reports to uses.
+func findInFile(path string, text []byte, uses labelUses) (all []metric, _ error) {
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, path, text, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
+	values := assignments(file)
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
 			return path != setFile || !slices.Contains([]string{"Counter", "Gauge", "Seconds"}, n.Name.Name)
 		case *ast.CallExpr:
+			uses.add(path, n, values)
 			m, err := describe(n)
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", files.Position(n.Pos()), err))
 			} else if m.name != "" {
-				m.file = path
+				m.file, m.variable = path, values.target(n)
 				all = append(all, m)
 			}
 		}

@@ -26,7 +26,7 @@ func TestEveryWayToCreateAMetricIsFoundOrFails(t *testing.T) {
 		`set.Gauge("skein."+name, "", "Now.")`: "f.go:1:20: the reference needs",
 		`m.Int64Counter("skein.a")`:            "the reference needs",
 	} {
-		found, err := findInFile("f.go", []byte("package p; var _ = "+call))
+		found, err := findInFile("f.go", []byte("package p; var _ = "+call), labelUses{})
 		if got := fmt.Sprint(found, " ", err); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s", call, got)
 		}
@@ -62,6 +62,18 @@ func TestNamesAndTypesAreThoseOfARunningProcess(t *testing.T) {
 	for _, s := range served {
 		if !slices.ContainsFunc(all, func(m metric) bool { return m.name == s[1] && m.kind == s[2] }) {
 			t.Errorf("the reference has no %s %s", s[2], s[1])
+		}
+	}
+	for _, m := range all {
+		if len(m.labels) == 0 && strings.Contains(m.help, ", by ") && !strings.Contains(m.help, "by the clocks") {
+			t.Errorf("no labels of %s were found; report its values through a variable or field with the name %q", m.name, m.variable)
+		}
+		for _, series := range regexp.MustCompile(`(?m)^`+m.name+`(?:_count)?\{(.*)\}`).FindAllStringSubmatch(string(text), -1) {
+			for _, label := range regexp.MustCompile(`(\w+)="`).FindAllStringSubmatch(series[1], -1) {
+				if !slices.Contains(m.labels, label[1]) {
+					t.Fatalf("the reference lacks the label %s of %s", label[1], m.name)
+				}
+			}
 		}
 	}
 }

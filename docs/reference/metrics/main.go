@@ -42,17 +42,25 @@ func write(w io.Writer, all []metric) {
 	fmt.Fprint(w, introduction)
 	slices.SortFunc(all, func(a, b metric) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.help, b.help)) })
 	for _, s := range sections {
-		fmt.Fprintf(w, "\n## %s\n\n| Metric | Type | Meaning |\n|---|---|---|\n", s.title)
+		fmt.Fprintf(w, "\n## %s\n\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n", s.title)
 		belongs := func(m metric) bool { return strings.HasPrefix(m.file, s.folder) }
 		var rows []string
 		for _, m := range all {
 			if belongs(m) {
-				rows = append(rows, fmt.Sprintf("| `%s`<br>%s | %s | %s |\n", m.name, m.otlp, m.kind, sentence(m.help)))
+				rows = append(rows, fmt.Sprintf("| `%s`<br>%s | %s | %s | %s |\n", m.name, m.otlp, m.kind, code(m.labels), sentence(m.help)))
 			}
 		}
 		fmt.Fprint(w, strings.Join(slices.Compact(rows), ""))
 		all = slices.DeleteFunc(all, belongs)
 	}
+}
+
+// code formats names for a cell of a table.
+func code(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return "`" + strings.Join(names, "`, `") + "`"
 }
 
 // sentence formats a description for a cell of a table.

@@ -32,7 +32,7 @@ const (
 
 type instruments struct {
 	refused  metric.Int64Counter
-	cut      metric.Int64Counter
+	cuts     metric.Int64Counter
 	watchers metric.Int64UpDownCounter
 	moved    metric.Int64Counter
 }
@@ -79,7 +79,7 @@ func observeRules(meter metric.Meter, overviews *overviews) error {
 }
 
 func (m *instruments) cutOff(ctx context.Context, client cut) {
-	m.cut.Add(context.WithoutCancel(ctx), 1, metric.WithAttributes(attribute.String("client", string(client))))
+	m.cuts.Add(context.WithoutCancel(ctx), 1, metric.WithAttributes(attribute.String("client", string(client))))
 }
 
 func (m *instruments) refuse(ctx context.Context, reason refused) {
