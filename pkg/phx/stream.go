@@ -3,6 +3,8 @@ package phx
 import (
 	"bytes"
 	"encoding/base64"
+	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -14,7 +16,11 @@ import (
 // vsn, so [Versions] does not count it.
 const Stream = Versions + 1
 
-// StreamEvent is a frame of [Stream]. Its fields are parts of the frame.
+// crlf ends the size and the data of a chunk.
+const crlf = "\r\n"
+
+// StreamEvent is a frame of [Stream]. Its fields are parts of the frame, which has one line for each
+// term, and then the text as a chunk of HTTP/1.1. So all streams can share the chunk, too.
 type StreamEvent struct {
 	JoinRef, Ref, Topic, Event []byte // JSON terms
 	Text                       []byte // for the client, including the empty line that ends an event
@@ -26,6 +32,7 @@ func ParseStreamEvent(f wsframe.Frame) StreamEvent {
 	for _, field := range [...]*[]byte{&e.JoinRef, &e.Ref, &e.Topic, &e.Event} {
 		*field, e.Text, _ = bytes.Cut(e.Text, []byte("\n"))
 	}
+	_, e.Text, _ = bytes.Cut(bytes.TrimSuffix(e.Text, []byte(crlf)), []byte(crlf))
 	return e
 }
 
@@ -35,15 +42,16 @@ func (e StreamEvent) Payload() []byte {
 	return Members(line[bytes.LastIndexByte(line, '\n')+1+len("data: "):], "payload")[0]
 }
 
-// streamEvent encodes one line for each term of a [StreamEvent], and then its text.
+// streamEvent encodes a [StreamEvent].
 func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsframe.Frame {
-	const fixed = len("\n\n\n\"\"\nevent: \ndata: " + `{"topic":,"event":"","payload":}` + "\n\n")
+	const fixed = len("\n\n\n\"\"\nevent: \ndata: " + `{"topic":,"event":"","payload":}` + "\n\nffffff" + crlf + crlf)
 	size := fixed + len(a.joinRef) + len(a.ref) + 2*len(a.topic) + 3*len(event) + len(payload)
 	return wsframe.Build(wsframe.Text, size, func(f []byte) []byte {
 		for _, term := range [...]Term{a.joinRef, a.ref, a.topic} {
 			f = append(append(f, term...), '\n')
 		}
 		f = append(appendQuoted(f, event), '\n')
+		start := len(f)
 		// EventSource has its own events "open" and "error".
 		if event != "open" && event != "error" && !strings.ContainsFunc(event, unicode.IsControl) {
 			f = append(append(append(f, "event: "...), event...), '\n')
@@ -56,7 +64,9 @@ func streamEvent[P ~string | ~[]byte](a address, event string, payload P) wsfram
 				f[i] = ' '
 			}
 		}
-		return append(f, "}\n\n"...)
+		f = append(f, "}\n\n"...)
+		line := append(strconv.AppendInt(make([]byte, 0, 16), int64(len(f)-start), 16), crlf...)
+		return append(slices.Insert(f, start, line...), crlf...)
 	})
 }
 

@@ -66,6 +66,9 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 	client, refusal := p.authorizer.Admit(ctx, r)
 	r.AllHeaders = nil
 	client.Trace = telemetry.Bytes(ctx)
+	if r.Transport == handshake.SSE && client.Grant != nil { // the other parameters become those of its joins
+		r.Params.Del(p.current().TokenParam)
+	}
 	// The other clients wait by themselves: EventSource follows its field retry, and nothing repeats a broadcast over HTTP.
 	reconnects := r.Transport == handshake.WebSocket || r.Transport == handshake.LongPoll
 	if refusal.Status == 0 && (reconnects || r.Transport == handshake.SSE) && !e.users.MakeRoom(ctx, userOf(client)) {

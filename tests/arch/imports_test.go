@@ -30,7 +30,7 @@ var layers = []struct {
 	{"services/edge/session/", []string{"services/edge/internal/", "services/edge/hub/", "pkg/channel/", "pkg/conf/", "pkg/grant/", "pkg/metrics/", "pkg/namespace/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/transport/", []string{"services/edge/handshake/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/internal/duplex/", []string{"services/edge/internal/latest/", "services/edge/transport/", "pkg/backlog/", "pkg/phx/", "pkg/wsframe/"}},
-	{"services/edge/internal/sse/", []string{"services/edge/internal/backoff/", "services/edge/internal/userlimit/", "services/edge/internal/latest/", "services/edge/handshake/", "services/edge/transport/", "pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/wsframe/"}},
+	{"services/edge/internal/sse/", []string{"services/edge/internal/rights/", "services/edge/internal/backoff/", "services/edge/internal/userlimit/", "services/edge/internal/latest/", "services/edge/handshake/", "services/edge/transport/", "pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/socket/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/edge/admit/", []string{"services/edge/internal/backoff/", "services/edge/handshake/", "services/edge/session/", "pkg/"}},

@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
+	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -27,6 +28,7 @@ type Conn struct {
 
 	// Guarded by core.Mu.
 	peerDone bool  // the client's close frame was received
+	chunked  bool  // the stream has begun a body in chunks
 	deadline int64 // end of the closing handshake, on the server's clock
 
 	lastFrame atomic.Int64 // time of the last received frame or sent heartbeat, on the server's clock; used by several goroutines
@@ -128,8 +130,11 @@ func (c *Conn) Resume() { c.core.Resume() }
 // queueClose is the part of [duplex.Driver.Closing] that the engines share.
 func (c *Conn) queueClose(why phx.Ending, reason string) {
 	c.leaveOpen()
-	if !c.streams {
+	switch {
+	case !c.streams:
 		c.core.Out.PushLast(wsframe.NewClose(phx.Endings[why].Code, reason))
+	case c.chunked && why != phx.EndedSlow:
+		c.core.Out.PushLast(sse.LastChunk())
 	}
 }
 

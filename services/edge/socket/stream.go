@@ -25,7 +25,8 @@ func (m *mount) heartbeat() time.Duration { return min(15*time.Second, m.config(
 // response: an engine takes the connection over, and its first frame has the status.
 func (s *Server) serveStream(m *mount) fiber.Handler {
 	return func(c *fiber.Ctx) error {
-		g, request := acceptedConnOf(c), sse.NewRequest(headers(&c.Request().Header))
+		head := &c.Request().Header
+		g, request := acceptedConnOf(c), sse.NewRequest(headers(head), head.IsHTTP11())
 		no := s.checkStream(c, m, request)
 		c.Context().HijackSetNoResponse(true)
 		if no == nil {
@@ -39,7 +40,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 			s.record(no.why, c.Context().RemoteAddr(), no.detail)
 			s.delay(no.After)
 		}
-		g.lingers = c.Request().Header.ContentLength() > 0
+		g.lingers = head.ContentLength() > 0
 		c.Context().Hijack(func(conn net.Conn) {
 			if conn.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)) == nil {
 				_, _ = conn.Write(request.Refuse(no.Refusal)) // the client may have disconnected
@@ -102,6 +103,13 @@ func (c rawConn) SendBoth(first, second wsframe.Frame) {
 	if slow, _ := c.core.Send(c.settings(), first, second); slow {
 		c.mount.server.opts.Slow(c.Conn)
 	}
+}
+
+// UseChunks implements [sse.Conn].
+func (c rawConn) UseChunks() {
+	c.core.Mu.Lock()
+	defer c.core.Mu.Unlock()
+	c.chunked = true
 }
 
 // Close implements [transport.Conn].

@@ -2,6 +2,7 @@ package socket_test
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -115,13 +116,40 @@ func TestStreamEndings(t *testing.T) {
 	})
 }
 
+// nginx speaks HTTP/1.0 to edges unless it is told otherwise.
+func TestOnlyHTTP11GetsChunks(t *testing.T) {
+	onEngines(t, func(t *testing.T, e mode) {
+		for version, end := range map[string]string{"1.0": "}}\n\n", "1.1": "}}\n\n\r\n0\r\n\r\n"} {
+			s, feeds := startStreams(t, e, socket.Options{})
+			conn, err := net.Dial("tcp", s.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = conn.Close() })
+			_ = conn.SetDeadline(time.Now().Add(timeout))
+			fmt.Fprintf(conn, "GET /socket/sse?topic=a HTTP/%s\r\nHost: skein\r\n\r\n", version)
+			response := bufio.NewReader(conn)
+			for line := ""; err == nil && !strings.HasPrefix(line, "event: skein:joined"); {
+				line, err = response.ReadString('\n')
+			}
+			(<-feeds).conn.Close(wsframe.CodeRestart, "drain")
+			rest, err := io.ReadAll(response)
+			if err != nil || !strings.HasSuffix(string(rest), end) {
+				t.Errorf("HTTP/%s ends with %q, error %v", version, rest, err)
+			}
+		}
+	})
+}
+
 func TestStreamsShareTheLimitsOfSockets(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
 		const eventSource = "Accept: text/event-stream\r\n"
 		s, _ := startStreams(t, e, socket.Options{Addresses: socket.NewAddresses(1)})
 		requestStream(t, s, "")
-		_, response := requestStream(t, s, eventSource)
+		_, response := requestStream(t, s, "")
 		wantBody(t, response, http.StatusTooManyRequests, "too many sockets from this address")
+		_, response = requestStream(t, s, eventSource)
+		wantBody(t, response, http.StatusOK, "retry: ", "too many sockets from this address")
 
 		s.Refuse(true)
 		full, _ := startStreams(t, e, socket.Options{Budget: func() descriptors.Budget { return descriptors.Budget{Rejections: 10} }})

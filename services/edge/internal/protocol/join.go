@@ -159,7 +159,7 @@ func newChannel(s *step, ns *namespace.Namespace, r JoinRequest, m phx.Message) 
 		c.extra = &extra{options: r.Options}
 	}
 	if !c.rules(s).UsesClaims() && !m.Binary && bytes.Contains(m.Payload, []byte(`"eyJ`)) {
-		c.keepSpare(s.dialect(ns).JoinToken(m.Payload))
+		c.keepSpare(s, s.dialect(ns).JoinToken(m.Payload))
 	}
 	return c
 }
@@ -366,9 +366,9 @@ func (e Subscribed) apply(s *step) {
 
 func (j *join) verified(s *step, e Verified) {
 	before := s.userOf(j.c)
-	j.c.extra.token, j.invalid = rights.NewToken(e.Grant), e.Err
+	j.c.extra.token, j.invalid = j.c.sharedToken(s, rights.NewToken(e.Grant)), e.Err
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.c.rules(s).Open() { // a reload can add the first keys
-		j.c.keepSpare(s.dialect(j.c.ns).JoinToken(j.params.json()))
+		j.c.keepSpare(s, s.dialect(j.c.ns).JoinToken(j.params.json()))
 	}
 	j.identified(s, before)
 	j.next(s)

@@ -32,12 +32,19 @@ func worthKeeping(token string) bool {
 }
 
 // keepSpare stores a token that the rules of the channel do not use. A reload can make it necessary.
-func (c *Channel) keepSpare(token string) {
+// The channels of a client share one copy, because a stream sends its token once for all its joins.
+func (c *Channel) keepSpare(s *step, token string) {
 	if !worthKeeping(token) {
 		return
 	}
 	if c.extra == nil {
 		c.extra = new(extra)
+	}
+	for _, other := range s.channels {
+		if other.extra != nil && other.extra.spare == token {
+			c.extra.spare = other.extra.spare
+			return
+		}
 	}
 	c.extra.spare = strings.Clone(token)
 }

@@ -22,6 +22,20 @@ func (c *Channel) token() *rights.Token {
 	return c.extra.token
 }
 
+// sharedToken returns the copy of t that another channel has from the same text, or else t.
+func (c *Channel) sharedToken(s *step, t *rights.Token) *rights.Token {
+	if t == nil {
+		return nil
+	}
+	for _, other := range s.channels {
+		known := other.token()
+		if known != nil && other.extra.checksum == c.extra.checksum && known.Equal(t) && known.Revoked().IsZero() {
+			return known
+		}
+	}
+	return t
+}
+
 // trustedToken returns the token that handlers and other clients can trust; nil for none. If every
 // client may join, a channel continues after its token and the grace time. All other channels end.
 func (c *Channel) trustedToken(s *step) *rights.Token {
@@ -98,7 +112,7 @@ func startRenewal(s *step, p *Push, r PushRequest) {
 	rules, repeated := c.rules(s), false
 	used := rules.UsesClaims() || !n.alone && s.mustRenew()
 	if !rules.UsesClaims() {
-		c.keepSpare(r.Token)
+		c.keepSpare(s, r.Token)
 	}
 	if n.alone {
 		sum := checksum(r.Token)

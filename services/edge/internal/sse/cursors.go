@@ -24,6 +24,9 @@ type topic struct {
 	at     channel.Position // of the client; zero for none
 	key    uint32
 	closed bool // by a backend, so the client does not join it again
+	// optional is set if an earlier stream saw the topic closed. A new stream tries to join it, and
+	// continues without it after a rejection.
+	optional bool
 }
 
 type topics []topic
@@ -89,7 +92,7 @@ func (all topics) resume(id string, reconnect bool) {
 		for i := range all {
 			if t := &all[i]; err == nil && uint64(t.key) == key {
 				t.at, _ = channel.ParsePosition("s:" + cursor)
-				t.closed = reconnect && cursor == closedTag
+				t.closed, t.optional = cursor == closedTag && reconnect, cursor == closedTag && !reconnect
 			}
 		}
 	}

@@ -23,8 +23,9 @@ const MaxTopics = 200
 
 // Parameters of the request that are not passed to joins.
 const (
-	topicParam = "topic"
-	idParam    = "last_event_id"
+	topicParam     = "topic"
+	idParam        = "last_event_id" // the page continues an earlier stream
+	reconnectParam = "lastEventId"   // event-source-polyfill sends it instead of the header
 )
 
 const mediaType = "text/event-stream"
@@ -39,12 +40,17 @@ const (
 type Request struct {
 	topics  topics
 	params  url.Values
-	id      []byte // with which the client came, as from [topics.appendID]; nil for none
+	resumes bool   // the request has an id
+	id      []byte // of a client that reconnects, as from [topics.appendID]; nil for none
 	headers http.Header
+	framing framing
 }
 
 // NewRequest returns a request that can only be refused until [Request.Parse] accepts it.
-func NewRequest(headers http.Header) *Request { return &Request{headers: headers} }
+// chunks says whether the client speaks HTTP/1.1.
+func NewRequest(headers http.Header, chunks bool) *Request {
+	return &Request{headers: headers, framing: framing{chunks}}
+}
 
 // Parse reads the topics and their cursors. It returns the response if no stream follows.
 func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refusal {
@@ -56,7 +62,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 		return handshake.Refusal{Status: http.StatusNoContent}
 	case method != http.MethodGet:
 		return bad(http.StatusMethodNotAllowed, "use GET")
-	case r.headers.Get("Sec-Fetch-Mode") == "no-cors": // such as an image of any site, with cookies but without an origin
+	case r.hidesOrigin(hello):
 		return bad(http.StatusForbidden, handshake.ReasonOrigin)
 	case len(names) == 0:
 		return bad(http.StatusBadRequest, "the parameter topic is required")
@@ -72,11 +78,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 			r.topics = append(r.topics, t)
 		}
 	}
-	header := r.headers.Get("Last-Event-Id")
-	if id := cmp.Or(header, hello.Params.Get(idParam)); id != "" { // a reconnect repeats the parameter
-		r.topics.resume(id, header != "")
-		r.id = r.topics.appendID(nil)
-	}
+	r.resume(hello.Params)
 	if r.topics.open() == 0 {
 		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
 	}
@@ -84,12 +86,31 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	return handshake.Refusal{}
 }
 
+// resume takes the cursors from the latest id of the request. A reconnect repeats the parameters of the
+// first request, and clients append a newer id to them.
+func (r *Request) resume(params url.Values) {
+	last := func(name string) (id string) {
+		for _, value := range params[name] {
+			id = cmp.Or(value, id)
+		}
+		return id
+	}
+	if id := cmp.Or(r.headers.Get("Last-Event-Id"), last(reconnectParam)); id != "" {
+		r.topics.resume(id, true)
+		r.resumes, r.id = true, r.topics.appendID(nil)
+	} else if id := last(idParam); id != "" {
+		r.topics.resume(id, false)
+		r.resumes = true
+	}
+}
+
 // encodeParams returns the parameters of all joins, each followed by a comma. A token that the
 // connection has already is left out, because each channel would verify and keep it again.
 func (r *Request) encodeParams(hasToken bool) (params []byte) {
 	for name, values := range r.params {
 		isToken := name == "token" || name == "access_token"
-		if name != topicParam && name != idParam && name != "_skein" && (!isToken || !hasToken) {
+		isOwn := name == topicParam || name == idParam || name == reconnectParam || name == "_skein"
+		if !isOwn && (!isToken || !hasToken) {
 			params = append(phx.AppendText(append(phx.AppendText(params, name), ':'), values[len(values)-1]), ',')
 		}
 	}
@@ -135,7 +156,6 @@ func (r *Request) Refuse(no handshake.Refusal) []byte {
 func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 	status, reason := no.Status, no.Body
 	h := r.header(reason != handshake.ReasonOrigin)
-	temporary := status >= http.StatusInternalServerError || no.RetryAfter > 0
 	switch {
 	case status == http.StatusNoContent:
 		h.Set("Access-Control-Allow-Headers", strings.Join(r.headers.Values("Access-Control-Request-Headers"), ", "))
@@ -144,14 +164,10 @@ func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 		return response(status, h, nil)
 	case status == http.StatusMethodNotAllowed:
 		h.Set("Allow", "GET, OPTIONS")
-	case temporary:
+	case isTemporary(status):
 		reason = cmp.Or(reason, channel.ErrUnavailable.Error())
-		if strings.Contains(strings.Join(r.headers.Values("Accept"), ","), mediaType) {
-			text := notice(name, eventDisconnected, backoff.Reason(reason, no.RetryAfter))
-			if r.id != nil { // some clients forget their id after a stream without one
-				text = append(text[:len(text)-1], r.id...)
-			}
-			return append(r.accept(no.RetryAfter), text...)
+		if acceptsStream(r.headers) {
+			return r.shortStream(name, reason, no.RetryAfter)
 		}
 		h.Set("Retry-After", backoff.Seconds(no.RetryAfter))
 		h.Set("Access-Control-Expose-Headers", "Retry-After")
@@ -162,16 +178,41 @@ func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 	return response(status, h, body)
 }
 
-// accept returns the start of a stream. The end of the connection ends the body, so events need no
-// chunks. wait is the time until the next request, or 0 for the usual one.
-func (r *Request) accept(wait time.Duration) []byte {
+// isTemporary reports whether the same request can succeed later.
+func isTemporary(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
+}
+
+// shortStream returns a complete response that makes EventSource try again. wait is the time until
+// the next request, or 0 for the usual one.
+func (r *Request) shortStream(name phx.Term, reason string, wait time.Duration) []byte {
+	body := retry(retryOtherwise)
+	if wait > 0 {
+		body = fmt.Appendf(nil, "retry: %d\n", wait.Milliseconds())
+	}
+	body = append(body, notice(name, eventDisconnected, backoff.Reason(reason, wait))...)
+	if r.id != nil { // some clients forget their id after a stream without one
+		body = append(body[:len(body)-1], r.id...)
+	}
+	h := r.streamHeader()
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	return response(http.StatusOK, h, body)
+}
+
+// accept returns the start of a stream.
+func (r *Request) accept() []byte {
+	h := r.streamHeader()
+	if r.framing.chunked {
+		h.Set("Transfer-Encoding", "chunked")
+	}
+	return response(http.StatusOK, h, r.framing.copyOf(retry(retryOtherwise)))
+}
+
+func (r *Request) streamHeader() http.Header {
 	h := r.header(true)
 	h.Set("Content-Type", mediaType)
 	h.Set("X-Accel-Buffering", "no") // for nginx
-	if wait > 0 {
-		return response(http.StatusOK, h, fmt.Appendf(nil, "retry: %d\n", wait.Milliseconds()))
-	}
-	return response(http.StatusOK, h, retry(retryOtherwise))
+	return h
 }
 
 // header returns the headers of all responses. Only a page whose origin was rejected cannot read

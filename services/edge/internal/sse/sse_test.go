@@ -21,6 +21,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -29,7 +30,12 @@ type wire struct {
 	Conn
 	frames [][]byte
 	code   wsframe.Code
+	chunks bool
 }
+
+func (w *wire) UseChunks() { w.chunks = true }
+
+func (w *wire) SendLatest(v latest.Value) { w.Send(v.Frame) }
 
 func (w *wire) Send(f wsframe.Frame) { w.frames = append(w.frames, f.Wire()) }
 
@@ -46,7 +52,11 @@ func (w *wire) Close(code wsframe.Code, _ string) bool {
 
 func (w *wire) response(t *testing.T) (status int, body string) {
 	t.Helper()
-	response, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(bytes.Join(w.frames, nil))), nil)
+	all := bytes.Join(w.frames, nil)
+	if w.chunks {
+		all = append(all, LastChunk().Wire()...)
+	}
+	response, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(all)), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,14 +70,25 @@ func (w *wire) response(t *testing.T) (status int, body string) {
 // opened returns a stream of the topics a and b, of which only a is joined.
 func opened(t *testing.T) (*Stream, *wire) {
 	t.Helper()
-	r, w := NewRequest(http.Header{}), new(wire)
-	if no := r.Parse(http.MethodGet, &handshake.Request{Params: url.Values{"topic": {"a", "b"}}}); no.Status != 0 {
+	s, w := requested(t, NewRequest(http.Header{}, true), "topic=a&topic=b")
+	s.Send(joined("a"))
+	return s, w
+}
+
+// requested returns a stream whose joins have no replies yet.
+func requested(t *testing.T, r *Request, query string) (*Stream, *wire) {
+	t.Helper()
+	params, err := url.ParseQuery(query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := new(wire)
+	if no := r.Parse(http.MethodGet, &handshake.Request{Params: params}); no.Status != 0 {
 		t.Fatal(no)
 	}
 	s := New(w, r)
 	s.Open(func(transport.Conn) transport.Handler { return transport.NoHandler{} })
 	t.Cleanup(s.Closed)
-	s.Send(joined("a"))
 	return s, w
 }
 
@@ -172,7 +193,8 @@ func TestStreamsShareLargeEvents(t *testing.T) {
 	f := broadcast(5, `"`+strings.Repeat("x", maxCopied)+`"`)
 	s.Send(f)
 	text, id := w.frames[len(w.frames)-2], w.frames[len(w.frames)-1]
-	if &text[0] != &phx.ParseStreamEvent(f).Text[0] || !bytes.HasSuffix(text, []byte("x\"}\n")) || !bytes.HasSuffix(id, []byte(":1:5\n\n")) {
+	event := phx.ParseStreamEvent(f).Text
+	if &text[len(text)-1] != &event[len(event)-2] || !bytes.HasSuffix(id, []byte(":1:5\n\n\r\n")) {
 		t.Errorf("sent a copy, or not one event: %q and %q", text, id)
 	}
 }
@@ -182,9 +204,10 @@ func TestAnInvalidCursorLeavesTheID(t *testing.T) {
 	s, w := opened(t)
 	s.Send(joined("b"))
 	s.Send(broadcast(5, "{}"))
-	f, _ := phx.Stream.BroadcastAt(channel.Broadcast{Topic: "a", Event: eventCursor, Payload: []byte("{}"), Position: channel.Position{Offset: 1}})
+	f, _ := phx.Stream.BroadcastAt(channel.Broadcast{Topic: "a", Event: "skein:cursor", Payload: []byte("{}"), Position: channel.Position{Offset: 1}})
 	s.Send(f)
-	if got := string(w.frames[len(w.frames)-1]); got != "id: -\n\n" {
+	_, got := w.response(t)
+	if !strings.HasSuffix(got, `"skein:cursor","payload":{}}`+"\nid: -\n\n") { // libraries ignore an id without data
 		t.Errorf("got %q", got)
 	}
 }
@@ -211,11 +234,12 @@ func FuzzRequest(f *testing.F) {
 	for _, id := range []string{"", "-", "s:1:2", key + ":1:2", key + ":closed," + key + ":0:1", ",,:", "1\n\ndata: x", key + ":zzzzzzzzzzzzzzzzz:-1"} {
 		f.Add("topic=a&topic=%22%0A&_skein=1&x=%5C&x=2&token=t", id)
 		f.Add("topic=a&last_event_id="+url.QueryEscape(id), "")
+		f.Add("topic=a&lastEventId="+url.QueryEscape(id), "")
 	}
 	harmless := regexp.MustCompile(`\Aid: [-0-9a-z:,]+\n\n\z`)
 	f.Fuzz(func(t *testing.T, query, id string) {
 		params, err := handshake.ParseParams(query)
-		r := NewRequest(http.Header{"Last-Event-Id": {id}})
+		r := NewRequest(http.Header{"Last-Event-Id": {id}}, true)
 		if err != nil || r.Parse(http.MethodGet, &handshake.Request{Params: params}).Status != 0 {
 			return
 		}
@@ -223,7 +247,7 @@ func FuzzRequest(f *testing.F) {
 			t.Errorf("the id is %q", r.id)
 		}
 		again := slices.Clone(r.topics)
-		if again.resume(idOf(r.topics), true); !slices.Equal(again, r.topics) {
+		if again.resume(idOf(r.topics), true); idOf(again) != idOf(r.topics) {
 			t.Errorf("the id of %v restores %v", r.topics, again)
 		}
 		for _, each := range r.topics {

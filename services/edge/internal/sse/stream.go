@@ -7,9 +7,7 @@
 package sse
 
 import (
-	"cmp"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,14 +30,9 @@ const (
 	eventClosed       = "skein:closed"        // the topic has ended
 	eventTokenExpired = "skein:token_expired" //nolint:gosec // a name
 	eventDisconnected = "skein:disconnected"  // the stream ends, and EventSource connects again
-	eventCursor       = "skein:cursor"        // only changes the id
 )
 
 const (
-	// joinTimeout limits the time until the response. Proxies wait 60 s.
-	joinTimeout = 45 * time.Second
-	// repeatTime limits the time in which a stream repeats joins for which a handler had no room.
-	repeatTime = 20 * time.Second
 	// maxHeld limits the events of joined topics that wait for the other joins. Their size is
 	// limited to one request of a backend.
 	maxHeld = 4096
@@ -47,7 +40,9 @@ const (
 	maxCopied = 1 << 10
 )
 
-var heartbeat = wsframe.Raw([]byte(":\n\n")) //nolint:gochecknoglobals // Go has no constants of structs
+// heartbeat is a comment. No empty line follows it, which @microsoft/fetch-event-source would report
+// as a message without data.
+const heartbeat = ":\n"
 
 // Conn is a connection that sends frames of [wsframe.Raw], and nothing of its own.
 type Conn interface {
@@ -56,6 +51,8 @@ type Conn interface {
 	latest.Outbox
 	// SendBoth queues two frames, with no value of a latest event between them.
 	SendBoth(first, second wsframe.Frame)
+	// UseChunks makes [LastChunk] the last frame of the connection, unless frames were dropped.
+	UseChunks()
 }
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
@@ -71,102 +68,13 @@ type Stream struct {
 	timer   *time.Timer // for the joins, and then for the expiry of the token; nil for none
 	warned  bool        // the client knows that the token has expired
 	ended   bool
-}
-
-// opening is the state of a stream whose status is not known yet.
-type opening struct {
-	*Request
-	waiting int // joins without a reply
-	expires time.Time
-	held    []wsframe.Frame
-	bytes   int // of held
-	values  latest.Queue
-	claim   backoff.Claim // for the request and held
-	routed  bool          // the edge reached a router when the stream began
-
-	began      time.Time
-	joinParams []byte
-	postponed  int           // joins that wait to be repeated
-	retryAfter time.Duration // for the refusal; 0 if it is not known
-}
-
-// drop frees the events of a stream that ends without them.
-func (o *opening) drop() {
-	o.held = nil
-	o.claim.Release()
+	framing framing // static after construction
 }
 
 // New returns the stream of a request that [Request.Parse] has accepted.
 func New(conn Conn, r *Request) *Stream {
-	return &Stream{Conn: conn, session: transport.NoHandler{}, topics: r.topics, opening: &opening{Request: r, waiting: r.topics.open()}}
-}
-
-// Reserve counts the stream in a budget until its response. If there is no room, it refuses the
-// request and returns false. routed says whether the edge reaches a router.
-func (s *Stream) Reserve(budget *backoff.Budget, routed bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	o := s.opening
-	o.claim.Of, o.routed = budget, routed
-	if !s.ended && !o.claim.Grow(o.size()) {
-		s.overloaded(phx.Null, backoff.Soon())
-	}
-	return !s.ended
-}
-
-// overloaded refuses the request, and says when to try again.
-func (s *Stream) overloaded(name phx.Term, wait time.Duration) {
-	s.opening.retryAfter = wait
-	s.end(http.StatusTooManyRequests, name, channel.ErrOverloaded.Error())
-}
-
-// Open creates the session and joins the topics. The response follows the last reply.
-func (s *Stream) Open(create func(transport.Conn) transport.Handler) {
-	session := create(s)
-	expires, hasToken := time.Time{}, false
-	if t, ok := session.(interface{ TokenExpires() (time.Time, bool) }); ok {
-		expires, hasToken = t.TokenExpires()
-	}
-	s.Attach(session)
-	s.begin(expires, hasToken)
-	for i := range s.topics { // one at a time, because each has a copy of the parameters
-		s.join(&s.topics[i], false)
-	}
-}
-
-func (s *Stream) begin(expires time.Time, hasToken bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.ended {
-		o := s.opening
-		o.expires, o.began, o.joinParams = expires, time.Now(), o.encodeParams(hasToken)
-		s.timer = time.AfterFunc(joinTimeout, s.timeOut)
-	}
-}
-
-// join sends the join of a topic, unless the topic or the stream has ended.
-func (s *Stream) join(t *topic, postponed bool) {
-	var join []byte
-	s.mu.Lock()
-	if !s.ended && !t.closed {
-		join = t.join(s.opening.joinParams)
-		if postponed {
-			s.opening.postponed--
-		}
-	}
-	session := s.session
-	s.mu.Unlock()
-	if join != nil {
-		session.Message(wsframe.Text, join)
-	}
-}
-
-func (s *Stream) timeOut() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.opening != nil {
-		s.end(http.StatusGatewayTimeout, phx.Null, channel.ErrTimeout.Error())
-	}
+	o := &opening{Request: r, waiting: r.topics.open()}
+	return &Stream{Conn: conn, session: transport.NoHandler{}, topics: r.topics, opening: o, framing: r.framing}
 }
 
 // Attach implements [transport.Attacher].
@@ -204,20 +112,27 @@ func (s *Stream) Send(f wsframe.Frame) {
 		return
 	}
 	if phx.Term(e.Ref) == phx.Null {
-		s.write(e.Text)
+		s.send(s.framing.shared(f, e))
 		return
 	}
+	// skein:cursor is passed on too, because several libraries ignore an id without data.
 	t.at = cursorOf(e.Ref)
-	if string(e.Event) == `"`+eventCursor+`"` {
-		s.write(s.topics.appendID(nil))
-	} else {
+	if len(e.Text) <= maxCopied {
 		s.writeWithID(e.Text)
+		return
 	}
+	start, rest := s.framing.extend(s.framing.shared(f, e), s.topics.appendID(nil))
+	if s.opening == nil {
+		s.SendBoth(wsframe.Raw(start), wsframe.Raw(rest))
+		return
+	}
+	s.send(start)
+	s.send(rest)
 }
 
 // SendLatest implements [latest.Outbox]. A value has no position, and so needs no id.
 func (s *Stream) SendLatest(v latest.Value) {
-	v.Frame = wsframe.Raw(phx.ParseStreamEvent(v.Frame).Text)
+	v.Frame = wsframe.Raw(s.framing.shared(v.Frame, phx.ParseStreamEvent(v.Frame)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch o := s.opening; {
@@ -248,8 +163,7 @@ func (s *Stream) control(t *topic, e phx.StreamEvent) {
 		reason := reasonIn(e.Payload())
 		s.end(http.StatusServiceUnavailable, t.name, reason) // the next request joins again
 	case channel.EventClose, eventClosed:
-		t.closed = true
-		s.writeWithID(notice(t.name, eventClosed, because(reasonIn(e.Payload()))))
+		s.closeTopic(t, reasonIn(e.Payload()))
 		s.endIfEmpty()
 	case eventTokenExpired:
 		s.warn()
@@ -258,69 +172,9 @@ func (s *Stream) control(t *topic, e phx.StreamEvent) {
 	}
 }
 
-// replied handles the reply to a join.
-func (s *Stream) replied(t *topic, payload []byte) {
-	o, reply := s.opening, phx.Members(payload, "status", "response")
-	if phx.Term(reply[0]) != phx.Text(phx.StatusOK) {
-		reason := reasonIn(reply[1])
-		if reason == grant.ErrMissing.Error() && strings.HasPrefix(o.headers.Get("Authorization"), "Bearer ") {
-			reason = "token invalid or expired" // a mount that needs no token has ignored it
-		}
-		if reason == channel.ErrOverloaded.Error() {
-			s.postpone(t, cmp.Or(backoff.WaitIn(reply[1]), backoff.Soon()))
-		} else {
-			s.end(o.statusOf(reason), t.name, reason)
-		}
-		return
-	}
-	response, resumed := reply[1], phx.Members(phx.Members(reply[1], "_skein")[0], "cursor", "recovered")
-	complete := t.at.Epoch != 0 && string(resumed[1]) == "true"
-	if t.at = cursorOf(resumed[0]); t.at.Epoch != 0 {
-		response = phx.WithMember(response, "_skein", nil)
-	}
-	if o.id != nil && !complete { // first, because a later id hides the gap from the next request
-		s.writeWithID(notice(t.name, eventGap, []byte("{}")))
-	}
-	s.writeWithID(notice(t.name, eventJoined, response))
-	if o.waiting--; o.waiting == 0 && !s.ended {
-		s.respond()
-	}
-}
-
-// postpone handles a join for which the handler had no room. A new request would repeat the connect
-// and the joins that have succeeded, so the stream itself repeats this join while it has others.
-func (s *Stream) postpone(t *topic, wait time.Duration) {
-	o := s.opening
-	o.postponed++
-	if o.postponed >= s.topics.open() || time.Since(o.began)+wait > repeatTime {
-		s.overloaded(t.name, wait)
-		return
-	}
-	time.AfterFunc(wait, func() { s.join(t, true) })
-}
-
-// respond begins the response.
-func (s *Stream) respond() {
-	o := s.opening
-	s.opening = nil
-	o.claim.Release()
-	s.write(o.accept(0))
-	for _, f := range o.held {
-		s.Conn.Send(f)
-	}
-	for o.values.Len() > 0 {
-		s.Conn.SendLatest(o.values.Pop())
-	}
-	s.timer.Stop()
-	s.timer = nil
-	if !o.expires.IsZero() {
-		// Also if no topic needs the token, because the next request can.
-		s.timer = time.AfterFunc(time.Until(o.expires), func() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			s.warn()
-		})
-	}
+func (s *Stream) closeTopic(t *topic, reason string) {
+	t.closed = true
+	s.writeWithID(notice(t.name, eventClosed, because(reason)))
 }
 
 func (s *Stream) warn() {
@@ -341,35 +195,32 @@ func (s *Stream) endIfEmpty() {
 // has the id of an event that was cut off.
 func (s *Stream) writeWithID(text []byte) {
 	const entry = 32 // usual size of a cursor in the id
-	switch text = text[:len(text)-1]; {
-	case len(text) <= maxCopied:
-		s.write(s.topics.appendID(append(make([]byte, 0, len(text)+entry*len(s.topics)), text...)))
-	case s.opening != nil:
-		s.write(text)
-		s.write(s.topics.appendID(nil))
-	default:
-		s.SendBoth(wsframe.Raw(text), wsframe.Raw(s.topics.appendID(nil)))
-	}
+	part := append(newPart(len(text)+entry*len(s.topics)), text[:len(text)-1]...)
+	s.send(s.framing.seal(s.topics.appendID(part)))
 }
 
-func (s *Stream) write(text []byte) {
+func (s *Stream) write(text []byte) { s.send(s.framing.copyOf(text)) }
+
+// send sends bytes of the response as they are, or holds them until the response begins.
+func (s *Stream) send(part []byte) {
 	switch o := s.opening; {
 	case s.ended:
 	case o == nil:
-		s.Conn.Send(wsframe.Raw(text))
-	case len(o.held) == maxHeld || o.bytes > limits.Request || !o.claim.Grow(len(text)):
+		s.Conn.Send(wsframe.Raw(part))
+	case len(o.held) == maxHeld || o.bytes > limits.Request || !o.claim.Grow(len(part)):
 		s.overloaded(phx.Null, backoff.Soon())
 	default:
-		o.held, o.bytes = append(o.held, wsframe.Raw(text)), o.bytes+len(text)
+		o.held, o.bytes = append(o.held, wsframe.Raw(part)), o.bytes+len(part)
 	}
 }
 
-// Beat sends a comment, so that proxies keep the connection, and the kernel notices a lost client.
+// Beat sends a comment, so that proxies and clients can tell an idle stream from a lost edge, and the
+// kernel notices a lost client.
 func (s *Stream) Beat() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opening == nil {
-		s.Conn.Send(heartbeat)
+		s.write([]byte(heartbeat))
 	}
 }
 
@@ -439,27 +290,6 @@ func (s *Stream) Ended(why phx.Ending) {
 	} else {
 		s.Handler().Closed()
 	}
-}
-
-// statusOf returns the status for the reason of a rejected join. Load balancers repeat status 503 at
-// other edges, which would call the same handler. So only a fault of this edge has it.
-func (o *opening) statusOf(reason string) int {
-	switch reason {
-	case channel.ErrUnavailable.Error():
-		if o.routed {
-			return http.StatusBadGateway
-		}
-		return http.StatusServiceUnavailable
-	case channel.ErrTimeout.Error():
-		return http.StatusGatewayTimeout
-	case "join crashed":
-		return http.StatusBadGateway
-	case "unmatched topic":
-		return http.StatusNotFound
-	case "too many channels joined":
-		return http.StatusBadRequest
-	}
-	return http.StatusForbidden
 }
 
 // notice returns the text of an event of the edge.

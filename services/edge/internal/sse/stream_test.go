@@ -26,7 +26,7 @@ func (c *calls) SendBoth(first, last wsframe.Frame) {
 
 // The connection can release a waiting value between any two calls.
 func TestOneCallSendsAnEventWithItsID(t *testing.T) {
-	request, conn := NewRequest(http.Header{}), &calls{}
+	request, conn := NewRequest(http.Header{}, false), &calls{}
 	if no := request.Parse(http.MethodGet, &handshake.Request{Params: url.Values{"topic": {"a"}}}); no.Status != 0 {
 		t.Fatal(no)
 	}
@@ -35,7 +35,7 @@ func TestOneCallSendsAnEventWithItsID(t *testing.T) {
 	defer s.Closed()
 	send := func(joinRef, ref, event, payload string) {
 		conn.texts = nil
-		s.Send(wsframe.New(wsframe.Text, fmt.Appendf(nil, "%s\n%s\n\"a\"\n%q\ndata: {\"payload\":%s}\n\n", joinRef, ref, event, payload)))
+		s.Send(wsframe.New(wsframe.Text, fmt.Appendf(nil, "%s\n%s\n\"a\"\n%q\n0\r\ndata: {\"payload\":%s}\n\n\r\n", joinRef, ref, event, payload)))
 	}
 	send(`"1"`, `"1"`, "phx_reply", `{"status":"ok","response":{}}`)
 	for _, size := range []int{0, maxCopied, 100 * maxCopied} {
