@@ -138,3 +138,56 @@ export const backoff: {
   reconnectAfterMs(tries: number): number;
   rejoinAfterMs(tries: number): number;
 };
+
+/** An event of a stream of server-sent events. */
+export interface StreamEvent<Payload = any> {
+  /** It is null if the event is about the whole stream. */
+  readonly topic: string | null;
+  readonly event: string;
+  readonly payload: Payload;
+}
+
+export interface FollowOptions {
+  /** The `cursor` of an earlier `follow`, or the id of an event. For a single topic, it can be the cursor of a publish. */
+  since?: string | null;
+  /**
+   * Called whenever the page has to load the state of a topic: after its first join, unless `since` is
+   * set, and after each gap. If it throws or its promise rejects, it is called again.
+   */
+  onLoad?: (topic: string) => unknown;
+  /** Receives the errors of your functions, and rejections that have no listener. The default is `console.error`. */
+  onError?: (error: unknown) => void;
+  /** The URL parameter for the token. The default is `token`. */
+  param?: string;
+  /** Set it to `include` to send cookies to another origin. */
+  credentials?: "include" | "omit" | "same-origin";
+  /** Replaces the global `fetch`, for example to add headers. Its responses must have a readable `body`. */
+  fetch?: (url: string, init: any) => Promise<any>;
+}
+
+export interface Following {
+  /**
+   * The position up to which the page has all messages, for the option `since`. It does not pass a gap
+   * until `onLoad` has succeeded. It is null before the first load, and if no topic has a history.
+   */
+  readonly cursor: string | null;
+  /**
+   * Gets a new token now, for example after the user's rights have changed, and reconnects with it.
+   * The result is false if getToken failed.
+   */
+  refresh(): Promise<boolean>;
+  /** Ends the stream. No listener is called afterwards. */
+  close(): void;
+}
+
+/**
+ * Reads the topics of a URL such as `/socket/sse?topic=feed:1` as server-sent events, and calls the
+ * listener for the name of each event. It reconnects, resumes and renews its token until it is closed.
+ * getToken is null if the stream needs no token. A string instead of the options is `since`.
+ */
+export function follow(
+  url: string | { readonly href: string },
+  getToken: (() => string | Promise<string>) | null | undefined,
+  listeners: Record<string, ((event: StreamEvent) => unknown) | undefined>,
+  options?: FollowOptions | string,
+): Following;

@@ -75,6 +75,20 @@ function claimsOf(token) {
   }
 }
 
+async function requestToken(caller, getToken, timeout) {
+  let timer;
+  const late = new Promise((_, reject) => {
+    timer = setTimeout(reject, timeout, new Error(`${caller}: getToken took more than ${timeout} ms`));
+  });
+  try {
+    const text = await Promise.race([getToken(), late]);
+    if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+    return text;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
 class Token {
   constructor(request) {
     this.request = request;
@@ -197,23 +211,16 @@ class Authenticator {
 
   async request(getToken, onError) {
     const { owner } = this;
-    const { timeout } = owner.socket;
     const login = owner.logins.current;
-    let timer;
-    const late = new Promise((_, reject) => {
-      timer = setTimeout(reject, timeout, new Error(`authenticate: getToken took more than ${timeout} ms`));
-    });
     login.asking = true;
     try {
-      const text = await Promise.race([getToken(), late]);
-      if (typeof text !== "string" || text === "") throw new TypeError("authenticate: getToken must return the token as a string");
+      const text = await requestToken("authenticate", getToken, owner.socket.timeout);
       owner.learn(login, text);
       return text;
     } catch (error) {
       onError(error);
       return "";
     } finally {
-      clearTimeout(timer);
       login.asking = false;
       owner.identified();
     }
@@ -1027,6 +1034,391 @@ class Cursor {
 function distance(from, to) {
   const [a, b] = [String(from).split(":"), to.split(":")];
   return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+}
+
+// src/stream-token.js
+
+const tokenTimeout = 10_000;
+
+class StreamToken {
+  constructor(getToken, onError) {
+    this.needed = Boolean(getToken);
+    this.token = new Token(async () => {
+      try {
+        return getToken ? await requestToken("follow", getToken, tokenTimeout) : "";
+      } catch (error) {
+        onError(error);
+        return "";
+      }
+    });
+    this.doubted = false; // the rights of the user may have changed
+    this.proven = false; // a stream has opened since the latest request, so a new token may differ
+    this.tries = 0; // requests that rejected topics have caused
+    this.notBefore = 0;
+  }
+
+  async prepare() {
+    if (!this.needed || (!this.doubted && !this.token.expired)) return true;
+    return (await this.renew()) || !this.token.expired;
+  }
+
+  async renew() {
+    this.proven = false;
+    const renewed = await this.token.renew();
+    this.doubted &&= !renewed;
+    return renewed;
+  }
+
+  accepted() {
+    this.proven = this.needed;
+  }
+
+  doubt(reason) {
+    this.doubted = true;
+    if (reason === "token expired") this.token.expire();
+  }
+
+  doubtIfDue() {
+    const now = Date.now();
+    if (now < this.notBefore) return;
+    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
+    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
+    this.doubted = true;
+  }
+}
+
+// src/stream-topic.js
+
+class StreamTopic {
+  constructor(name, { onLoad, onGap, onError }) {
+    this.name = name;
+    this.key = topicKey(name);
+    this.position = ""; // its entry in an id; empty for none
+    this.beforeGap = ""; // while a loader has not succeeded
+    this.started = false; // until there are messages that can be missed
+    this.rejection = 0; // the status, while the stream continues without the topic
+    this.ended = false;
+    this.onLoad = new Loader(this, () => onLoad?.(name), onError);
+    this.onGap = new Loader(this, () => onGap?.({ topic: name, event: "skein:gap", payload: {} }), onError);
+  }
+
+  get loaded() {
+    return !this.started || this.onGap.unfinished || this.onLoad.unfinished ? this.beforeGap : this.position;
+  }
+
+  advance(entries) {
+    this.beforeGap = this.loaded;
+    this.position = entries.get(this.key) ?? "";
+  }
+
+  gap() {
+    this.started = true;
+    this.onGap.start();
+    if (!this.ended) this.onLoad.start();
+  }
+
+  joined() {
+    if (!this.started) this.onLoad.start();
+    this.started = true;
+  }
+
+  close() {
+    this.ended = true;
+    this.onGap.stop();
+    this.onLoad.stop();
+  }
+}
+
+function entriesOf(id) {
+  return new Map(id.split(",").filter((entry) => entry.split(":").length === 3).map((entry) => [entry.split(":")[0], entry]));
+}
+
+function topicKey(topic) {
+  let sum = -1;
+  for (const byte of new TextEncoder().encode(topic)) {
+    sum ^= byte;
+    for (let bit = 0; bit < 8; bit++) sum = (sum >>> 1) ^ (sum & 1 ? 0xedb88320 : 0);
+  }
+  return (~sum >>> 0).toString(36);
+}
+
+// src/stream.js
+
+// One request for server-sent events. It uses fetch, because EventSource hides the status, the
+// reason of a rejection and the heartbeats.
+
+const streamType = "text/event-stream";
+const silenceLimit = 45_000; // three heartbeats of the edge
+
+async function readStream(url, options, signal, receive) {
+  const request = new AbortController();
+  const abort = () => request.abort();
+  let timer;
+  const watch = () => {
+    clearTimeout(timer);
+    timer = setTimeout(() => request.abort(new Error(`follow: the edge was silent for ${silenceLimit} ms`)), silenceLimit);
+  };
+  signal.addEventListener("abort", abort);
+  try {
+    if (signal.aborted) return lostConnection();
+    watch();
+    const init = { headers: { accept: streamType }, cache: ("no-store"), credentials: options.credentials, signal: request.signal };
+    const response = await (options.fetch ?? fetch)(url, init);
+    if (response.status !== 200 || !response.headers.get("content-type")?.startsWith(streamType)) return await refusalIn(response);
+    for await (const fields of blocksOf(response.body, watch)) {
+      if (signal.aborted) break;
+      const event = fields.data ? JSON.parse(fields.data) : null;
+      if (event?.event === "skein:disconnected") return disconnection(event, fields);
+      receive(event, fields);
+    }
+    return lostConnection();
+  } catch (error) {
+    return lostConnection(error);
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener("abort", abort);
+    abort();
+  }
+}
+
+const lostConnection = (error) => ({ kind: "interrupted", topic: null, payload: { reason: "connection lost", error } });
+
+function disconnection({ topic, payload }, fields) {
+  // Planned moves and temporary refusals have the field retry.
+  const temporary = "retry" in fields || payload.reason === "unavailable";
+  return { kind: temporary ? "interrupted" : "dismissed", topic, payload };
+}
+
+async function refusalIn(response) {
+  const { status, headers } = response;
+  const body = Object(await response.json().catch(() => null)); // a proxy has its own error page
+  const temporary = status >= 500 || status === 429 || status === 408;
+  const reason = String(body.reason ?? (status === 200 ? "the response is no stream" : `status ${status}`));
+  const wait = body.retry_after_ms ?? 1000 * Number(headers.get("retry-after"));
+  return { kind: temporary ? "interrupted" : "rejected", topic: body.topic ?? null, payload: { reason, status, ...(wait > 0 && { retry_after_ms: wait }) } };
+}
+
+async function* blocksOf(body, onData) {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let fields = {};
+  let unfinished = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    onData();
+    const lines = decoder.decode(part.value, { stream: true }).split("\n");
+    lines[0] = unfinished + lines[0];
+    unfinished = lines.pop() ?? "";
+    for (const line of lines) {
+      const [start, name] = line.match(/^(event|data|id|retry): ?/) ?? [];
+      if (start) fields[name] = line.slice(start.length);
+      if (line !== "") continue;
+      yield fields;
+      fields = {};
+    }
+  }
+}
+
+// src/follow.js
+
+export function follow(url, getToken, listeners, options = {}) {
+  const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
+  void follower.run();
+  return {
+    get cursor() {
+      return follower.topics.map(({ loaded }) => loaded).filter(Boolean).join() || null;
+    },
+    refresh: () => follower.refresh(),
+    close: () => follower.close(),
+  };
+}
+
+class Follower {
+  constructor(url, getToken, listeners, options) {
+    this.url = new URL(typeof url === "string" ? url : url.href, globalThis.document?.baseURI ?? globalThis.location?.href);
+    const query = this.url.searchParams;
+    if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    if (getToken && typeof getToken !== "function") throw new TypeError("follow: getToken must be a function, or null for no token");
+    if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
+    this.listeners = listeners;
+    this.options = options;
+    this.onError = options.onError ?? console.error;
+    this.tokens = new StreamToken(getToken, this.onError);
+    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
+    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
+    this.failures = 0; // in a row
+    this.closed = new AbortController();
+    this.connection = new AbortController(); // ends the latest request, and the work beside it
+    this.continueAt(options.since || query.get("last_event_id"));
+    for (const name of ["topic", "last_event_id"]) query.delete(name);
+  }
+
+  continueAt(since) {
+    if (!since) return;
+    const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
+    const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
+    for (const topic of this.topics) {
+      topic.advance(entries);
+      topic.started = true;
+    }
+  }
+
+  async run() {
+    await null; // the caller has its result before any of its functions is called
+    const { signal } = this.closed;
+    while (!signal.aborted) {
+      const pause = (await this.tokens.prepare()) ? await this.connect() : backoff.rejoinAfterMs(++this.failures);
+      await sleep(pause, signal);
+    }
+  }
+
+  async connect() {
+    if (this.closed.signal.aborted) return 0;
+    if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
+    const topics = this.topics.filter(({ rejection }) => !rejection);
+    const connection = (this.connection = new AbortController());
+    const { token } = this.tokens;
+    const [used, wasValid] = [token.text, !token.expired];
+    let [open, renewing] = [false, false];
+    const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
+      // If the token has expired in the handshake, the edge may have admitted the stream without a user.
+      const expired = event?.event === "skein:token_expired" || (!open && wasValid && token.expired);
+      if (!open) this.opened(connection);
+      if (expired && !renewing) void this.renew(connection, used);
+      [open, renewing] = [true, renewing || expired];
+      this.receive(topics, event, fields);
+    });
+    if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
+    connection.abort();
+    if (ending.kind === "rejected") return this.rejected(topics, ending);
+    if (ending.kind === "dismissed") this.tokens.doubt(ending.payload.reason);
+    this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
+    return Math.max(backoff.reconnectAfterMs(++this.failures), retryTime(ending.payload));
+  }
+
+  urlOf(topics, id) {
+    const url = new URL(this.url);
+    for (const { name } of topics) url.searchParams.append("topic", name);
+    if (id) url.searchParams.set("last_event_id", id);
+    if (this.tokens.needed) url.searchParams.set(this.options.param ?? "token", this.tokens.token.text);
+    return url.href;
+  }
+
+  opened(connection) {
+    this.failures = 0;
+    this.tokens.accepted();
+    if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
+  }
+
+  receive(topics, event, fields) {
+    const entries = fields.id ? entriesOf(fields.id) : null;
+    if (entries) for (const topic of topics) topic.advance(entries);
+    if (!event) return;
+    const topic = topics.find(({ name }) => name === event.topic);
+    if (event.event === "skein:gap") return topic?.gap();
+    if (event.event === "skein:joined") topic?.joined();
+    this.emit(event, fields.event);
+    if (event.event !== "skein:closed" || !topic) return;
+    topic.close();
+    this.topics = this.topics.filter(({ ended }) => !ended);
+    if (this.topics.length === 0) this.close();
+    if (topics.every(({ ended }) => ended)) this.connection.abort();
+  }
+
+  rejected(topics, { topic: name, payload }) {
+    const { reason, status = 0 } = payload;
+    if (isAboutRights(status) && this.tokens.proven) { // a new token may be all that is needed
+      this.tokens.doubt(reason);
+      return 0;
+    }
+    if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
+      this.onError(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
+    }
+    const topic = topics.find((each) => each.name === name);
+    if (topic && topics.length > 1) {
+      topic.rejection = status;
+      return 0;
+    }
+    if (isAboutRights(status) && topic) this.tokens.doubtIfDue();
+    else if (isAboutRights(status)) this.tokens.doubt(reason);
+    if (topic && this.topics.length > 1) this.takeTurns(topic, status);
+    return backoff.rejoinAfterMs(++this.failures);
+  }
+
+  takeTurns(last, status) {
+    last.rejection = status;
+    this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
+  }
+
+  async tryRejected(connection) {
+    const { signal } = connection;
+    for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
+      const waiting = this.topics.filter(({ rejection }) => rejection);
+      const topic = waiting[tries % waiting.length];
+      if (isAboutRights(topic.rejection)) this.tokens.doubtIfDue();
+      if (!(await this.tokens.prepare())) continue;
+      const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
+        this.includeAll(); // they may have had the same cause
+        connection.abort();
+      });
+      wait = retryTime(payload);
+    }
+  }
+
+  async renew(connection, used) {
+    const { tokens } = this;
+    const { token } = tokens;
+    if (!tokens.needed) return;
+    if (token.text === used) token.expire();
+    for (let tries = 1; !connection.signal.aborted; tries++) {
+      if ((await tokens.prepare()) && token.text !== used) return connection.abort();
+      if (token.text === used) token.expire(); // the backend has returned the same token
+      await sleep(backoff.rejoinAfterMs(tries), connection.signal);
+    }
+  }
+
+  async refresh() {
+    const { tokens } = this;
+    await tokens.token.renewal; // it may have begun before the change that the caller knows of
+    if (this.closed.signal.aborted || (tokens.needed && !(await tokens.renew()))) return false;
+    this.includeAll();
+    this.connection.abort();
+    return true;
+  }
+
+  includeAll() {
+    for (const topic of this.topics) topic.rejection = 0;
+  }
+
+  emit(event, field = "message") {
+    const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
+    const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
+    if (!listener) return false;
+    if (!this.closed.signal.aborted) new Promise((resolve) => resolve(listener(event))).catch(this.onError);
+    return true;
+  }
+
+  close() {
+    this.closed.abort();
+    this.connection.abort();
+    for (const topic of this.topics) topic.close();
+  }
+}
+
+const isAboutRights = (status) => status === 401 || status === 403;
+
+function idOf(topics) {
+  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ started }) => started) ? "-" : "");
+}
+
+function sleep(milliseconds, signal) {
+  return new Promise((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve(!signal.aborted);
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : milliseconds);
+    signal.addEventListener("abort", end);
+  });
 }
 
 // src/store.js

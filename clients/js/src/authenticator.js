@@ -1,5 +1,5 @@
 import { backoff } from "./backoff.js";
-import { Token } from "./token.js";
+import { Token, requestToken } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
@@ -104,23 +104,16 @@ export class Authenticator {
    */
   async request(getToken, onError) {
     const { owner } = this;
-    const { timeout } = owner.socket;
     const login = owner.logins.current;
-    let timer;
-    const late = new Promise((_, reject) => {
-      timer = setTimeout(reject, timeout, new Error(`authenticate: getToken took more than ${timeout} ms`));
-    });
     login.asking = true;
     try {
-      const text = await Promise.race([getToken(), late]);
-      if (typeof text !== "string" || text === "") throw new TypeError("authenticate: getToken must return the token as a string");
+      const text = await requestToken("authenticate", getToken, owner.socket.timeout);
       owner.learn(login, text);
       return text;
     } catch (error) {
       onError(error);
       return "";
     } finally {
-      clearTimeout(timer);
       login.asking = false;
       owner.identified();
     }

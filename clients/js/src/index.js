@@ -4,6 +4,7 @@ import { Authenticator } from "./authenticator.js";
 import { backoff } from "./backoff.js";
 import { ChannelState } from "./channel.js";
 import { Cursor } from "./cursor.js";
+import { follow } from "./follow.js";
 import { SendError, checkedMessage, randomKey } from "./message.js";
 import { SocketState } from "./socket.js";
 import { ChannelStore } from "./store.js";
@@ -11,7 +12,7 @@ import { ChannelStore } from "./store.js";
 /** @import { Channel, Socket } from "../phoenix.js" */
 /** @import * as api from "../index.js" */
 
-export { SendError, backoff };
+export { SendError, backoff, follow };
 
 /**
  * resume lets a channel receive the messages that it missed while it was not joined.

@@ -3,7 +3,7 @@ import { backoff } from "./backoff.js";
 /** Loader calls onLoad or onGap until it succeeds, the channel is closed, or a later call takes over. */
 export class Loader {
   /**
-   * @param {import("./channel.js").ChannelState} owner
+   * @param {{ ended: boolean, store?: { saveCursor(): void } | null }} owner
    * @param {(() => unknown) | undefined} callback
    * @param {(error: unknown) => void} onError
    */

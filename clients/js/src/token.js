@@ -11,7 +11,25 @@ export function claimsOf(token) {
   }
 }
 
-/** Token is the latest token of a socket. */
+/**
+ * requestToken calls getToken of the application, and fails if that has no token in time.
+ * @type {(caller: string, getToken: () => string | Promise<string>, timeout: number) => Promise<string>}
+ */
+export async function requestToken(caller, getToken, timeout) {
+  let timer;
+  const late = new Promise((_, reject) => {
+    timer = setTimeout(reject, timeout, new Error(`${caller}: getToken took more than ${timeout} ms`));
+  });
+  try {
+    const text = await Promise.race([getToken(), late]);
+    if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+    return text;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Token is the latest token of a socket or a stream. */
 export class Token {
   /** @param {() => Promise<string>} request returns an empty string after an error */
   constructor(request) {

@@ -1,0 +1,241 @@
+import { backoff, retryTime } from "./backoff.js";
+import { StreamToken } from "./stream-token.js";
+import { StreamTopic, entriesOf } from "./stream-topic.js";
+import { readStream } from "./stream.js";
+
+/** @import * as api from "../index.js" */
+/** @import { Ending } from "./stream.js" */
+/** @typedef {Parameters<typeof api.follow>} FollowArguments */
+
+/**
+ * follow reads server-sent events. It reconnects, resumes and renews its token until it is closed.
+ * @type {typeof api.follow}
+ */
+export function follow(url, getToken, listeners, options = {}) {
+  const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
+  void follower.run();
+  return {
+    get cursor() {
+      return follower.topics.map(({ loaded }) => loaded).filter(Boolean).join() || null;
+    },
+    refresh: () => follower.refresh(),
+    close: () => follower.close(),
+  };
+}
+
+/**
+ * Follower keeps one stream open. An edge rejects a whole stream for one topic, so the follower
+ * continues without that topic, and tries it in a separate request from time to time.
+ */
+class Follower {
+  /**
+   * @param {FollowArguments[0]} url
+   * @param {FollowArguments[1]} getToken
+   * @param {FollowArguments[2]} listeners
+   * @param {api.FollowOptions} options
+   */
+  constructor(url, getToken, listeners, options) {
+    this.url = new URL(typeof url === "string" ? url : url.href, globalThis.document?.baseURI ?? globalThis.location?.href);
+    const query = this.url.searchParams;
+    if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
+    if (getToken && typeof getToken !== "function") throw new TypeError("follow: getToken must be a function, or null for no token");
+    if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
+    this.listeners = listeners;
+    this.options = options;
+    this.onError = options.onError ?? console.error;
+    this.tokens = new StreamToken(getToken, this.onError);
+    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
+    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
+    this.failures = 0; // in a row
+    this.closed = new AbortController();
+    this.connection = new AbortController(); // ends the latest request, and the work beside it
+    this.continueAt(options.since || query.get("last_event_id"));
+    for (const name of ["topic", "last_event_id"]) query.delete(name);
+  }
+
+  /** @type {(since: string | null) => void} */
+  continueAt(since) {
+    if (!since) return;
+    const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
+    const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
+    for (const topic of this.topics) {
+      topic.advance(entries);
+      topic.started = true;
+    }
+  }
+
+  /** @returns {Promise<void>} */
+  async run() {
+    await null; // the caller has its result before any of its functions is called
+    const { signal } = this.closed;
+    while (!signal.aborted) {
+      const pause = (await this.tokens.prepare()) ? await this.connect() : backoff.rejoinAfterMs(++this.failures);
+      await sleep(pause, signal);
+    }
+  }
+
+  /** @returns {Promise<number>} the pause after the request has ended */
+  async connect() {
+    if (this.closed.signal.aborted) return 0;
+    if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
+    const topics = this.topics.filter(({ rejection }) => !rejection);
+    const connection = (this.connection = new AbortController());
+    const { token } = this.tokens;
+    const [used, wasValid] = [token.text, !token.expired];
+    let [open, renewing] = [false, false];
+    const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
+      // If the token has expired in the handshake, the edge may have admitted the stream without a user.
+      const expired = event?.event === "skein:token_expired" || (!open && wasValid && token.expired);
+      if (!open) this.opened(connection);
+      if (expired && !renewing) void this.renew(connection, used);
+      [open, renewing] = [true, renewing || expired];
+      this.receive(topics, event, fields);
+    });
+    if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
+    connection.abort();
+    if (ending.kind === "rejected") return this.rejected(topics, ending);
+    if (ending.kind === "dismissed") this.tokens.doubt(ending.payload.reason);
+    this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
+    return Math.max(backoff.reconnectAfterMs(++this.failures), retryTime(ending.payload));
+  }
+
+  /** @type {(topics: StreamTopic[], id: string) => string} */
+  urlOf(topics, id) {
+    const url = new URL(this.url);
+    for (const { name } of topics) url.searchParams.append("topic", name);
+    if (id) url.searchParams.set("last_event_id", id);
+    if (this.tokens.needed) url.searchParams.set(this.options.param ?? "token", this.tokens.token.text);
+    return url.href;
+  }
+
+  /** @type {(connection: AbortController) => void} */
+  opened(connection) {
+    this.failures = 0;
+    this.tokens.accepted();
+    if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
+  }
+
+  /** @type {(topics: StreamTopic[], event: api.StreamEvent | null, fields: Record<string, string>) => void} */
+  receive(topics, event, fields) {
+    const entries = fields.id ? entriesOf(fields.id) : null;
+    if (entries) for (const topic of topics) topic.advance(entries);
+    if (!event) return;
+    const topic = topics.find(({ name }) => name === event.topic);
+    if (event.event === "skein:gap") return topic?.gap();
+    if (event.event === "skein:joined") topic?.joined();
+    this.emit(event, fields.event);
+    if (event.event !== "skein:closed" || !topic) return;
+    topic.close();
+    this.topics = this.topics.filter(({ ended }) => !ended);
+    if (this.topics.length === 0) this.close();
+    if (topics.every(({ ended }) => ended)) this.connection.abort();
+  }
+
+  /** @type {(topics: StreamTopic[], ending: Ending) => number} returns the pause before the next request */
+  rejected(topics, { topic: name, payload }) {
+    const { reason, status = 0 } = payload;
+    if (isAboutRights(status) && this.tokens.proven) { // a new token may be all that is needed
+      this.tokens.doubt(reason);
+      return 0;
+    }
+    if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
+      this.onError(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
+    }
+    const topic = topics.find((each) => each.name === name);
+    if (topic && topics.length > 1) {
+      topic.rejection = status;
+      return 0;
+    }
+    if (isAboutRights(status) && topic) this.tokens.doubtIfDue();
+    else if (isAboutRights(status)) this.tokens.doubt(reason);
+    if (topic && this.topics.length > 1) this.takeTurns(topic, status);
+    return backoff.rejoinAfterMs(++this.failures);
+  }
+
+  /** @type {(last: StreamTopic, status: number) => void} lets the next rejected topic try, after all were rejected */
+  takeTurns(last, status) {
+    last.rejection = status;
+    this.topics[(this.topics.indexOf(last) + 1) % this.topics.length].rejection = 0;
+  }
+
+  /** @type {(connection: AbortController) => Promise<void>} tries one rejected topic at a time, and reconnects if it is allowed */
+  async tryRejected(connection) {
+    const { signal } = connection;
+    for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
+      const waiting = this.topics.filter(({ rejection }) => rejection);
+      const topic = waiting[tries % waiting.length];
+      if (isAboutRights(topic.rejection)) this.tokens.doubtIfDue();
+      if (!(await this.tokens.prepare())) continue;
+      const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
+        this.includeAll(); // they may have had the same cause
+        connection.abort();
+      });
+      wait = retryTime(payload);
+    }
+  }
+
+  /** @type {(connection: AbortController, used: string) => Promise<void>} reconnects with a new token; the stream continues until there is one */
+  async renew(connection, used) {
+    const { tokens } = this;
+    const { token } = tokens;
+    if (!tokens.needed) return;
+    if (token.text === used) token.expire();
+    for (let tries = 1; !connection.signal.aborted; tries++) {
+      if ((await tokens.prepare()) && token.text !== used) return connection.abort();
+      if (token.text === used) token.expire(); // the backend has returned the same token
+      await sleep(backoff.rejoinAfterMs(tries), connection.signal);
+    }
+  }
+
+  /** @returns {Promise<boolean>} */
+  async refresh() {
+    const { tokens } = this;
+    await tokens.token.renewal; // it may have begun before the change that the caller knows of
+    if (this.closed.signal.aborted || (tokens.needed && !(await tokens.renew()))) return false;
+    this.includeAll();
+    this.connection.abort();
+    return true;
+  }
+
+  /** @returns {void} */
+  includeAll() {
+    for (const topic of this.topics) topic.rejection = 0;
+  }
+
+  /** @type {(event: api.StreamEvent, field?: string) => boolean} reports whether the event has a listener */
+  emit(event, field = "message") {
+    const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
+    const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
+    if (!listener) return false;
+    if (!this.closed.signal.aborted) new Promise((resolve) => resolve(listener(event))).catch(this.onError);
+    return true;
+  }
+
+  /** @returns {void} */
+  close() {
+    this.closed.abort();
+    this.connection.abort();
+    for (const topic of this.topics) topic.close();
+  }
+}
+
+/** @type {(status: number) => boolean} */
+const isAboutRights = (status) => status === 401 || status === 403;
+
+/** @type {(topics: StreamTopic[]) => string} returns the id of the next request; with any id, the edge reports the topics that it cannot continue */
+function idOf(topics) {
+  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ started }) => started) ? "-" : "");
+}
+
+/** @type {(milliseconds: number, signal: AbortSignal) => Promise<boolean>} returns false if the signal has ended the pause */
+function sleep(milliseconds, signal) {
+  return new Promise((resolve) => {
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve(!signal.aborted);
+    };
+    const timer = setTimeout(end, signal.aborted ? 0 : milliseconds);
+    signal.addEventListener("abort", end);
+  });
+}
