@@ -38,6 +38,21 @@ static_resources:
                 request_headers_timeout: 10s     # protects against slowloris
                 stream_idle_timeout: 3600s       # WebSockets; clients send a heartbeat every 30 s, and edges close idle ones
                 common_http_protocol_options: {idle_timeout: 930s}   # longer than a proxy in front reuses idle connections
+                # EventSource stops for good after any status but 200. So if no edge responds, it gets an
+                # empty stream, and tries again.
+                local_reply_config:
+                  mappers:
+                    - filter:
+                        and_filter:
+                          filters:
+                            - header_filter: {header: {name: accept, string_match: {contains: text/event-stream}}}
+                            - status_code_filter: {comparison: {op: GE, value: {default_value: 502, runtime_key: skein.retry_streams_from}}}
+                      status_code: 200
+                      body: {inline_string: "retry: 2000\n"}
+                      body_format_override: {text_format_source: {inline_string: "%LOCAL_REPLY_BODY%"}, content_type: text/event-stream}
+                      headers_to_add:
+                        - header: {key: Access-Control-Allow-Origin, value: "%REQ(origin)%"}
+                        - header: {key: Access-Control-Allow-Credentials, value: "true"}
                 http_filters:
                   - name: envoy.filters.http.router
                     typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
@@ -55,6 +70,7 @@ static_resources:
                           route:
                             cluster: skein-edges
                             timeout: 0s          # a stream of server-sent events does not end
+                            idle_timeout: 45s    # it has a heartbeat every 15 s, so this ends the streams of a lost edge
                             retry_policy:
                               retry_on: connect-failure,reset,retriable-status-codes
                               retriable_status_codes: [503]
