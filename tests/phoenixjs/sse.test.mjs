@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import http from "node:http";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
+import { follow } from "../../clients/js/index.js";
 import { Browser } from "./browser.mjs";
 import { Fleet, addresses, binaries, host, run } from "./fleet.mjs";
 import { Proxy } from "./proxy.mjs";
@@ -43,6 +44,8 @@ const fleet = new Fleet({
   - {topics: "room:*"}
   - {topics: "lobby:*", presence: {key: params.user_id}}
   - {topics: "private:*", join: token, history: {size: 10000}}
+  - {topics: "team:{teams}", history: {size: 100}}
+  - {topics: "sent:*", sender: from}
   - {topics: "ticket:*", join: handler, handler: "${site}", timeout: 30s}
 token_keys: [${keyFile}]
 token_leeway: 0s
@@ -57,6 +60,8 @@ mounts:
   - {path: "/app/:team", connect: handler, connect_cookies: [session]}
   - {path: /quick, idle_timeout: 3s}
   - {path: /plain, sse: false}
+  - {path: /many, max_joins: 50}
+  - {path: /named, max_joins: 50, token_param: jwt}
 `,
 });
 const browser = new Browser();
@@ -148,7 +153,7 @@ for (const [engine, edge] of [["epoll", 0], ["portable", 2]]) {
     const watcher = await open(`/socket/sse?topic=${topic}`, { edge: 1 });
     const ada = await open(`/quick/sse?topic=${topic}&user_id=ada`, { edge });
     await ada.sees("presence_state");
-    await eventually("four comments", () => ada.body.split("\n:\n").length > 4);
+    await eventually("four comments", () => ada.body.match(/^:$/gm)?.length >= 4);
     assert.equal((await conns("--topic", topic)).match(/ sse /g).length, 2);
     assert.match(await (await fetch(`http://${fleet.edges[edge].admin}/metrics`)).text(), /^skein_socket_streams\S* [1-9]/m);
     ada.close();
@@ -290,7 +295,30 @@ test("Chromium: cookies reach the handler, and names and payloads stay data", as
   await page.close();
 });
 
-test("Chromium: the function of the manual renews its token, also after a failure, and loses nothing", async () => {
+// Pages have copied this function from the manual of 0.3.0.
+const copiedFollow = `async function follow(url, getToken, listeners, id = "") {
+  let source
+  const again = (delay) => {
+    source?.close()
+    setTimeout(() => follow(url, getToken, listeners, id), delay)
+  }
+  try {
+    source = new EventSource(\`\${url}&\${new URLSearchParams({ token: await getToken(), last_event_id: id })}\`)
+  } catch (error) {
+    console.error(error)
+    return again(5000)
+  }
+  for (const name of new Set(["skein:joined", ...Object.keys(listeners)])) {
+    source.addEventListener(name, ({ data, lastEventId }) => {
+      id = lastEventId || id // Node's package eventsource leaves it empty in events without an id
+      listeners[name]?.(JSON.parse(data))
+    })
+  }
+  source.addEventListener("skein:token_expired", () => again(0))
+  source.addEventListener("error", () => source.readyState === EventSource.CLOSED && again(5000))
+}`;
+
+test("Chromium: a copy of the old follow renews its token, also after a failure, and loses nothing", async () => {
   const page = await browser.page(site);
   let tokens = 0;
   await page.exposeFunction("getToken", () => {
@@ -298,7 +326,7 @@ test("Chromium: the function of the manual renews its token, also after a failur
     return sign(tokens > 1 ? { sub: "ada" } : { sub: "ada", exp: Math.ceil(Date.now() / 1000) + 2 });
   });
   await page.evaluate(`globalThis.events = []
-    ${documented("js", 1)}
+    ${copiedFollow}
     const note = (event) => events.push({ type: event.event, ...event })
     follow("${fleet.edges[0].url}/members/sse?topic=private:renewed", getToken, { entry: note, "skein:joined": note, "skein:gap": note })`);
   await sees(page)("skein:joined", 1);
@@ -307,6 +335,107 @@ test("Chromium: the function of the manual renews its token, also after a failur
   await publish("private:renewed", ++sent);
   assert.deepEqual(numbers(await sees(page)("entry", sent)), Array.from({ length: sent }, (_, i) => i + 1));
   assert.deepEqual(await sees(page)("skein:gap", 0), []);
+  await page.close();
+});
+
+test("Chromium: a copy of the old follow keeps its other topics after a member was removed", async () => {
+  const page = await browser.page(site);
+  let [teams, tokens] = [["old"], 0];
+  await page.exposeFunction("getToken", () => ++tokens && sign({ sub: "old", teams, exp: Math.ceil(Date.now() / 1000) + 3 }));
+  await page.evaluate(`globalThis.events = []
+    ${copiedFollow}
+    const note = (event) => events.push({ type: event.event, ...event })
+    follow("${fleet.edges[0].url}/socket/sse?topic=team:old&topic=private:old", getToken, { entry: note, "skein:joined": note, "skein:closed": note })`);
+  await sees(page)("skein:joined", 2);
+  // A close between two streams would reach none of them.
+  await eventually("the close", async () => (await call("channels/close", { topic: "team:old", user: "old" })) && (await sees(page)("skein:closed", 0)).length > 0);
+  teams = [];
+  const before = tokens;
+  await eventually("a token without the team", () => tokens > before);
+  await publish("private:old", 1);
+  assert.deepEqual(numbers(await sees(page)("entry", 1)), [1]);
+  await page.close();
+});
+
+/** following calls follow, and returns it with the names and topics of its events. */
+function following(t, path, getToken, options) {
+  const [seen, entries, errors] = [[], [], []];
+  const note = ({ event, topic }) => seen.push(`${event} ${topic}`);
+  const listeners = { entry: ({ payload }) => entries.push(payload.n), "skein:joined": note, "skein:closed": note, "skein:rejected": note, "skein:gap": note };
+  const stream = follow(fleet.edges[0].url + path, getToken, listeners, { onError: (error) => errors.push(error), ...options });
+  t.after(() => (stream.close(), assert.deepEqual(errors, [])));
+  const count = (what) => seen.filter((each) => each === what).length;
+  return { stream, seen, entries, count, sees: (what, times = 1) => eventually(`${times} of ${what}`, () => count(what) >= times) };
+}
+
+test("follow keeps a closed topic closed, and the others continue through renewals", async (t) => {
+  let teams = ["a"];
+  const f = following(t, "/socket/sse?topic=team:a&topic=private:a", () => sign({ sub: "ann", teams, exp: Math.ceil(Date.now() / 1000) + 3 }));
+  await f.sees("skein:joined team:a");
+  await eventually("the close", async () => (await call("channels/close", { topic: "team:a", user: "ann" })) && f.count("skein:closed team:a"));
+  teams = [];
+  const joins = f.count("skein:joined private:a");
+  let sent = 0;
+  await eventually("a renewal", async () => (await publish("private:a", ++sent)) && f.count("skein:joined private:a") > joins);
+  await eventually("all messages", () => f.entries.length >= sent);
+  assert.deepEqual(f.entries, Array.from({ length: sent }, (_, i) => i + 1));
+  assert.deepEqual(f.seen.filter((what) => /gap|rejected/.test(what)), []);
+});
+
+test("follow continues without a rejected topic, and resumes it when it is allowed again", async (t) => {
+  let teams = ["é"];
+  const path = "/socket/sse?topic=team:é&topic=private:b";
+  const f = following(t, path, () => sign({ sub: "ben", teams }));
+  await f.sees("skein:joined team:é");
+  teams = [];
+  await call("disconnect", { user: "ben" });
+  await f.sees("skein:rejected team:é");
+  await publish("team:é", 2);
+  await publish("private:b", 1);
+  await eventually("the other topic", () => f.entries.length === 1);
+  teams = ["é"];
+  await eventually("the missed message", () => f.entries.length === 2);
+  assert.deepEqual([f.entries, f.seen.filter((what) => what.includes("gap"))], [[1, 2], []]);
+
+  f.stream.close();
+  await publish("team:é", 3);
+  const next = following(t, path, () => sign({ sub: "ben", teams }), { since: f.stream.cursor, onLoad: assert.fail });
+  await eventually("the message since the cursor", () => next.entries.includes(3));
+});
+
+test("a stream keeps its token once, and joins do not receive an accepted one", async () => {
+  const heap = async () => Number((await (await fetch(`http://${fleet.edges[1].admin}/debug/pprof/heap?gc=1&debug=1`)).text()).match(/# HeapAlloc = (\d+)/)[1]);
+  const [count, size] = [40, 11_000];
+  for (const [mount, kind, exp] of [["/many", "room", 1], ["/named", "sent", undefined]]) {
+    const query = `${Array.from({ length: 50 }, (_, i) => `topic=${kind}:${i}`).join("&")}&token=${sign({ sub: "ada", groups: "x".repeat(size), ...(exp && { exp }) })}`;
+    const [before, opened] = [await heap(), []];
+    while (opened.length < count) opened.push(await open(`${mount}/sse?${query}`, { edge: 1 }));
+    assert.deepEqual(new Set(opened.map(({ status }) => status)), new Set([200]));
+    const kept = ((await heap()) - before) / count;
+    assert.ok(kept < 20 * size, `a stream of ${kind} topics keeps ${kept} bytes`); // 50 copies are above 50 times the size
+    opened.forEach((stream) => stream.close());
+  }
+  await open(`/named/sse?topic=ticket:named&lang=de&lastEventId=-&jwt=${sign({ sub: "ada" })}`);
+  assert.deepEqual(Object.keys(calls.findLast(({ path }) => path === "/join").params).sort(), ["_skein", "lang"]);
+});
+
+test("Chromium: a page of another origin cannot open a stream as the user", async (t) => {
+  const other = http.createServer((_, response) => response.setHeader("content-type", "text/html").end("<title>other</title>")).listen(0, host);
+  await once(other, "listening");
+  t.after(() => other.close());
+  const page = await browser.page(site); // sets the cookie
+  for (const way of ["img", "script", "iframe", "object", "location"]) {
+    await page.goto(`http://${host}:${other.address().port}`);
+    const url = `${fleet.edges[0].url}/app/red/sse?topic=ticket:1&way=${way}`;
+    const ended = Promise.any(["response", "requestfailed"].map((event) => page.waitForEvent(event, (it) => it.url() === url)));
+    await page.evaluate(([way, src]) => {
+      if (way === "location") setTimeout(() => (location.href = src));
+      else document.body.append(Object.assign(document.createElement(way), { src, data: src }));
+    }, [way, url]);
+    await ended;
+    if (way === "location") await page.getByText("origin not allowed").waitFor();
+  }
+  assert.deepEqual(calls.filter(({ params }) => params?.way), []);
   await page.close();
 });
 
