@@ -30,6 +30,7 @@ data:
     	log stdout format raw local0
     	maxconn "${MAXCONN}"        # each client needs two descriptors: ulimit -n must be more than twice this
     	hard-stop-after 1h          # time that the old worker keeps its connections after a reload
+    	h2-workaround-bogus-websocket-clients   # with HTTP/2, each WebSocket still has its own connection
     	tune.bufsize 36864          # max-header-size of the edges (32 KiB), and room to add headers
     
     defaults
@@ -44,7 +45,7 @@ data:
     	timeout http-request 10s    # for all headers of a request; protects against slowloris
     	timeout http-keep-alive 930s # longer than a proxy in front reuses connections, shorter than http-idle-timeout of the edges
     	timeout client 930s         # also applies between requests
-    	timeout server 60s          # longer than a long-poll request, which takes up to 10 s, and the 15 s between the heartbeats of a stream
+    	timeout server 60s          # longer than a long-poll request, which takes up to 10 s
     	timeout tunnel 1h           # WebSockets; clients send a heartbeat every 30 s, and edges close idle ones
     	timeout client-fin 5s       # for clients that disappear while their connection closes
     	timeout server-fin 5s
@@ -58,7 +59,8 @@ data:
     
     frontend clients
     	bind "${LISTEN}"
-    	# bind :443 ssl crt /etc/haproxy/certs/ alpn http/1.1
+    	# Without HTTP/2, a browser can have only six streams of server-sent events in all its tabs.
+    	# bind :443 ssl crt /etc/haproxy/certs/ alpn h2,http/1.1
     
     	# Only a trusted proxy can report the address and the scheme of a client.
     .if strneq("${TRUSTED_PROXIES}","")
@@ -88,6 +90,11 @@ data:
     	option httpchk
     	http-check send meth GET uri /readyz
     	http-check expect status 200
+    
+    	# A stream has a heartbeat every 15 s. EventSource cannot notice that it stops, so HAProxy ends the
+    	# streams of a lost edge. The second timeout applies to responses without chunks.
+    	http-request set-timeout server 45s if { path_end /sse /sse/ }
+    	http-request set-timeout tunnel 45s if { path_end /sse /sse/ }
     
     	# Each edge reports its weight on its agent port, in percent of 100.
     	default-server weight 100 check port 4001 inter 1s fall 2 rise 1 agent-check agent-port 4002 agent-inter 1s
@@ -164,7 +171,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: skein-haproxy, app.kubernetes.io/part-of: skein}
-      annotations: {skein-mesh.io/config: "de5d8efcb5176e43"}   # a new configuration replaces the pods
+      annotations: {skein-mesh.io/config: "df94894b17e05ee4"}   # a new configuration replaces the pods
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
