@@ -15,5 +15,6 @@ func TestKotlinClient(t *testing.T) {
 		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	t.Logf("%s", out)
+	node(t, "--test", "--test-reporter=spec", "kotlin.test.mjs")
 	node(t, "run.mjs", script+" driver")
 }

@@ -4,9 +4,11 @@ import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.asStateFlow
 import kotlinx.serialization.json.JsonObject
+import okhttp3.Dispatcher
 import okhttp3.OkHttpClient
 import okhttp3.WebSocket
 import java.io.Closeable
+import java.util.concurrent.Executors
 import java.util.logging.Logger
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
@@ -47,7 +49,7 @@ public class SkeinClient(
     getToken: (suspend () -> String)? = null,
     store: Store? = null,
     params: Map<String, String> = emptyMap(),
-    httpClient: WebSocket.Factory = OkHttpClient(),
+    httpClient: WebSocket.Factory = defaultHttpClient(),
     heartbeatInterval: Duration = 30.seconds,
     onError: (SkeinException) -> Unit = { Logger.getLogger("Skein").warning(it.message) },
 ) : Closeable {
@@ -103,4 +105,10 @@ public class SkeinClient(
 
     /** Ends the client for good. Unsent messages fail with `channel closed`, but stay in the store for the next client. */
     override fun close(): Unit = core.host.post { core.shutDown() }
+}
+
+// The idle threads of OkHttp's own pool would keep a JVM alive for a minute after its last client has closed.
+private fun defaultHttpClient(): OkHttpClient {
+    val threads = Executors.newCachedThreadPool { task -> Thread(task, "Skein").apply { isDaemon = true } }
+    return OkHttpClient.Builder().dispatcher(Dispatcher(threads)).build()
 }

@@ -1,0 +1,39 @@
+package io.github.skeinmesh.driver.guide
+
+import io.github.skeinmesh.client.FileStore
+import kotlinx.coroutines.channels.Channel
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
+import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.int
+import kotlinx.serialization.json.jsonObject
+import kotlinx.serialization.json.jsonPrimitive
+import mobileapps.Courier
+import mobileapps.Jobs
+import java.io.File
+
+/** Runs the courier of docs/mobile-apps.md, who sends positions and delivers each job at once. */
+fun main(args: Array<String>): Unit = runBlocking {
+    val (url, token) = args
+    val open = Channel<Int>(Channel.UNLIMITED)
+    val jobs = object : Jobs {
+        override suspend fun fetchToken() = token
+
+        override suspend fun loadAll() = println("loaded")
+
+        override suspend fun save(job: JsonElement) = open.send(job.jsonObject.getValue("id").jsonPrimitive.int)
+    }
+    val courier = Courier(url, "van-7", FileStore(File("store")), this, jobs)
+    launch { courier.receiveJobs() }
+    launch {
+        for (job in open) {
+            courier.delivered(job)
+            println("delivered $job")
+        }
+    }
+    while (true) {
+        courier.moved(52.5, 13.4)
+        delay(200)
+    }
+}
