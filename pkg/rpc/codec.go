@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/skein-mesh/skein/internal/bounds"
 	"github.com/skein-mesh/skein/internal/limits"
 )
 
@@ -53,10 +54,10 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	message := m.ProtoReflect().Descriptor()
-	if err := checkBounds(data, message); err != nil {
+	if err := bounds.Check(data, message); err != nil {
 		return err
 	}
-	if data.Len() > largeMessage && !isBatch(message) {
+	if data.Len() > largeMessage && !bounds.IsBatch(message) {
 		c.large.Lock()
 		defer c.large.Unlock()
 		makeRoom(data.Len())
@@ -86,7 +87,7 @@ const rejectionField = protowire.MaxValidNumber
 func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	err := c.codec.Unmarshal(data, v)
 	m, ok := v.(protoreflect.ProtoMessage)
-	if _, exceeded := errors.AsType[boundsError](err); !ok || !exceeded || isBatch(m.ProtoReflect().Descriptor()) {
+	if _, exceeded := errors.AsType[bounds.ExceededError](err); !ok || !exceeded || bounds.IsBatch(m.ProtoReflect().Descriptor()) {
 		return err
 	}
 	m.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, rejectionField, protowire.BytesType), err.Error()))

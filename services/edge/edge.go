@@ -36,12 +36,12 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/endings"
 	"github.com/skein-mesh/skein/services/edge/internal/pacing"
 	"github.com/skein-mesh/skein/services/edge/internal/replay"
+	"github.com/skein-mesh/skein/services/edge/internal/uplink"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/presence"
 	"github.com/skein-mesh/skein/services/edge/report"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
-	"github.com/skein-mesh/skein/services/edge/uplink"
 )
 
 // Deps are the dependencies of an edge. Run closes the listeners.
@@ -198,7 +198,8 @@ func (e *Edge) newParts() error {
 	})
 	calling := cfg.callouts()
 	calling.Incarnation = e.incarnation
-	if e.callout, err = callout.New(calling, callout.Deps{Routers: e.uplink, Flush: e.uplink.Flush, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter}); err != nil {
+	e.callout, err = callout.New(calling, callout.Deps{Routers: e.uplink, FlushUntil: e.uplink.FlushUntil, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter, Telemetry: tel})
+	if err != nil {
 		return err
 	}
 	e.histories = replay.New(e.callout, uplink.Decode)

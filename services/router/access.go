@@ -37,6 +37,7 @@ func access() apikey.Rules {
 		adminv1.AdminService_ServiceDesc.ServiceName:        {Scope: apikey.Admin},
 
 		meshv1.MeshService_ServiceDesc.ServiceName:        {Scope: apikey.Mesh},
+		meshv1.HandlerCallService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
 		meshv1.HandlerLoadService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
 		meshv1.EdgeListService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
 		handlerv1.EventService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},

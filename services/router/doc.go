@@ -30,6 +30,7 @@
 //   - Two per attached edge and per accepted router: the handler of gRPC, which sends, and the
 //     receiver of the pump.
 //   - Two per link to another router.
+//   - Three per stream of calls of handlers, and one per call.
 //   - One per call of a backend. A PublishStream has a second one that receives, and a
 //     Disconnect has one more per edge.
 //   - One each for the membership, for the clock of the exchange, for the log of lost

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -35,7 +36,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 		deps.Dial, deps.DialWith = d.Handlers, nil
 	}
 	if d.backends != nil {
-		deps.Publish = d.backends.PublishForHandler
+		deps.Publish, deps.Delivery = d.backends.PublishForHandler, d.edges.LastDelivery
 	}
 	return handlers.New(cfg.proxy(), deps)
 }
@@ -63,10 +64,20 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 
 // registerProxy adds the services with which edges and presence instances reach backends.
 func (r *Router) registerProxy() {
+	meshv1.RegisterHandlerCallServiceServer(r.server, callstream.NewServer(r.handlers, r.deps.Telemetry))
 	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
 	handlerv1.RegisterEventServiceServer(r.server, r.handlers)
 	meshv1.RegisterHandlerLoadServiceServer(r.server, &handlerLoad{states: r.handlers.States, moving: map[string]time.Time{}})
 	meshv1.RegisterEdgeListServiceServer(r.server, edgeList{router: r})
+}
+
+// trackStream lets the lifecycle end a stream. That of the calls of handlers ends by itself, after
+// the calls that it carries.
+func (r *Router) trackStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if info.FullMethod == meshv1.HandlerCallService_CallHandlers_FullMethodName {
+		return handle(service, stream)
+	}
+	return r.streams.Stream(service, stream, info, handle)
 }
 
 // adminService adds the state of the handlers to the description of this router.

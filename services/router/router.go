@@ -29,10 +29,10 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/admin"
 	"github.com/skein-mesh/skein/services/router/api"
-	"github.com/skein-mesh/skein/services/router/attach"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/httpapi"
+	"github.com/skein-mesh/skein/services/router/internal/attach"
 	"github.com/skein-mesh/skein/services/router/internal/handlers"
 	"github.com/skein-mesh/skein/services/router/mesh"
 	"github.com/skein-mesh/skein/services/router/presence"
@@ -59,6 +59,7 @@ type Deps struct {
 
 	// Set by New.
 	backends *api.Server // publishes the broadcasts of handlers
+	edges    *attach.Server
 	routes   func() *handlers.Routes
 }
 
@@ -118,12 +119,12 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	r.exchange, r.mesh, r.edges, r.sites = x, m, edges, sites
-	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.streams.Stream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
+	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
-	deps.backends, deps.routes = r.backends, r.routes
+	deps.backends, deps.edges, deps.routes = r.backends, edges, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
 		return nil, err
 	}

@@ -43,11 +43,13 @@ var layers = []struct {
 	{"services/edge/drain/", []string{"services/edge/internal/drain/"}},
 	{"services/edge/internal/drain/", []string{"services/edge/handshake/", "services/edge/transport/", "pkg/metrics/"}},
 	{"services/edge/internal/pacing/", []string{"pkg/cluster/", "proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
-	{"services/edge/uplink/", []string{"pkg/", "proto/gen/"}},
+	{"services/edge/uplink/", []string{"services/edge/internal/uplink/", "pkg/channel/", "proto/gen/"}},
+	{"services/edge/internal/uplink/", []string{"pkg/", "proto/gen/"}},
 	{"services/edge/report/", []string{"pkg/", "proto/gen/"}},
 	{"services/edge/", []string{"pkg/", "proto/gen/", "web/"}},
 
 	{"services/router/internal/handlers/", []string{"services/router/internal/schedule/", "pkg/", "proto/gen/"}},
+	{"services/router/internal/attach/", []string{"services/router/exchange/", "services/router/internal/fanout/", "pkg/", "proto/gen/"}},
 	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},
 	{"services/router/internal/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}}, // not the exchange
 	{"services/router/exchange/", []string{"services/router/internal/", "services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
@@ -63,6 +65,7 @@ var layers = []struct {
 	{"dashboard/settings/", []string{"pkg/"}},
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
+	{"internal/callstream/", []string{"pkg/", "proto/gen/"}},
 	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
 	{"internal/pushkey/", []string{"pkg/channel/", "pkg/phx/"}},
 	{"internal/retention/", []string{"pkg/channel/", "pkg/namespace/", "pkg/phx/"}},
@@ -165,7 +168,7 @@ var heavy = []struct {
 	{"github.com/prometheus/", []string{"docs/reference/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
-	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "services/router/httpapi/"}},
+	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "internal/callstream/", "services/router/httpapi/"}},
 	{"github.com/knadh/", []string{"pkg/conf/"}},
 	{"go.yaml.in/", []string{"pkg/conf/"}},
 	{"github.com/spf13/cobra/", []string{"cmd/skein/"}},

@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/attach"
+	"github.com/skein-mesh/skein/services/router/internal/attach"
 )
 
 // Time for the responses of edges.

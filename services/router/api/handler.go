@@ -4,16 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/retention"
-	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
 // PublishForHandler publishes a valid broadcast from the response of a handler. done receives the
 // owner of the topic, or an error of package channel. It must not block.
-func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error)) {
+func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error)) {
 	p := &meshv1.Publish{Broadcast: b}
 	hasHistory := s.classify(b, retention.Request{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
 	if hasHistory && !b.GetSkipHistory() {
@@ -37,14 +36,9 @@ type handlerOrigin func(owner string, err error)
 
 // Done implements [exchange.Origin].
 func (done handlerOrigin) Done(_ uint64, o exchange.Outcome) {
-	switch o.Error {
-	case meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
-		done(o.Owner, nil)
-	case meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
-		done("", channel.ErrOverloaded)
-	case meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
-		done("", channel.ErrHistoryBytes)
-	default:
-		done("", channel.ErrUnavailable)
+	if err := callstream.PublishFailure(o.Error); err != nil {
+		done("", err)
+		return
 	}
+	done(o.Owner, nil)
 }

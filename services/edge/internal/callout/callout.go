@@ -1,5 +1,5 @@
 // Package callout calls handlers for an edge. It implements [session.Backend], and
-// decides about connections and origins for package admit. It calls skein.handler.v1 at
+// decides about connections and origins for package admit. It passes each call to
 // the router that owns the topic, or else at any router. The router calls the backend.
 //
 // Worker goroutines make the calls, and exist only while there are calls. Each namespace
@@ -11,6 +11,7 @@
 package callout
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -23,8 +24,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/live"
-	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -33,6 +34,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -82,6 +84,10 @@ type Deps struct {
 	// Flush calls done when the hub has the deliveries that some routers have queued. Without it,
 	// routers leave the broadcasts of handlers in their responses.
 	Flush func(routers []string, done func())
+	// FlushUntil takes the place of Flush. last is the latest delivery of one of the routers, or nil.
+	FlushUntil func(routers []string, last *meshv1.Position, done func())
+	// Telemetry records the spans and metrics of gRPC for the calls; nil for none.
+	Telemetry *telemetry.Telemetry
 }
 
 // Callout calls handlers. All methods may be called concurrently. Run must be called only
@@ -90,7 +96,7 @@ type Callout struct {
 	// Static after construction.
 	cfg       live.Value[Config]
 	routers   *routers
-	flush     func(routers []string, done func())
+	flush     func(routers []string, last *meshv1.Position, done func())
 	metrics   *instruments
 	log       *slog.Logger
 	workers   sync.WaitGroup
@@ -116,9 +122,19 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Callout{cfg: live.Fixed(cfg), flush: deps.Flush, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
-	c.routers = newRouters(deps.Routers, deps.Dial)
+	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
+	if c.flush == nil && deps.Flush != nil {
+		c.flush = func(routers []string, _ *meshv1.Position, done func()) { deps.Flush(routers, done) }
+	}
 	c.runCtx, c.end = context.WithCancel(context.Background()) //nolint:forbidigo // Run ends it
+	tel := cmp.Or(deps.Telemetry, telemetry.Nop())
+	c.routers = newRouters(deps.Routers, func(address string) (*callstream.Client, error) {
+		conn, err := deps.Dial(address)
+		if err != nil {
+			return nil, err
+		}
+		return callstream.NewClient(c.runCtx, conn, tel), nil
+	})
 	c.connect = &workerPool{limits: c.callLimits, workers: &c.workers}
 	c.histories = &workerPool{limits: func() (int, int) { return historyCalls, c.cfg().WaitBytes }, workers: &c.workers}
 	return c, nil
@@ -205,22 +221,40 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 // Join implements [session.Backend].
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
-	join := func(to client, ctx context.Context, req *handlerv1.JoinRequest, opts ...grpc.CallOption) (*handlerv1.JoinResponse, error) {
-		return to.Join(meshcall.InNamespace(ctx, ns.Topics, ns.Handler), req, opts...)
-	}
-	send(c, c.spec(turns.Join, "join", ns, who, req), req, join, converted(joinResponse, done))
-}
-
-// converted returns a callback that converts the response for sessions.
-func converted[Resp, Result any](convert func(*Resp) Result, done func(Result, error)) func(*Resp, error) {
-	return func(resp *Resp, err error) {
+	resp := &handlerv1.JoinResponse{}
+	call := &callstream.Call{Method: handlerv1.ChannelHandler_Join_FullMethodName, Request: req, Response: resp}
+	call.Namespace = callstream.NewNamespace(ns.Topics, ns.Handler)
+	c.send(c.spec(turns.Join, "join", ns, who, req), call, func(err error) {
 		if err != nil {
-			var none Result
-			done(none, err)
+			done(session.JoinResponse{}, err)
 			return
 		}
-		done(convert(resp), nil)
-	}
+		done(joinResponse(resp), nil)
+	})
+}
+
+// Push implements [session.Backend]. If the router publishes the broadcasts of the response, done
+// is called after the hub has received them.
+func (c *Callout) Push( //nolint:revive // the interface has that many arguments
+	ns *namespace.Namespace, who session.Caller, event, ref string, p session.Payload, done func(session.PushResponse, error),
+) {
+	req := &handlerv1.PushRequest{Caller: c.caller(who), Event: clean(event), Ref: clean(ref), Key: clean(who.Key), Payload: payloadTo(p)}
+	resp := &handlerv1.PushResponse{}
+	call := &callstream.Call{Method: handlerv1.ChannelHandler_Push_FullMethodName, Request: req, Response: resp}
+	call.Publish, call.Key = c.flush != nil, who.ScopedKey
+	c.send(c.spec(turns.Push, "push", ns, who, req), call, func(err error) {
+		if err != nil {
+			done(session.PushResponse{}, err)
+			return
+		}
+		r := pushResponse(resp)
+		r.Failed = call.Receipt.Failed
+		if c.flush == nil {
+			done(r, nil)
+			return
+		}
+		c.flush(call.Receipt.Owners, call.Receipt.Delivery, func() { done(r, nil) })
+	})
 }
 
 // callSpec describes a call without its content.
@@ -270,18 +304,18 @@ func (o callSpec) lasting(timeout time.Duration) callSpec {
 	return o
 }
 
-// send queues a call. done receives the response, or one of the errors of
+// send queues a call. done receives nil when the call has its response, or one of the errors of
 // [session.Backend].
-func send[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp], done func(*Resp, error)) {
+func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 	watch := c.metrics.begin(c.runCtx, o)
 	o.pool.submit(&turns.Entry[job]{Class: o.class, Caller: o.caller, Bytes: o.cost, Latest: o.latest, Value: func(err error) {
 		if err != nil {
 			watch.refused(outcomeOf(err))
-			done(nil, err)
+			done(err)
 			return
 		}
 		watch.starts()
-		resp, err := attempt(c, o, req, call)
+		err = c.attempt(o, call)
 		outcome := outcomeOf(err)
 		watch.ends(outcome)
 		if outcome == unconfigured {
@@ -289,24 +323,24 @@ func send[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp
 		}
 		switch {
 		case outcome == unconfigured && o.method == historyMethod:
-			done(resp, channel.ErrNoHistory)
+			done(channel.ErrNoHistory)
 		case outcome == overloaded:
-			done(resp, o.pool.refusedByRouter(retryAfter(err)))
+			done(o.pool.refusedByRouter(callstream.RetryAfter(err)))
 		default:
-			done(resp, outcome.err())
+			done(outcome.err())
 		}
 	}})
 }
 
 // attempt makes a call. If no client waits for it, a refusal only delays it.
-func attempt[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp]) (*Resp, error) {
+func (c *Callout) attempt(o callSpec, call *callstream.Call) error {
 	for backoff := leavePause; ; backoff = min(2*backoff, maxLeavePause) {
 		ctx, cancel := c.within(o)
-		resp, err := callRouter(ctx, c.routers, o.topic, req, call)
+		err := c.routers.call(ctx, o.topic, call)
 		cancel()
-		pause := max(retryAfter(err), backoff)
+		pause := max(callstream.RetryAfter(err), backoff)
 		if o.timeout == 0 || outcomeOf(err) != overloaded || time.Until(o.latest) < pause || !wait.Sleep(c.runCtx, pause) {
-			return resp, err
+			return err
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -73,7 +74,10 @@ func TestRetryAtAnotherRouter(t *testing.T) {
 		"unconfigured": func(w *world) { w.serve("a", &router{before: fails(codes.FailedPrecondition)}) },
 		"of another cluster": func(w *world) {
 			rejection, _ := status.New(codes.Unavailable, "no").WithDetails(&errdetails.ErrorInfo{Reason: "OTHER_CLUSTER"})
-			w.serve("a", &router{before: func(context.Context, string) error { return rejection.Err() }})
+			w.serve("a", &router{unary: true, before: func(context.Context, string) error { return rejection.Err() }})
+		},
+		"stopping": func(w *world) {
+			w.serve("a", &router{before: func(context.Context, string) error { return callstream.ErrStopping }})
 		},
 		"too old": func(w *world) { w.serve("a", nil) },
 	} {

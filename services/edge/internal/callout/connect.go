@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -45,8 +46,9 @@ type ConnectResponse struct {
 // timeout.
 func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []byte) (ConnectResponse, error) {
 	req := &handlerv1.ConnectRequest{ConnectionId: c.connectionID(r.Connection), Params: params(r), Info: c.info(r), Claims: clean(string(claims))}
-	resp, err := await(c, c.connectSpec(ctx, "connect", turns.CallerOf(req, c.cfg().TenantClaim), req), req, client.Connect)
-	if err != nil {
+	resp := &handlerv1.ConnectResponse{}
+	call := &callstream.Call{Method: handlerv1.ChannelHandler_Connect_FullMethodName, Request: req, Response: resp}
+	if err := c.await(c.connectSpec(ctx, "connect", turns.CallerOf(req, c.cfg().TenantClaim), req), call); err != nil {
 		return ConnectResponse{}, err
 	}
 	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns())}
@@ -63,7 +65,9 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 // are those of [Callout.Connect].
 func (c *Callout) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, error) {
 	req := &handlerv1.CheckOriginRequest{Origin: clean(r.Origin), Info: c.info(r)}
-	resp, err := await(c, c.connectSpec(ctx, "check_origin", turns.Caller{}, req), req, client.CheckOrigin)
+	resp := &handlerv1.CheckOriginResponse{}
+	call := &callstream.Call{Method: handlerv1.ChannelHandler_CheckOrigin_FullMethodName, Request: req, Response: resp}
+	err := c.await(c.connectSpec(ctx, "check_origin", turns.Caller{}, req), call)
 	return err == nil && resp.GetRejection() == nil, err
 }
 
@@ -73,18 +77,14 @@ func (c *Callout) connectSpec(ctx context.Context, method string, who turns.Call
 }
 
 // await makes a call about a connection, and waits for the response.
-func await[Req, Resp any](c *Callout, o callSpec, req *Req, call method[Req, Resp]) (*Resp, error) {
-	type result struct {
-		resp *Resp
-		err  error
-	}
-	came := make(chan result, 1)
-	send(c, o, req, call, func(resp *Resp, err error) { came <- result{resp, err} })
+func (c *Callout) await(o callSpec, call *callstream.Call) error {
+	came := make(chan error, 1)
+	c.send(o, call, func(err error) { came <- err })
 	select {
-	case r := <-came:
-		return r.resp, r.err
+	case err := <-came:
+		return err
 	case <-o.ctx.Done():
-		return nil, outcomeOf(o.ctx.Err()).err()
+		return outcomeOf(o.ctx.Err()).err()
 	}
 }
 

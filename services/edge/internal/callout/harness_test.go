@@ -15,14 +15,17 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -34,6 +37,7 @@ type router struct {
 	join    *handlerv1.JoinResponse
 	push    *handlerv1.PushResponse
 	connect *handlerv1.ConnectResponse
+	unary   bool // it lacks the stream
 
 	mu       sync.Mutex // guards the fields below
 	requests []any      // in their order
@@ -86,6 +90,27 @@ func (r *router) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*h
 func (r *router) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
 	return &handlerv1.CheckOriginResponse{}, r.enter(ctx, "", req)
 }
+
+func (r *router) Serve(ctx context.Context, c *callstream.Call, _ func()) (err error) {
+	switch req := c.Request.(type) {
+	case *handlerv1.JoinRequest:
+		c.Response, err = r.Join(ctx, req)
+	case *handlerv1.PushRequest:
+		c.Response, err = r.Push(ctx, req)
+	case *handlerv1.LeaveRequest:
+		c.Response, err = r.Leave(ctx, req)
+	case *handlerv1.ConnectRequest:
+		c.Response, err = r.Connect(ctx, req)
+	case *handlerv1.CheckOriginRequest:
+		c.Response, err = r.CheckOrigin(ctx, req)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return status.FromContextError(err).Err()
+	}
+	return err
+}
+
+func (*router) Stopping() <-chan struct{} { return nil }
 
 // stuck waits until the call is cancelled.
 func stuck(ctx context.Context, _ string) error {
@@ -186,6 +211,9 @@ func (w *world) serve(id string, r *router) *router {
 	l, s := bufconn.Listen(1<<20), rpc.NewServer(telemetry.Nop(), slog.New(slog.DiscardHandler))
 	if r != nil {
 		handlerv1.RegisterChannelHandlerServer(s, r)
+	}
+	if r != nil && !r.unary {
+		meshv1.RegisterHandlerCallServiceServer(s, callstream.NewServer(r, telemetry.Nop()))
 	}
 	w.mu.Lock()
 	w.listeners[id+":1"], w.servers[id] = l, s

@@ -3,6 +3,7 @@ package callout
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -26,5 +27,12 @@ func (c *Callout) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.
 func (c *Callout) ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
 	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, cost: overhead, trace: trace}.lasting(historyTimeout)
 	o.latest = o.deadline // a router needs no time for it
-	send(c, o, req, client.ReadHistory, done)
+	resp := &meshv1.ReadHistoryResponse{}
+	c.send(o, &callstream.Call{Method: meshv1.MeshService_ReadHistory_FullMethodName, Request: req, Response: resp}, func(err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(resp, nil)
+	})
 }

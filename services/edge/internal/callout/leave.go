@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -34,9 +34,10 @@ func (c *Callout) newLeavePool() *workerPool {
 func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
 	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
 	o := c.spec(turns.Background, "leave", ns, who, req)
-	o.pool, o.timeout, o.latest = c.poolsOf(ns).leaves, meshcall.LeaveWait+ns.Timeout, time.Now().Add(maxLeaveWait)
+	o.pool, o.timeout, o.latest = c.poolsOf(ns).leaves, callstream.LeaveWait+ns.Timeout, time.Now().Add(maxLeaveWait)
 	o.deadline = o.latest.Add(ns.Timeout)
-	send(c, o, req, client.Leave, func(_ *handlerv1.LeaveResponse, err error) {
+	call := &callstream.Call{Method: handlerv1.ChannelHandler_Leave_FullMethodName, Request: req, Response: &handlerv1.LeaveResponse{}}
+	c.send(o, call, func(err error) {
 		if err != nil {
 			c.lost.add(lostLeaves{ns.Topics, err.Error()})
 		}

@@ -25,7 +25,8 @@ type instruments struct {
 
 	mu        sync.Mutex // guards the fields below
 	calls     map[kind]uint64
-	durations map[string]*latency.Histogram // by namespace
+	durations map[string]*latency.Histogram     // by namespace
+	labels    map[kind]metric.MeasurementOption // without an outcome; building them costs more than a measurement
 }
 
 // kind has the attributes of the metric of completed calls.
@@ -45,6 +46,7 @@ func newInstruments(meter metric.Meter) (*instruments, error) {
 		metric.WithDescription("calls to handlers in progress"))
 	m := &instruments{
 		duration: duration, waiting: waiting, inFlight: inFlight, calls: map[kind]uint64{}, durations: map[string]*latency.Histogram{},
+		labels: map[kind]metric.MeasurementOption{},
 	}
 	err4 := all.Observe(func(o metric.Observer) {
 		m.mu.Lock()
@@ -57,6 +59,17 @@ func newInstruments(meter metric.Meter) (*instruments, error) {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
 	return m, nil
+}
+
+func (m *instruments) cached(k kind, build func() metric.MeasurementOption) metric.MeasurementOption {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	known := m.labels[k]
+	if known == nil {
+		known = build()
+		m.labels[k] = known
+	}
+	return known
 }
 
 // count counts a completed or rejected call.
@@ -113,30 +126,32 @@ type watch struct {
 	*instruments
 
 	kind  kind // without an outcome
-	of    []attribute.KeyValue
+	of    metric.MeasurementOption
 	began time.Time
 	ctx   context.Context
 }
 
 func (m *instruments) begin(ctx context.Context, o callSpec) *watch {
-	w := &watch{instruments: m, kind: kind{method: o.method, namespace: o.namespace}, began: time.Now(), ctx: ctx, of: []attribute.KeyValue{
-		attribute.String("method", o.method), attribute.String("namespace", o.namespace),
-	}}
-	w.waiting.Add(ctx, 1, metric.WithAttributes(w.of...))
+	k := kind{method: o.method, namespace: o.namespace}
+	w := &watch{instruments: m, kind: k, began: time.Now(), ctx: ctx}
+	w.of = m.cached(k, func() metric.MeasurementOption {
+		return metric.WithAttributes(attribute.String("method", k.method), attribute.String("namespace", k.namespace))
+	})
+	w.waiting.Add(ctx, 1, w.of)
 	return w
 }
 
 // starts records the end of the wait in the queue.
 func (w *watch) starts() {
-	w.waiting.Add(w.ctx, -1, metric.WithAttributes(w.of...))
-	w.inFlight.Add(w.ctx, 1, metric.WithAttributes(w.of...))
+	w.waiting.Add(w.ctx, -1, w.of)
+	w.inFlight.Add(w.ctx, 1, w.of)
 }
 
 // ends records the outcome of a call.
 func (w *watch) ends(o outcome) {
-	w.inFlight.Add(w.ctx, -1, metric.WithAttributes(w.of...))
+	w.inFlight.Add(w.ctx, -1, w.of)
 	took := time.Since(w.began)
-	w.duration.Record(w.ctx, took.Seconds(), metric.WithAttributes(w.of...))
+	w.duration.Record(w.ctx, took.Seconds(), w.of)
 	if w.kind.method != historyMethod {
 		w.record(w.kind.namespace, took)
 	}
@@ -146,7 +161,7 @@ func (w *watch) ends(o outcome) {
 
 // refused records the outcome of a call that was never made.
 func (w *watch) refused(o outcome) {
-	w.waiting.Add(w.ctx, -1, metric.WithAttributes(w.of...))
+	w.waiting.Add(w.ctx, -1, w.of)
 	w.kind.outcome = o
 	w.count(w.kind)
 }

@@ -3,9 +3,7 @@ package callout
 import (
 	"context"
 	"errors"
-	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -46,16 +44,6 @@ func outcomeOf(err error) outcome {
 		return unconfigured
 	}
 	return crashed
-}
-
-// retryAfter returns the time that a router names in a refusal, or 0.
-func retryAfter(err error) time.Duration {
-	for _, detail := range status.Convert(err).Details() {
-		if info, ok := detail.(*errdetails.RetryInfo); ok {
-			return max(info.GetRetryDelay().AsDuration(), 0)
-		}
-	}
-	return 0
 }
 
 // err returns the error for [session.Backend]. If the configurations of routers and edges

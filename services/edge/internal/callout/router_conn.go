@@ -30,7 +30,7 @@ func (r routerConn) Invoke(ctx context.Context, method string, args, reply any, 
 		return err
 	}
 	defer r.routers.release(w)
-	return w.conn.Invoke(ctx, method, args, reply, opts...)
+	return w.Conn().Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements [grpc.ClientConnInterface].

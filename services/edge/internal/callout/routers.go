@@ -7,70 +7,46 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/cluster"
-	"github.com/skein-mesh/skein/pkg/rpc"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
-
-// client has the methods of a router that an edge calls.
-type client struct {
-	handlerv1.ChannelHandlerClient
-	meshv1.MeshServiceClient
-
-	conn *grpc.ClientConn
-}
-
-// method is a method of the client.
-type method[Req, Resp any] func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error)
 
 // attempts is the maximum number of routers for one call.
 const attempts = 2
 
-// callRouter makes a call at the owner of a topic, or without a topic at any router. If
-// this router certainly did not call the backend, callRouter tries another one. A new
+var errNoRouter = status.Error(codes.Unavailable, "no router is known")
+
+// call makes a call at the owner of a topic, or without a topic at any router. If
+// this router certainly did not call the backend, call tries another one. A new
 // edge waits until it knows a router.
-func callRouter[Req, Resp any](ctx context.Context, r *routers, topic string, req *Req, call method[Req, Resp]) (*Resp, error) {
-	err := status.Error(codes.Unavailable, "no router is known")
+func (r *routers) call(ctx context.Context, topic string, call *callstream.Call) error {
+	err := errNoRouter
 	for _, m := range r.await(ctx, topic) {
-		var resp *Resp
-		var passed bool
-		if resp, passed, err = callOne(ctx, r, m.Address, req, call); err == nil || passed {
-			return resp, err
+		var sent bool
+		if sent, err = r.callAt(ctx, m.Address, call); err == nil || sent {
+			break
 		}
 	}
-	return nil, err
+	return err
 }
 
-// callOne makes a call at one router. passed is false if the backend certainly did not
-// receive it.
-func callOne[Req, Resp any](ctx context.Context, r *routers, address string, req *Req, call method[Req, Resp]) (resp *Resp, passed bool, err error) {
+func (r *routers) callAt(ctx context.Context, address string, call *callstream.Call) (sent bool, _ error) {
 	w, err := r.take(address)
 	if err != nil {
-		return nil, false, err
+		return false, err
 	}
 	defer r.release(w)
-	var p peer.Peer
-	resp, err = call(client{handlerv1.NewChannelHandlerClient(w.conn), meshv1.NewMeshServiceClient(w.conn), w.conn}, ctx, req, grpc.Peer(&p))
-	switch status.Code(err) { //nolint:exhaustive // with all other codes, the backend may have received the call
-	case codes.Unavailable:
-		return resp, p.Addr != nil && !rpc.OtherCluster(err), err // without a peer, the call was not sent
-	case codes.FailedPrecondition, codes.Unimplemented:
-		return resp, false, err // the router has other namespaces, or an older version without handlers
-	}
-	return resp, true, err
+	return w.Do(ctx, call)
 }
 
 // routers manages the connections to routers.
 type routers struct {
 	// Static after construction.
 	source Routers
-	dial   func(address string) (*grpc.ClientConn, error)
+	dial   func(address string) (*callstream.Client, error)
 
 	turn atomic.Uint64
 
@@ -82,12 +58,13 @@ type routers struct {
 // sharedConn is a connection to one router. Its fields are guarded by the mutex of
 // routers.
 type sharedConn struct {
-	conn  *grpc.ClientConn
+	*callstream.Client
+
 	calls int  // in progress
 	gone  bool // close it after the last call
 }
 
-func newRouters(source Routers, dial func(address string) (*grpc.ClientConn, error)) *routers {
+func newRouters(source Routers, dial func(address string) (*callstream.Client, error)) *routers {
 	return &routers{source: source, dial: dial, conns: map[string]*sharedConn{}}
 }
 
@@ -145,7 +122,7 @@ func (r *routers) take(address string) (*sharedConn, error) {
 		if err != nil {
 			return nil, status.Errorf(codes.Unavailable, "router: %v", err)
 		}
-		w = &sharedConn{conn: conn}
+		w = &sharedConn{Client: conn}
 		r.conns[address] = w
 	}
 	w.calls++
@@ -158,7 +135,7 @@ func (r *routers) release(w *sharedConn) {
 	over := w.gone && w.calls == 0
 	r.mu.Unlock()
 	if over {
-		_ = w.conn.Close() // there is nothing to flush
+		w.Close()
 	}
 }
 
@@ -194,6 +171,6 @@ func (r *routers) giveUp(match func(address string) bool, forEver bool) {
 	}
 	r.mu.Unlock()
 	for _, w := range idle {
-		_ = w.conn.Close() // there is nothing to flush
+		w.Close()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -122,9 +123,6 @@ type client struct {
 	handlerv1.EventServiceClient
 }
 
-// errStopping is the error of calls that arrive after Finish, or after Run has returned.
-var errStopping = status.Error(codes.Unavailable, "this router is stopping")
-
 // backend is one target. Each has its own scheduler, so that a backend that does not respond
 // cannot block calls to other backends.
 type backend struct {
@@ -148,7 +146,7 @@ func (b *backend) connection() (transport, error) {
 	defer b.mu.Unlock()
 	switch {
 	case b.closed:
-		return nil, errStopping
+		return nil, callstream.ErrStopping
 	case b.conn == nil:
 		conn, err := b.dial()
 		if err != nil {

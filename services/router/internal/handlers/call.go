@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
@@ -42,7 +42,7 @@ func forward[Req, Resp any](
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
 	if !r.calls.enter() {
-		return nil, errStopping
+		return nil, callstream.ErrStopping
 	}
 	defer r.calls.leave()
 	b, release := r.backends.hold(r.target)
@@ -71,7 +71,7 @@ func forward[Req, Resp any](
 	if err == nil && handle.check != nil {
 		err = handle.check(req, resp)
 	}
-	outcome, asked := outcomeOf(ctx, err), askedPause(err)
+	outcome, asked := outcomeOf(ctx, err), callstream.RetryAfter(err)
 	load := outcome.load(err)
 	if attempts.resent || outcome == timeout && time.Since(sent) < granted/2 { // not the time of the work
 		load = schedule.Failed
@@ -92,7 +92,7 @@ func forward[Req, Resp any](
 }
 
 const (
-	// callOverhead is the memory of a call beside its request: a goroutine and a stream, in bytes.
+	// callOverhead is the memory of a call beside its request: a goroutine and its contexts, in bytes.
 	callOverhead = 8 << 10
 	// maxEventKind is how many bytes of the name of an event distinguish kinds of pushes.
 	maxEventKind = 64
@@ -118,7 +118,7 @@ func (r call) describe(ctx context.Context, req any) *schedule.Call {
 	case *handlerv1.CheckOriginRequest:
 		c.Class = turns.Connect
 	case *handlerv1.LeaveRequest:
-		c.Caller, c.Deadline = turns.CallerOf(req.GetCaller(), claim), time.Now().Add(meshcall.LeaveWait+r.timeout/2)
+		c.Caller, c.Deadline = turns.CallerOf(req.GetCaller(), claim), time.Now().Add(callstream.LeaveWait+r.timeout/2)
 	}
 	return c
 }
@@ -155,7 +155,7 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call) (context.
 		return nil, status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}
 	r.metrics.count(ctx, r.method, b.target, refused)
-	return nil, withRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
+	return nil, callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
 }
 
 // load returns what the outcome of a call says about the load of its backend.

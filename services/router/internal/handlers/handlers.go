@@ -1,5 +1,5 @@
-// Package handlers forwards calls of edges to backends. Edges call skein.handler.v1 on
-// a router. The router calls the handler of the topic's namespace, or the connect
+// Package handlers forwards calls of edges to backends. Edges pass the calls of
+// skein.handler.v1 to a router. The router calls the handler of the topic's namespace, or the connect
 // handler for new sockets. A handler is a gRPC target or an HTTP URL.
 //
 // Edges do not call backends directly for two reasons: a backend has connections only
@@ -19,8 +19,10 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -59,7 +61,9 @@ type Deps struct {
 	Certificates func() []tlsfiles.Expiry
 	// Publish publishes a broadcast of a handler with its keys. It calls done once,
 	// with the owner of the topic or an error of package channel. Without it, edges publish.
-	Publish func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
+	Publish func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
+	// Delivery returns the last delivery that this router has queued for an edge, or nil. It may be nil.
+	Delivery func(edge string) *meshv1.Position
 	// DialWith takes the place of Dial. The option sends the current headers.
 	DialWith func(target string, headers grpc.DialOption) (*grpc.ClientConn, error)
 	// Routes returns the current routes. Calls in flight finish with their backend, and a connection
@@ -82,7 +86,8 @@ type Proxy struct {
 	routes       func() *Routes
 	backends     *backends
 	metrics      *metrics
-	publish      func(ctx context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(owner string, err error))
+	publish      func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
+	delivery     func(edge string) *meshv1.Position // may be nil
 	log          *slog.Logger
 	certificates func() []tlsfiles.Expiry // nil for none
 
@@ -109,7 +114,7 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	}
 	p := &Proxy{
 		routes: deps.Routes, backends: &backends{deps: deps, byTarget: map[string]*held{}}, metrics: m,
-		publish: deps.Publish, log: deps.Log, certificates: deps.Certificates,
+		publish: deps.Publish, delivery: deps.Delivery, log: deps.Log, certificates: deps.Certificates,
 	}
 	p.calls.stopping = make(chan struct{})
 	return p, p.observe(deps.Meter)
@@ -126,6 +131,25 @@ func (p *Proxy) Run(ctx context.Context) error {
 // Findings returns the backends that fail, for operators.
 func (p *Proxy) Findings() []*adminv1.Finding { return p.backends.findings() }
 
+// Serve implements [callstream.Handler].
+func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, publishing func()) (err error) {
+	switch req := c.Request.(type) {
+	case *handlerv1.PushRequest:
+		c.Response, c.Receipt, err = p.push(ctx, req, c.Terms, publishing)
+	case *handlerv1.JoinRequest:
+		c.Response, err = p.join(ctx, req, c.Namespace)
+	case *handlerv1.LeaveRequest:
+		c.Response, err = p.Leave(ctx, req)
+	case *handlerv1.ConnectRequest:
+		c.Response, err = p.Connect(ctx, req)
+	case *handlerv1.CheckOriginRequest:
+		c.Response, err = p.CheckOrigin(ctx, req)
+	default:
+		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
+	}
+	return err
+}
+
 // Connect implements skein.handler.v1.
 func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
 	return forward(ctx, call{p, p.routes().connect("connect")}, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
@@ -138,12 +162,11 @@ func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*ha
 
 // Join implements skein.handler.v1.
 func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	var to route
-	if atEdge, sent := meshcall.NamespaceOf(ctx); sent {
-		to = p.routes().join(req.GetCaller().GetTopic(), atEdge)
-	} else {
-		to = p.routes().topic("join", req.GetCaller().GetTopic())
-	}
+	return callstream.ServeUnary[handlerv1.JoinResponse](ctx, p, &callstream.Call{Request: req})
+}
+
+func (p *Proxy) join(ctx context.Context, req *handlerv1.JoinRequest, atEdge callstream.Namespace) (*handlerv1.JoinResponse, error) {
+	to := p.routes().join(req.GetCaller().GetTopic(), atEdge)
 	resp, err := forward(ctx, call{p, to}, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check:  checkJoin,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },

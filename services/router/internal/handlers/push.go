@@ -6,9 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -17,38 +15,48 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 )
 
-// Push implements skein.handler.v1. The handler may have stored a message, so the call continues
-// if the edge cancels it or ends, and this router publishes the broadcasts.
+// Push implements skein.handler.v1.
 func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	return callstream.ServeUnary[handlerv1.PushResponse](ctx, p, &callstream.Call{Request: req})
+}
+
+// push continues if the edge cancels the call or ends, because the handler may have stored a message.
+// This router then publishes the broadcasts.
+func (p *Proxy) push(
+	ctx context.Context, req *handlerv1.PushRequest, terms callstream.Terms, publishing func(),
+) (resp *handlerv1.PushResponse, receipt callstream.Receipt, _ error) {
 	sender, err := cluster.ParseConnectionID(req.GetCaller().GetConnectionId())
 	if p.publish == nil || err != nil { // without the id, only the caller can exclude the sender
-		return p.callPush(ctx, req)
+		resp, err = p.callPush(ctx, req)
+		return resp, receipt, err
 	}
 	if !p.calls.enter() {
-		return nil, errStopping
+		return nil, receipt, callstream.ErrStopping
 	}
 	defer p.calls.leave()
-	scopedKey, delegated := meshcall.Delegated(ctx)
 	within := context.WithoutCancel(ctx)
 	if deadline, ok := ctx.Deadline(); ok {
-		if delegated {
-			deadline = deadline.Add(-meshcall.ExtraTime)
+		if terms.Publish {
+			deadline = deadline.Add(-callstream.ExtraTime)
 		}
 		var cancel context.CancelFunc
 		within, cancel = context.WithDeadline(within, deadline)
 		defer cancel()
 	}
-	resp, err := p.callPush(within, req)
-	if len(resp.GetBroadcasts()) == 0 || !delegated && ctx.Err() == nil { // an edge of an earlier version publishes them
-		return resp, err
+	resp, err = p.callPush(within, req)
+	if len(resp.GetBroadcasts()) == 0 || !terms.Publish && ctx.Err() == nil { // an edge of an earlier version publishes them
+		return resp, receipt, err
 	}
-	receipt := awaitOutcomes(ctx, p.publishAll(ctx, origin{req.GetCaller(), sender, scopedKey}, resp.GetBroadcasts()))
+	receipt = awaitOutcomes(p.publishAll(ctx, origin{req.GetCaller(), sender, terms.Key}, resp.GetBroadcasts()), publishing)
 	resp.Broadcasts = nil
-	if lost := grpc.SetTrailer(ctx, receipt.Trailer()); receipt.Failed != nil && (lost != nil || ctx.Err() != nil) {
+	if len(receipt.Owners) > 0 && p.delivery != nil {
+		receipt.Delivery = p.delivery(sender.Edge)
+	}
+	if receipt.Failed != nil && ctx.Err() != nil {
 		p.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
 			"topic", req.GetCaller().GetTopic(), "error", receipt.Failed)
 	}
-	return resp, nil
+	return resp, receipt, nil
 }
 
 func (p *Proxy) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
@@ -85,7 +93,7 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()])
 		}
 		earlier[m.GetTopic()]++
-		keys := meshcall.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
+		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
 		p.publish(ctx, m, keys, func(owner string, err error) {
 			if b.GetExcludeSender() {
 				owner = ""
@@ -124,13 +132,13 @@ func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
 	return topic
 }
 
-// awaitOutcomes waits for the result of [Proxy.publishAll], even after ctx has ended.
-func awaitOutcomes(ctx context.Context, outcomes <-chan published) (r meshcall.Receipt) {
+// awaitOutcomes returns the result of [Proxy.publishAll]. It calls publishing before it waits.
+func awaitOutcomes(outcomes <-chan published, publishing func()) (r callstream.Receipt) {
+	var late <-chan time.Time
 	if len(outcomes) < cap(outcomes) {
-		_ = grpc.SendHeader(ctx, nil) // it fails only if the edge no longer waits
+		publishing()
+		late = time.After(callstream.PublishTime)
 	}
-	late := time.NewTimer(meshcall.PublishTime)
-	defer late.Stop()
 	for range cap(outcomes) {
 		select {
 		case o := <-outcomes:
@@ -138,7 +146,7 @@ func awaitOutcomes(ctx context.Context, outcomes <-chan published) (r meshcall.R
 			if o.owner != "" && !slices.Contains(r.Owners, o.owner) {
 				r.Owners = append(r.Owners, o.owner)
 			}
-		case <-late.C:
+		case <-late:
 			r.Failed = cmp.Or(r.Failed, channel.ErrUnavailable)
 			return r
 		}

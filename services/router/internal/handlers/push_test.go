@@ -13,18 +13,19 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 // edge serves the proxy, and returns a client for it and the publishes. Those to "room:full" fail.
-func (w *world) edge(backend *fake) (handlerv1.ChannelHandlerClient, chan string) {
+func (w *world) edge(backend *fake, services ...func(grpc.ServiceRegistrar)) (*grpc.ClientConn, chan string) {
 	publishes := make(chan string, 10)
-	w.publish = func(_ context.Context, b *meshv1.Broadcast, keys meshcall.Keys, done func(string, error)) {
+	w.publish = func(_ context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(string, error)) {
 		publishes <- fmt.Sprintf("%s %s %d %x", b.GetTopic(), b.GetPayload(), b.GetExcept().GetId(), keys.Idempotency)
 		if b.GetTopic() == "room:full" {
 			done("", channel.ErrOverloaded)
@@ -33,13 +34,13 @@ func (w *world) edge(backend *fake) (handlerv1.ChannelHandlerClient, chan string
 		done("owner-of-"+b.GetTopic(), nil)
 	}
 	w.serve("chat:1", backend)
-	w.serve("router:1", w.Proxy)
+	w.serve("router:1", w.Proxy, services...)
 	conn, err := rpc.Dial("passthrough:///router:1", grpc.WithContextDialer(w.dial))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.t.Cleanup(func() { conn.Close() })
-	return handlerv1.NewChannelHandlerClient(conn), publishes
+	return conn, publishes
 }
 
 func taken(publishes chan string) (all []string) {
@@ -58,14 +59,19 @@ func pushTo(topic string, private bool) *handlerv1.PushRequest {
 }
 
 func TestRouterPublishesBroadcasts(t *testing.T) {
+	t.Run("stream", func(t *testing.T) { routerPublishesBroadcasts(t, true) })
+	t.Run("unary", func(t *testing.T) { routerPublishesBroadcasts(t, false) })
+}
+
+func routerPublishesBroadcasts(t *testing.T, streams bool) {
 	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
-		forged := meshcall.Receipt{Owners: []string{"forged"}, Failed: channel.ErrHistoryBytes}
-		edge, publishes := w.edge(&fake{
+		w.delivery = func(edge string) *meshv1.Position { return &meshv1.Position{Session: uint64(len(edge)), Number: 9} }
+		conn, publishes := w.edge(&fake{
 			before: func(ctx context.Context, _ string) error {
-				if _, leaked := meshcall.Delegated(ctx); leaked {
+				if md, _ := metadata.FromIncomingContext(ctx); strings.Contains(fmt.Sprint(md), "skein-") {
 					t.Error("the backend received the metadata of the edge")
 				}
-				return grpc.SetTrailer(ctx, forged.Trailer())
+				return grpc.SetTrailer(ctx, metadata.Pairs("skein-owner", "forged", "skein-failed", channel.ErrHistoryBytes.Error()))
 			},
 			push: broadcasting(
 				&handlerv1.Broadcast{Event: event("a", jsonOf("[1]"))},
@@ -73,9 +79,19 @@ func TestRouterPublishesBroadcasts(t *testing.T) {
 				&handlerv1.Broadcast{Topic: "room:1", Event: event("a", nil)},
 				&handlerv1.Broadcast{Topic: "room:full", Event: event("a", nil), IdempotencyKey: "own"},
 			),
+		}, func(s grpc.ServiceRegistrar) {
+			if streams {
+				meshv1.RegisterHandlerCallServiceServer(s, callstream.NewServer(w.Proxy, telemetry.Nop()))
+			}
 		})
-		var trailer metadata.MD
-		resp, err := edge.Push(meshcall.Delegate(t.Context(), "\xffk"), pushTo("room:1", true), grpc.Trailer(&trailer))
+		edge, resp := callstream.NewClient(t.Context(), conn, telemetry.Nop()), &handlerv1.PushResponse{}
+		defer edge.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		call := &callstream.Call{
+			Method: handlerv1.ChannelHandler_Push_FullMethodName, Request: pushTo("room:1", true), Response: resp, Terms: callstream.Terms{Publish: true, Key: "\xffk"},
+		}
+		_, err := edge.Do(ctx, call)
 		if err != nil || len(resp.GetBroadcasts()) > 0 {
 			t.Fatalf("got %v, %v", resp, err)
 		}
@@ -86,7 +102,8 @@ func TestRouterPublishesBroadcasts(t *testing.T) {
 		if got := taken(publishes); !slices.Equal(got, want) {
 			t.Errorf("published %q, want %q", got, want)
 		}
-		if r := meshcall.ReceiptOf(trailer); !slices.Equal(r.Owners, []string{"owner-of-room:1@private"}) || !errors.Is(r.Failed, channel.ErrOverloaded) {
+		r := call.Receipt
+		if !slices.Equal(r.Owners, []string{"owner-of-room:1@private"}) || !errors.Is(r.Failed, channel.ErrOverloaded) || streams && r.Delivery.GetNumber() != 9 {
 			t.Errorf("receipt %v", r)
 		}
 	})
@@ -94,13 +111,14 @@ func TestRouterPublishesBroadcasts(t *testing.T) {
 
 func TestEitherRouterOrEarlierEdgePublishes(t *testing.T) {
 	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
-		edge, publishes := w.edge(&fake{
+		conn, publishes := w.edge(&fake{
 			before: func(context.Context, string) error {
 				time.Sleep(time.Second) // virtual time
 				return nil
 			},
 			push: broadcasting(&handlerv1.Broadcast{Topic: "room:full", Event: event("a", nil)}),
 		})
+		edge := handlerv1.NewChannelHandlerClient(conn)
 		if resp, err := edge.Push(t.Context(), pushTo("room:1", false)); len(resp.GetBroadcasts()) != 1 || len(publishes) > 0 {
 			t.Errorf("got %v, %v, and published %q", resp, err, taken(publishes))
 		}

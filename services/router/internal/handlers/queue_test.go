@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -37,7 +38,7 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 		var calls sync.WaitGroup
 		for range 100 {
 			calls.Go(func() {
-				if err := w.call(t.Context(), "join", "room:1"); err != nil && (status.Code(err) != codes.ResourceExhausted || askedPause(err) <= 0) {
+				if err := w.call(t.Context(), "join", "room:1"); err != nil && (status.Code(err) != codes.ResourceExhausted || callstream.RetryAfter(err) <= 0) {
 					t.Errorf("got %v", err)
 				}
 			})

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/keyfile"
-	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
@@ -132,11 +132,11 @@ func (r *Routes) topic(method, topic string) route {
 	return route{method: method, missing: fmt.Sprintf("handler for topic %q", topic)}
 }
 
-// join is topic for a join whose edge has found it in a namespace. If that one is unknown here, only
-// its own handler may decide.
-func (r *Routes) join(topic string, atEdge meshcall.Namespace) route {
+// join is topic for a join. If its edge names a namespace that is unknown here, only the handler of
+// that one may decide.
+func (r *Routes) join(topic string, atEdge callstream.Namespace) route {
 	to := r.topic("join", topic)
-	if to.target == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
+	if to.target == "" || atEdge.Topics == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
 		return to
 	}
 	return route{method: to.method, missing: fmt.Sprintf("namespace %q", atEdge.Topics)}

@@ -14,6 +14,9 @@ func (p *Proxy) Finish() {
 	p.calls.running.Wait()
 }
 
+// Stopping implements [callstream.Handler].
+func (p *Proxy) Stopping() <-chan struct{} { return p.calls.stopping }
+
 // gate counts the calls in flight.
 type gate struct {
 	mu       sync.Mutex // guards refusing, and orders Add before Wait

@@ -1,10 +1,13 @@
 package webhook
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,17 +34,20 @@ func readMessage(path string, text []byte, m protoreflect.Message) error {
 	if string(text) == emptyArray {
 		return nil
 	}
-	if hasTooManyMembers(text) {
+	members, complete := membersOf(make([]member, 0, 8), text)
+	if !complete {
 		return InvalidError{cmp.Or(path, "body"), fmt.Sprintf("has more than %d fields; use %s", maxMembers, names(m.Descriptor().Fields()))}
 	}
-	var members map[string]json.RawMessage
-	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, &members)); ok {
-		return InvalidError{"body", fmt.Sprintf("must be JSON: %v at byte %d", syntax, syntax.Offset)}
+	if path == "" { // this covers the inner objects
+		if err := checkSyntax(text); err != nil {
+			return err
+		}
 	}
-	if members == nil {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return InvalidError{cmp.Or(path, "body"), "must be a JSON object"}
 	}
-	for name, value := range members {
+	for _, member := range members {
+		name, value := member.name, member.value
 		at := strings.TrimPrefix(path+"."+name, ".")
 		f := fieldOf(m.Descriptor().Fields(), name)
 		switch {
@@ -62,14 +68,31 @@ func readMessage(path string, text []byte, m protoreflect.Message) error {
 // maxMembers is more than any object of a response has fields.
 const maxMembers = 100
 
-func hasTooManyMembers(object []byte) bool {
-	members := 0
-	for range phx.Each(object) {
-		if members++; members > maxMembers {
-			return true
+type member struct {
+	name  string
+	value []byte
+}
+
+// membersOf appends the members of an object, unless it has too many. Of a repeated name, the last
+// value counts.
+func membersOf(all []member, object []byte) (_ []member, complete bool) {
+	seen := 0
+	for name, value := range phx.Each(object) {
+		if seen++; seen > maxMembers {
+			return nil, false
 		}
+		all = slices.DeleteFunc(all, func(m member) bool { return m.name == string(name) })
+		all = append(all, member{string(name), value})
 	}
-	return false
+	return all, true
+}
+
+func checkSyntax(body []byte) error {
+	if json.Valid(body) {
+		return nil
+	}
+	syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(body, new(json.RawMessage)))
+	return InvalidError{"body", fmt.Sprintf("must be JSON: %v at byte %d", syntax, syntax.Offset)}
 }
 
 // fieldOf returns the field for a member in snake case or camel case, or nil.
@@ -101,16 +124,18 @@ func readField(path string, text []byte, m protoreflect.Message, f protoreflect.
 	if phx.LongerThan(text, maxElements) {
 		return InvalidError{path, fmt.Sprintf("has too many elements: more than %d", maxElements)}
 	}
-	elements, err := parse[[]json.RawMessage](path, text, "a list")
+	if text[0] != '[' {
+		return InvalidError{path, "must be a list"}
+	}
 	list := m.Mutable(f).List()
-	for i, element := range elements {
-		v, err := readValue(fmt.Sprintf("%s[%d]", path, i), element, f, list.NewElement())
+	for element := range phx.Elements(text) {
+		v, err := readValue(path+"["+strconv.Itoa(list.Len())+"]", element, f, list.NewElement())
 		if err != nil {
 			return err
 		}
 		list.Append(v)
 	}
-	return err
+	return nil
 }
 
 // maxElements limits the memory of a list until the caller applies its own, lower limits.
@@ -142,8 +167,8 @@ func readNested(path string, text []byte, m protoreflect.Message) error {
 			known.Kind = &payloadv1.Payload_Json{Json: string(text)}
 			return nil
 		}
-		bytes, err := parse[[]byte](path, text, "base64")
-		known.Kind = &payloadv1.Payload_Binary{Binary: bytes}
+		binary, err := parse[[]byte](path, text, "base64")
+		known.Kind = &payloadv1.Payload_Binary{Binary: binary}
 		return err
 	case *timestamppb.Timestamp:
 		at, err := parse[time.Time](path, text, "a time with its zone, such as 2030-01-31T12:00:00Z")
@@ -161,7 +186,10 @@ func readString(path string, text []byte, f protoreflect.FieldDescriptor) (strin
 	case isObjectText(f), strings.Trim(s, "-0123456789") == "": // the id of a user is often a number
 		return s, nil
 	}
-	return parse[string](path, text, "a string")
+	if s, ok := phx.Term(text).Text(); ok {
+		return s, nil
+	}
+	return "", InvalidError{path, "must be a string"}
 }
 
 func parse[T any](path string, text []byte, want string) (value T, _ error) {

@@ -1,4 +1,6 @@
-package rpc
+// Package bounds rejects protobuf messages that would need far more memory than their size, before
+// they are decoded.
+package bounds
 
 import (
 	"encoding/binary"
@@ -17,20 +19,22 @@ const (
 	maxFields = 8 * limits.Elements
 	// elementBytes is the least average size of the nested messages in a large batch.
 	elementBytes = 8
-	maxDepth     = 1000
+	// MaxDepth limits the nesting of messages.
+	MaxDepth = 1000
 )
 
-// boundsError describes a message that exceeds a limit.
-type boundsError string
+// ExceededError describes a message that exceeds a limit.
+type ExceededError string
 
 // Error implements error.
-func (e boundsError) Error() string { return string(e) }
+func (e ExceededError) Error() string { return string(e) }
 
-var errWire = errors.New("cannot parse the message as protobuf")
+// ErrWire means that a message is not protobuf.
+var ErrWire = errors.New("cannot parse the message as protobuf")
 
-// isBatch reports whether a service sends a message to another one in a stream. A server
+// IsBatch reports whether a service sends a message to another one in a stream. A server
 // checks the caller before it reads such messages, and their lists grow with the fleet.
-func isBatch(message protoreflect.MessageDescriptor) bool {
+func IsBatch(message protoreflect.MessageDescriptor) bool {
 	services := message.ParentFile().Services()
 	for i := range services.Len() {
 		methods := services.Get(i).Methods()
@@ -43,8 +47,8 @@ func isBatch(message protoreflect.MessageDescriptor) bool {
 	return false
 }
 
-// bounds reads a message in the buffers in which it arrived, without a copy.
-type bounds struct {
+// reader reads a message in the buffers in which it arrived, without a copy.
+type reader struct {
 	wire  *mem.Reader
 	batch bool
 
@@ -54,9 +58,9 @@ type bounds struct {
 	lists map[protoreflect.FieldDescriptor]int // lengths so far; nil unless the message belongs to the API
 }
 
-// checkBounds returns a [boundsError] at the first field that exceeds a limit.
-func checkBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
-	b := bounds{wire: data.Reader(), batch: isBatch(message), maxElements: limits.Elements}
+// Check returns a [ExceededError] at the first field that exceeds a limit.
+func Check(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
+	b := reader{wire: data.Reader(), batch: IsBatch(message), maxElements: limits.Elements}
 	defer b.wire.Close() //nolint:errcheck // it only releases the buffers
 	if b.batch {
 		b.maxElements = max(limits.Elements, data.Len()/elementBytes)
@@ -64,21 +68,21 @@ func checkBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) e
 	if name := message.ParentFile().Package(); name == "skein.router.v1" || name == "skein.presence.v1" {
 		b.lists = map[protoreflect.FieldDescriptor]int{}
 	}
-	return b.message(message, 0, maxDepth)
+	return b.message(message, 0, MaxDepth)
 }
 
 // message reads fields until only rest bytes remain.
-func (b *bounds) message(message protoreflect.MessageDescriptor, rest, depth int) error {
+func (b *reader) message(message protoreflect.MessageDescriptor, rest, depth int) error {
 	if depth == 0 {
-		return boundsError("the message is nested too deeply")
+		return ExceededError("the message is nested too deeply")
 	}
 	for b.wire.Remaining() > rest {
 		if b.fields++; b.fields > maxFields && !b.batch {
-			return boundsError(fmt.Sprintf("the message has more than %d fields", maxFields))
+			return ExceededError(fmt.Sprintf("the message has more than %d fields", maxFields))
 		}
 		number, kind, size := b.header()
 		if size < 0 || size > b.wire.Remaining()-rest {
-			return errWire
+			return ErrWire
 		}
 		var field protoreflect.FieldDescriptor
 		if kind == protowire.BytesType {
@@ -101,7 +105,7 @@ func (b *bounds) message(message protoreflect.MessageDescriptor, rest, depth int
 
 // header reads the start of a field. It returns how many bytes of its value follow, or -1
 // for an invalid field.
-func (b *bounds) header() (protowire.Number, protowire.Type, int) {
+func (b *reader) header() (protowire.Number, protowire.Type, int) {
 	tag, err := binary.ReadUvarint(b.wire)
 	number, kind := protowire.DecodeTag(tag)
 	size := uint64(0)
@@ -116,16 +120,16 @@ func (b *bounds) header() (protowire.Number, protowire.Type, int) {
 	case kind == protowire.BytesType:
 		size, err = binary.ReadUvarint(b.wire)
 	default: // proto3 has no groups
-		err = errWire
+		err = ErrWire
 	}
-	if err != nil || size > MaxMessageSize {
+	if err != nil || size > limits.Request {
 		return 0, 0, -1
 	}
 	return number, kind, int(size)
 }
 
 // count checks a string or a nested message. field is nil for other values.
-func (b *bounds) count(field protoreflect.FieldDescriptor, size int) error {
+func (b *reader) count(field protoreflect.FieldDescriptor, size int) error {
 	if field == nil {
 		return nil
 	}
@@ -139,24 +143,24 @@ func (b *bounds) count(field protoreflect.FieldDescriptor, size int) error {
 		b.elements++
 	}
 	if b.elements > b.maxElements {
-		return boundsError(fmt.Sprintf("%s: the message has more than %d elements; send several shorter lists", field.Name(), b.maxElements))
+		return ExceededError(fmt.Sprintf("%s: the message has more than %d elements; send several shorter lists", field.Name(), b.maxElements))
 	}
 	return nil
 }
 
 // countForAPI applies the limits of the requests of backends.
-func (b *bounds) countForAPI(field protoreflect.FieldDescriptor, size int) error {
+func (b *reader) countForAPI(field protoreflect.FieldDescriptor, size int) error {
 	switch {
 	case field.IsList() && b.lists[field] == limits.List:
-		return boundsError(fmt.Sprintf("%s: must be at most %d, got more", field.Name(), limits.List))
+		return ExceededError(fmt.Sprintf("%s: must be at most %d, got more", field.Name(), limits.List))
 	case field.IsList():
 		b.lists[field]++
 	}
 	switch payload := field.ParentFile().Package() == "skein.payload.v1"; {
 	case payload && size > limits.Payload:
-		return boundsError(fmt.Sprintf("payload: must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size))
+		return ExceededError(fmt.Sprintf("payload: must be at most %d bytes, got %d; publish a link to the data instead", limits.Payload, size))
 	case !payload && size > limits.Text && field.Kind() == protoreflect.StringKind:
-		return boundsError(fmt.Sprintf("%s: is far too long, with %d bytes", field.Name(), size))
+		return ExceededError(fmt.Sprintf("%s: is far too long, with %d bytes", field.Name(), size))
 	}
 	return nil
 }

@@ -58,6 +58,13 @@ func (k *kept) confirm(number uint64) {
 	k.compact()
 }
 
+// last returns the position of the latest delivery.
+func (k *kept) last() *meshv1.Position {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return &meshv1.Position{Session: k.session, Number: k.first + uint64(len(k.deliveries)-k.head) - 1} //nolint:gosec // a length
+}
+
 // after returns the deliveries after a position. complete is false if any of them is
 // missing. Without a position, the edge had received nothing when it opened the stream.
 func (k *kept) after(p *meshv1.Position) (rest []*meshv1.Broadcast, complete bool) {

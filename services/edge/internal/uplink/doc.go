@@ -20,7 +20,7 @@
 // If a stream breaks, all publishes fail that the router may have received, unless a history
 // recognizes their repetition by their key.
 //
-// A router acknowledges a publish behind its delivery. [Uplink.Flush] gives the same order to
+// A router acknowledges a publish behind its delivery. [Uplink.FlushUntil] gives the same order to
 // broadcasts that a router has published for a handler.
 //
 // # Calls

@@ -39,6 +39,8 @@ type routerStream struct {
 	announced   uint64    // last step of the latest announcement; 0 while it is incomplete
 	acked       uint64    // last step that the router acknowledged
 	ackedView   uint64    // hash of the router's view at this acknowledgement
+	session     uint64    // of the deliveries; 0 if the router has named none
+	delivered   uint64    // number of the last delivery that the hub has
 	waiting     []waiting // joins that wait for an acknowledgement, by seq
 	window      window
 }

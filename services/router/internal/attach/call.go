@@ -32,9 +32,7 @@ var (
 // Call sends a call to an edge and waits for the response until ctx ends. In that case, it
 // cancels the call on the edge. Call sets the seq of the call.
 func (s *Server) Call(ctx context.Context, edge string, call *meshv1.EdgeCall) (*meshv1.EdgeResponse, error) {
-	s.mu.Lock()
-	p := cmp.Or(s.streams[edge], s.opaque[edge])
-	s.mu.Unlock()
+	p := s.stream(edge)
 	if p == nil {
 		return nil, ErrNotAttached
 	}
@@ -82,6 +80,21 @@ func (s *Server) Queued() map[string]int {
 		bytes[p.edge.ID()] = p.out.Cost()
 	}
 	return bytes
+}
+
+// LastDelivery returns the position of the latest delivery for an edge, or nil if it is not attached.
+func (s *Server) LastDelivery(edge string) *meshv1.Position {
+	if p := s.stream(edge); p != nil {
+		return p.kept.last()
+	}
+	return nil
+}
+
+// stream returns the stream of the edge with this id or opaque id, or nil.
+func (s *Server) stream(edge string) *edgeStream {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.streams[edge], s.opaque[edge])
 }
 
 func (s *Server) attached() []*edgeStream {

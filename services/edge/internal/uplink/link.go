@@ -165,6 +165,9 @@ func (r *receiver) handle(ctx context.Context, m *meshv1.AttachResponse) error {
 	if d := m.GetDeliveries(); len(d) > 0 {
 		r.deliver(d)
 	}
+	if r.next != nil && (m.GetNext() != nil || len(m.GetDeliveries()) > 0) {
+		c.handleDelivered(r.stream, r.next, &r.fx)
+	}
 	if acks := m.GetAcks(); len(acks) > 0 {
 		c.handleAcks(r.stream, acks, &r.fx)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 func TestBarrierEnds(t *testing.T) {
@@ -31,6 +32,44 @@ func TestBarrierEnds(t *testing.T) {
 				t.Fatal("the barrier ended early")
 			}
 			if end(b, r1, r2); calls != 1 || len(b.core.barriers) > 0 {
+				t.Errorf("%d calls, barriers %v", calls, b.core.barriers)
+			}
+		})
+	}
+}
+
+func TestBarrierWithAPositionNeedsNoStep(t *testing.T) {
+	both := viewOf("r1", "r2")
+	deliver := func(s *stream, session, number uint64) {
+		s.bench.core.handleDelivered(s.stream, &meshv1.Position{Session: session, Number: number + 1}, &s.bench.fx)
+		s.bench.apply()
+	}
+	acknowledge := func(s *stream) {
+		s.carryAll()
+		s.ackInterest(both.GetHash())
+	}
+	for name, tc := range map[string]struct {
+		session uint64
+		steps   uint64
+		end     func(b *bench, r1 *stream)
+	}{
+		"the delivery arrives":     {7, 0, func(_ *bench, r1 *stream) { deliver(r1, 7, 5) }},
+		"the stream breaks":        {7, 0, func(b *bench, r1 *stream) { r1.end(); acknowledge(b.attach("r1", both)) }},
+		"it is of another session": {8, 1, func(_ *bench, r1 *stream) { acknowledge(r1) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, calls := newBench(t), 0
+			r1, r2, u := b.attach("r1", both), b.attach("r2", both), &Uplink{core: b.core}
+			deliver(r1, 7, 3)
+			before := r1.stream.steps
+			u.FlushUntil([]string{"r1"}, &meshv1.Position{Session: 7, Number: 3}, func() { calls++ })
+			u.FlushUntil([]string{"r1"}, &meshv1.Position{Session: tc.session, Number: 5}, func() { calls++ })
+			deliver(r1, 7, 4)
+			deliver(r2, 8, 9)
+			if steps := r1.stream.steps - before; calls != 1 || steps != tc.steps {
+				t.Fatalf("%d calls after %d steps", calls, steps)
+			}
+			if tc.end(b, r1); calls != 2 || len(b.core.barriers) > 0 {
 				t.Errorf("%d calls, barriers %v", calls, b.core.barriers)
 			}
 		})

@@ -1,0 +1,375 @@
+package callstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/pump"
+	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// router serves pushes with a function. The response repeats the ref as its assigns.
+type router struct {
+	handlerv1.UnimplementedChannelHandlerServer
+
+	serve    func(ctx context.Context, c *Call, publishing func()) error
+	stopping chan struct{}
+	server   *grpc.Server
+	calls    atomic.Int64
+	unaries  atomic.Int64
+}
+
+func (r *router) Serve(ctx context.Context, c *Call, publishing func()) error {
+	r.calls.Add(1)
+	push, _ := c.Request.(*handlerv1.PushRequest)
+	c.Response = &handlerv1.PushResponse{Assigns: push.GetRef()}
+	if r.serve == nil {
+		return nil
+	}
+	return r.serve(ctx, c, publishing)
+}
+
+func (r *router) Stopping() <-chan struct{} { return r.stopping }
+
+func (r *router) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	r.unaries.Add(1)
+	return ServeUnary[handlerv1.PushResponse](ctx, r, &Call{Request: req})
+}
+
+// world has a client and the address of its router, in virtual time.
+type world struct {
+	*Client
+
+	t        *testing.T
+	listener atomic.Pointer[bufconn.Listener]
+	delay    atomic.Int64 // of each read of the client
+	perByte  atomic.Int64 // time that each byte takes, in both directions
+}
+
+func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Helper()
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t}
+		conn, err := rpc.Dial("passthrough:///router", grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			c, err := w.listener.Load().DialContext(ctx)
+			return slowConn{c, w}, err
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.Client = NewClient(t.Context(), conn, telemetry.Nop())
+		defer w.Close()
+		test(t, w)
+	})
+}
+
+type slowConn struct {
+	net.Conn
+
+	w *world
+}
+
+func (c slowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	time.Sleep(time.Duration(c.w.delay.Load() + int64(n)*c.w.perByte.Load())) // virtual time
+	return n, err
+}
+
+func (c slowConn) Write(p []byte) (int, error) {
+	time.Sleep(time.Duration(int64(len(p)) * c.w.perByte.Load())) // virtual time
+	return c.Conn.Write(p)
+}
+
+// start starts a router at the address. Without the stream, it is one of release 0.3.0.
+func (w *world) start(streams bool, serve func(context.Context, *Call, func()) error) *router {
+	r := &router{serve: serve, stopping: make(chan struct{}), server: rpc.NewServer(telemetry.Nop(), slog.New(slog.DiscardHandler))}
+	handlerv1.RegisterChannelHandlerServer(r.server, r)
+	if streams {
+		meshv1.RegisterHandlerCallServiceServer(r.server, NewServer(r, telemetry.Nop()))
+	}
+	l := bufconn.Listen(64 << 10)
+	w.listener.Store(l)
+	go r.server.Serve(l)
+	w.t.Cleanup(r.server.Stop)
+	return r
+}
+
+const timeout = 5 * time.Second
+
+type outcome struct {
+	call *Call
+	sent bool
+	err  error
+	took time.Duration
+}
+
+func (w *world) do(ctx context.Context, call *Call) outcome {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
+	sent, err := w.Do(ctx, call)
+	return outcome{call, sent, err, time.Since(began)}
+}
+
+func pushOf(ref string) *Call {
+	return &Call{
+		Method: handlerv1.ChannelHandler_Push_FullMethodName, Request: &handlerv1.PushRequest{Ref: ref}, Response: &handlerv1.PushResponse{},
+		Terms: Terms{Publish: true, Key: "\xffkey", Namespace: NewNamespace("room:*", "chat:1")},
+	}
+}
+
+func (w *world) push(ref string) outcome {
+	o := w.do(w.t.Context(), pushOf(ref))
+	if got := o.call.Response.(*handlerv1.PushResponse).GetAssigns(); o.err == nil && got != ref {
+		w.t.Errorf("the call %.20q got the response %.20q", ref, got)
+	}
+	return o
+}
+
+func (w *world) expect(o outcome, code codes.Code, took time.Duration) {
+	w.t.Helper()
+	if status.Code(o.err) != code || o.took != took {
+		w.t.Errorf("got %v after %s, want %s after %s", o.err, o.took, code, took)
+	}
+}
+
+func eachForm(t *testing.T, test func(t *testing.T, w *world, streams bool)) {
+	t.Helper()
+	for name, streams := range map[string]bool{"stream": true, "unary": false} {
+		t.Run(name, func(t *testing.T) { inWorld(t, func(t *testing.T, w *world) { test(t, w, streams) }) })
+	}
+}
+
+func sleeps(d time.Duration) func(context.Context, *Call, func()) error {
+	return func(ctx context.Context, _ *Call, _ func()) error {
+		select {
+		case <-time.After(d):
+			return nil
+		case <-ctx.Done():
+			return status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}
+
+func TestTermsAndReceiptArrive(t *testing.T) {
+	eachForm(t, func(t *testing.T, w *world, streams bool) {
+		r := w.start(streams, func(ctx context.Context, c *Call, _ func()) error {
+			deadline, _ := ctx.Deadline()
+			if c.Terms != pushOf("").Terms || !c.Namespace.Calls("chat:1") || time.Until(deadline) != timeout+ExtraTime {
+				t.Errorf("got %+v with %s", c.Terms, time.Until(deadline))
+			}
+			c.Receipt = Receipt{Owners: []string{"a", "b"}, Failed: channel.ErrHistoryBytes}
+			return nil
+		})
+		o := w.push("1")
+		w.expect(o, codes.OK, 0)
+		if got := o.call.Receipt; fmt.Sprint(got.Owners) != "[a b]" || !errors.Is(got.Failed, channel.ErrHistoryBytes) || streams != (r.unaries.Load() == 0) {
+			t.Errorf("got %+v after %d unary calls", got, r.unaries.Load())
+		}
+	})
+}
+
+func TestRefusalKeepsItsTime(t *testing.T) {
+	eachForm(t, func(t *testing.T, w *world, streams bool) {
+		w.start(streams, func(context.Context, *Call, func()) error {
+			return WithRetry(status.New(codes.ResourceExhausted, "busy"), 7*time.Second)
+		})
+		if o := w.push("1"); status.Code(o.err) != codes.ResourceExhausted || RetryAfter(o.err) != 7*time.Second || !o.sent {
+			t.Errorf("got %+v", o)
+		}
+	})
+}
+
+func TestOnlyPublishesMayExceedTheDeadline(t *testing.T) {
+	eachForm(t, func(_ *testing.T, w *world, streams bool) {
+		w.start(streams, func(ctx context.Context, c *Call, publishing func()) error {
+			took, _ := time.ParseDuration(c.Request.(*handlerv1.PushRequest).GetRef())
+			if took > 0 {
+				publishing()
+			}
+			return sleeps(took.Abs())(ctx, c, nil)
+		})
+		w.expect(w.push("-9s"), codes.DeadlineExceeded, timeout)
+		w.expect(w.push("9s"), codes.OK, 9*time.Second)
+		w.expect(w.push("1h"), codes.DeadlineExceeded, timeout+ExtraTime)
+	})
+}
+
+func TestCancellationReachesTheRouter(t *testing.T) {
+	eachForm(t, func(t *testing.T, w *world, streams bool) {
+		ended := make(chan error)
+		w.start(streams, func(ctx context.Context, _ *Call, _ func()) error {
+			<-ctx.Done()
+			ended <- ctx.Err()
+			return ctx.Err()
+		})
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		w.expect(w.do(ctx, pushOf("1")), codes.Canceled, time.Second)
+		if err := <-ended; !errors.Is(err, context.Canceled) {
+			t.Errorf("the router got %v", err)
+		}
+	})
+}
+
+// Calls begin before, during and after the stop, and some of them cross the last message.
+func TestPlannedStopLeavesNoCallInDoubt(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		r := w.start(true, sleeps(100*time.Millisecond))
+		w.delay.Store(int64(5 * time.Millisecond))
+		time.AfterFunc(300*time.Millisecond, func() {
+			close(r.stopping)
+			r.server.GracefulStop()
+		})
+		var calls sync.WaitGroup
+		var succeeded, unsent atomic.Int64
+		for i := range 600 {
+			calls.Go(func() {
+				switch o := w.push(fmt.Sprint(i)); {
+				case o.err == nil:
+					succeeded.Add(1)
+				case !o.sent && status.Code(o.err) == codes.Unavailable:
+					unsent.Add(1)
+				default:
+					t.Errorf("call %d is in doubt: %v", i, o.err)
+				}
+			})
+			time.Sleep(time.Millisecond) // virtual time
+		}
+		calls.Wait()
+		if succeeded.Load() != r.calls.Load() || succeeded.Load() < 290 || unsent.Load() < 290 {
+			t.Errorf("the router has served %d calls, %d have succeeded, and %d were not sent", r.calls.Load(), succeeded.Load(), unsent.Load())
+		}
+	})
+}
+
+func TestCallsOfACrashedRouterAreNotRepeated(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		first := w.start(true, sleeps(time.Hour))
+		second := make(chan *router, 1)
+		time.AfterFunc(time.Second, func() {
+			second <- w.start(true, nil)
+			first.server.Stop()
+		})
+		o := w.push("1")
+		w.expect(o, codes.Unavailable, time.Second)
+		time.Sleep(time.Second) // virtual time
+		w.expect(w.push("2"), codes.OK, 0)
+		if calls := (<-second).calls.Load(); !o.sent || calls != 1 {
+			t.Errorf("sent is %v, and the next router has %d calls", o.sent, calls)
+		}
+	})
+}
+
+func TestSilentRouterGetsNoFurtherCalls(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		r := w.start(true, nil)
+		w.expect(w.push("1"), codes.OK, 0)
+		w.delay.Store(int64(9 * time.Second))
+		inDoubt, next := w.push("2"), w.push("3")
+		w.expect(next, codes.Unavailable, pump.IdleTimeout)
+		if status.Code(inDoubt.err) != codes.Unavailable || !inDoubt.sent || next.sent || r.calls.Load() != 2 {
+			t.Errorf("got %+v and %+v after %d calls", inDoubt, next, r.calls.Load())
+		}
+		w.delay.Store(0)
+		time.Sleep(time.Minute) // virtual time
+		w.expect(w.push("4"), codes.OK, 0)
+	})
+}
+
+func TestClientFollowsTheReleaseOfItsRouter(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		for _, streams := range []bool{false, true, false} {
+			r := w.start(streams, nil)
+			time.Sleep(unaryTime) // virtual time
+			w.expect(w.push("1"), codes.OK, 0)
+			w.expect(w.push("2"), codes.OK, 0)
+			if r.calls.Load() != 2 || streams != (r.unaries.Load() == 0) {
+				t.Errorf("streams is %v: %d calls, %d of them unary", streams, r.calls.Load(), r.unaries.Load())
+			}
+			r.server.Stop()
+		}
+	})
+}
+
+func TestSmallCallsPassLargeOnes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start(true, nil)
+		w.perByte.Store(20) // a megabyte takes 20 ms
+		var calls sync.WaitGroup
+		for range 40 {
+			calls.Go(func() {
+				if o := w.push(strings.Repeat("x", 1<<20)); o.err != nil {
+					t.Error(o.err)
+				}
+			})
+		}
+		time.Sleep(100 * time.Millisecond) // virtual time
+		if o := w.push("small"); o.err != nil || o.took > 150*time.Millisecond {
+			t.Errorf("got %v after %s", o.err, o.took)
+		}
+		calls.Wait()
+	})
+}
+
+func TestBadCallFailsAlone(t *testing.T) {
+	responses := map[string]string{"not UTF-8": "\xff", "too large": strings.Repeat("x", limits.Request)}
+	headers := make([]*handlerv1.Header, 2*limits.Elements)
+	for name, tc := range map[string]struct {
+		request proto.Message
+		want    codes.Code
+	}{
+		"request is not UTF-8":  {&handlerv1.PushRequest{Event: "\xff"}, codes.Internal},
+		"request is too large":  {&handlerv1.PushRequest{Event: responses["too large"]}, codes.ResourceExhausted},
+		"too many elements":     {&handlerv1.ConnectRequest{Info: &handlerv1.ConnectInfo{XHeaders: headers}}, codes.InvalidArgument},
+		"response is not UTF-8": {&handlerv1.PushRequest{Event: "not UTF-8"}, codes.Internal},
+		"response is too large": {&handlerv1.PushRequest{Event: "too large"}, codes.ResourceExhausted},
+		"error is not UTF-8":    {&handlerv1.PushRequest{Event: "error"}, codes.Aborted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.start(true, func(ctx context.Context, c *Call, _ func()) error {
+					switch event := c.Request.(*handlerv1.PushRequest).GetEvent(); event {
+					case "":
+						return sleeps(time.Second)(ctx, c, nil)
+					case "error":
+						return status.Error(codes.Aborted, "\xff")
+					default:
+						c.Response = &handlerv1.PushResponse{Assigns: responses[event]}
+						return nil
+					}
+				})
+				other := make(chan outcome)
+				go func() { other <- w.push("1") }()
+				time.Sleep(time.Millisecond) // virtual time
+				bad := pushOf("")
+				bad.Request = tc.request
+				if _, connects := tc.request.(*handlerv1.ConnectRequest); connects {
+					bad.Method = handlerv1.ChannelHandler_Connect_FullMethodName
+				}
+				w.expect(w.do(t.Context(), bad), tc.want, 0)
+				w.expect(<-other, codes.OK, time.Second)
+			})
+		})
+	}
+}

@@ -1,0 +1,206 @@
+package callstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/pump"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// clientStream is the end of one stream at the edge.
+type clientStream struct {
+	// Static after construction.
+	out      outbox[*pending]
+	accepted chan struct{} // is closed at the first message of the router
+	ended    chan struct{} // is closed after err is set
+
+	address net.Addr // of the router; set before accepted is closed
+
+	mu    sync.Mutex // guards the fields below
+	seq   uint64     // of the latest call
+	calls map[uint64]*pending
+	err   error // a status; nil until the stream has ended
+}
+
+// pending is a call without a result. It is in the outbox to be sent, and again to be cancelled.
+type pending struct {
+	deadline time.Time
+	result   chan *meshv1.HandlerResult // capacity one
+
+	// Guarded by the mutex of the stream.
+	seq        uint64
+	message    *meshv1.HandlerCall // nil once it was passed to gRPC, so that a slow call does not keep it
+	publishing bool                // the handler has responded in time
+}
+
+func (p *pending) sent() bool { return p.message == nil }
+
+func newClientStream() *clientStream {
+	ended := make(chan struct{})
+	return &clientStream{out: newOutbox[*pending](ended), accepted: make(chan struct{}), ended: ended, calls: map[uint64]*pending{}}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+func (s *clientStream) hasEnded() bool { return isClosed(s.ended) }
+
+// errLast ends a stream whose router has sent all results.
+var errLast = errors.New("the router stops")
+
+// run returns when the stream has ended, and all its calls have a result.
+func (s *clientStream) run(ctx context.Context, conn *grpc.ClientConn) {
+	err := pump.Stream[parcel[*pending], meshv1.CallHandlersRequest, meshv1.CallHandlersResponse]{
+		Queue:     s.out.queue,
+		Size:      parcel[*pending].bytes,
+		Pack:      s.pack,
+		Heartbeat: func() *meshv1.CallHandlersRequest { return &meshv1.CallHandlersRequest{} },
+		Handle:    s.handle,
+	}.Client(ctx, func(ctx context.Context, opts ...grpc.CallOption) (meshv1.HandlerCallService_CallHandlersClient, error) {
+		stream, err := meshv1.NewHandlerCallServiceClient(conn).CallHandlers(ctx, opts...)
+		if err != nil {
+			return nil, err
+		}
+		if p, ok := peer.FromContext(stream.Context()); ok {
+			s.address = p.Addr
+		}
+		return stream, nil
+	})
+	s.end(cmp.Or(err, io.EOF))
+}
+
+// end fails the calls. Only a router that rejects the stream decides about the code of the error.
+func (s *clientStream) end(reason error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.err = status.Errorf(codes.Unavailable, "stream of calls to the router: %v", reason)
+	if rejection, ok := status.FromError(reason); ok && !isClosed(s.accepted) && rejection.Code() != codes.Canceled {
+		s.err = reason
+	}
+	close(s.ended)
+	for _, p := range s.calls {
+		p.result <- failed(s.err, !p.sent() || errors.Is(reason, errLast))
+	}
+	s.calls = nil
+}
+
+// await waits until the router has accepted the stream. No call is sent earlier, so that a call is
+// never in doubt because the router lacks the stream or belongs to another cluster.
+func (s *clientStream) await(ctx context.Context) error {
+	if !isClosed(s.accepted) {
+		select {
+		case <-s.accepted:
+		case <-s.ended:
+			return s.err
+		case <-ctx.Done():
+		}
+	}
+	return status.FromContextError(ctx.Err()).Err()
+}
+
+// exchange sends a call, and returns its result.
+func (s *clientStream) exchange(ctx context.Context, m *meshv1.HandlerCall) *meshv1.HandlerResult {
+	p := &pending{message: m, result: make(chan *meshv1.HandlerResult, 1)}
+	p.deadline, _ = ctx.Deadline()
+	if err := s.add(p); err != nil {
+		return failed(err, true)
+	}
+	s.out.put(ctx, p, len(m.GetRequest())) // if it fails, the call ends below
+	select {
+	case r := <-p.result:
+		return r
+	case <-ctx.Done():
+	}
+	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if expired && s.publishes(p) { // a slow publish must not cost a response that the handler has returned in time
+		select {
+		case r := <-p.result:
+			return r
+		case <-time.After(ExtraTime):
+		}
+	}
+	if s.remove(p) && !expired { // the router has the deadline, and must count a timeout
+		s.out.note(p)
+	}
+	return failed(status.FromContextError(ctx.Err()).Err(), false)
+}
+
+func (s *clientStream) add(p *pending) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.err == nil {
+		s.seq++
+		p.seq, s.calls[s.seq] = s.seq, p
+	}
+	return s.err
+}
+
+func (s *clientStream) publishes(p *pending) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return p.publishing
+}
+
+// remove gives a call up, and reports whether the router may have it.
+func (s *clientStream) remove(p *pending) (sent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.calls, p.seq)
+	return p.sent()
+}
+
+// pack skips the calls that were given up in the outbox.
+func (s *clientStream) pack(parcels []parcel[*pending]) *meshv1.CallHandlersRequest {
+	m, now := &meshv1.CallHandlersRequest{Calls: make([]*meshv1.HandlerCall, 0, len(parcels))}, time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, parcel := range parcels {
+		switch p := s.out.open(parcel); {
+		case p.sent():
+			m.Cancelled = append(m.Cancelled, p.seq)
+		case s.calls[p.seq] != nil:
+			p.message.Seq, p.message.TimeoutUs = p.seq, p.deadline.Sub(now).Microseconds()
+			m.Calls, p.message = append(m.Calls, p.message), nil
+		}
+	}
+	return m
+}
+
+func (s *clientStream) handle(m *meshv1.CallHandlersResponse) error {
+	if !isClosed(s.accepted) {
+		close(s.accepted)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range m.GetResults() {
+		switch p := s.calls[r.GetSeq()]; {
+		case p == nil: // it was given up
+		case r.GetPublishing():
+			p.publishing = true
+		default:
+			delete(s.calls, r.GetSeq())
+			p.result <- r
+		}
+	}
+	if m.GetLast() {
+		return errLast
+	}
+	return nil
+}

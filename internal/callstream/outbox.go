@@ -1,0 +1,91 @@
+package callstream
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/pkg/queue"
+)
+
+// Sizes in bytes.
+const (
+	// overhead is the approximate size of a call or a result without its content.
+	overhead = 128
+	// largeItem is the size above which an item waits for its turn.
+	largeItem = 32 << 10
+	// outboxBytes limits the items that need no turn.
+	outboxBytes = 1 << 20
+	// maxContent leaves room for the other fields in a message of gRPC. A larger message would end the stream.
+	maxContent = limits.Request - 64<<10
+)
+
+// encode returns the content of a call or a result.
+func encode(m proto.Message) ([]byte, error) {
+	content, err := proto.Marshal(m)
+	switch {
+	case err != nil:
+		return nil, status.Errorf(codes.Internal, "encode %s: %v", proto.MessageName(m), err)
+	case len(content) > maxContent:
+		return nil, status.Errorf(codes.ResourceExhausted, "%s must be at most %d bytes, got %d", proto.MessageName(m), maxContent, len(content))
+	}
+	return content, nil
+}
+
+// outbox has the items that wait for the sender of a stream. It holds one large item at a time, so
+// small ones pass the others.
+type outbox[T any] struct {
+	queue *queue.Queue[parcel[T]]
+	turn  chan struct{}   // has an element while the queue has an item that has waited for its turn
+	ended <-chan struct{} // is closed when the stream has ended
+}
+
+type parcel[T any] struct {
+	item    T
+	size    int
+	hasTurn bool
+}
+
+func (p parcel[T]) bytes() int { return p.size }
+
+func newOutbox[T any](ended <-chan struct{}) outbox[T] {
+	cost := func(p parcel[T]) int {
+		if p.hasTurn {
+			return 0
+		}
+		return p.size
+	}
+	return outbox[T]{queue: queue.New(outboxBytes, cost), turn: make(chan struct{}, 1), ended: ended}
+}
+
+// put queues an item whose content has this size. If it is large or the queue is full, put waits,
+// and returns false if ctx or the stream ends first.
+func (o outbox[T]) put(ctx context.Context, item T, size int) bool {
+	p := parcel[T]{item: item, size: overhead + size}
+	if size <= largeItem && o.queue.Push(p) == nil {
+		return true
+	}
+	select {
+	case o.turn <- struct{}{}:
+		p.hasTurn = true
+		o.queue.Add(p)
+		return true
+	case <-ctx.Done():
+	case <-o.ended:
+	}
+	return false
+}
+
+// note queues an item without content. Each call has at most two of them.
+func (o outbox[T]) note(item T) { o.queue.Add(parcel[T]{item: item, size: overhead}) }
+
+// open returns the item of a parcel that has left the queue.
+func (o outbox[T]) open(p parcel[T]) T {
+	if p.hasTurn {
+		<-o.turn
+	}
+	return p.item
+}

@@ -1,0 +1,227 @@
+package callstream
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
+	"go.opentelemetry.io/otel/propagation"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/bounds"
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/pkg/pump"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// Handler serves the calls of edges.
+type Handler interface {
+	// Serve sets the response and the receipt of a call, or returns a status. With [Terms.Publish],
+	// the deadline of ctx is [ExtraTime] after that of the backend, and Serve calls publishing before
+	// it waits for publishes. It must bound the number of calls that wait.
+	Serve(ctx context.Context, call *Call, publishing func()) error
+	// Stopping is closed when the router begins no more calls.
+	Stopping() <-chan struct{}
+}
+
+// Server serves the streams of edges. Each call has its own goroutine.
+type Server struct {
+	meshv1.UnimplementedHandlerCallServiceServer
+
+	handler     Handler
+	instruments instruments
+	log         *slog.Logger
+}
+
+// NewServer returns the service for a handler.
+func NewServer(handler Handler, tel *telemetry.Telemetry) *Server {
+	return &Server{handler: handler, instruments: newInstruments(otelgrpc.NewServerHandler, tel), log: tel.Log}
+}
+
+// CallHandlers implements skein.mesh.v1. When the router stops, the edge ends the stream after the
+// last result. If the stream breaks, its calls are cancelled.
+func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServer) error {
+	ctx, cancel := context.WithCancel(metadata.NewIncomingContext(stream.Context(), nil)) // each call would copy the metadata
+	defer cancel()
+	e := &serverStream{Server: s, out: newOutbox[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
+	if p, ok := peer.FromContext(ctx); ok {
+		e.arrival.LocalAddr = p.LocalAddr
+	}
+	go func() {
+		select {
+		case <-s.handler.Stopping():
+			e.finish()
+		case <-ctx.Done():
+		}
+	}()
+	empty := func() *meshv1.CallHandlersResponse { return &meshv1.CallHandlersResponse{} }
+	err := pump.Stream[parcel[*meshv1.HandlerResult], meshv1.CallHandlersResponse, meshv1.CallHandlersRequest]{
+		First:     empty(),
+		Queue:     e.out.queue,
+		Size:      parcel[*meshv1.HandlerResult].bytes,
+		Pack:      e.pack,
+		Heartbeat: empty,
+		Handle:    func(m *meshv1.CallHandlersRequest) error { e.handle(ctx, m); return nil },
+	}.Server(ctx, stream)
+	return status.Errorf(codes.Unavailable, "stream of calls: %v", err)
+}
+
+// serverStream is the end of one stream at the router.
+type serverStream struct {
+	// Static after construction.
+	*Server
+	out     outbox[*meshv1.HandlerResult] // nil follows the last result
+	arrival stats.InHeader
+
+	calls sync.WaitGroup // until their results are in the outbox
+
+	mu       sync.Mutex // guards the fields below, and orders Go before Wait of calls
+	running  map[uint64]context.CancelFunc
+	refusing bool
+}
+
+func (e *serverStream) handle(ctx context.Context, batch *meshv1.CallHandlersRequest) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, m := range batch.GetCalls() {
+		if e.refusing {
+			e.refuse(m, ErrStopping)
+			continue
+		}
+		timeout := time.Duration(m.GetTimeoutUs()) * time.Microsecond
+		if m.GetPublish() {
+			timeout += ExtraTime
+		}
+		within, cancel := context.WithTimeout(ctx, timeout)
+		e.running[m.GetSeq()] = cancel
+		e.calls.Go(func() {
+			proc.GrowStack()
+			e.answer(within, m)
+			cancel()
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			delete(e.running, m.GetSeq())
+		})
+	}
+	for _, seq := range batch.GetCancelled() {
+		if cancel := e.running[seq]; cancel != nil {
+			cancel()
+		}
+	}
+}
+
+var errLate = status.Error(codes.DeadlineExceeded, "the response has waited for too long behind other large ones")
+
+// answer serves a call, and queues a result in every case.
+func (e *serverStream) answer(ctx context.Context, m *meshv1.HandlerCall) {
+	r, err := e.serve(ctx, m)
+	switch {
+	case err != nil:
+		e.refuse(m, err)
+	case !e.out.put(ctx, r, len(r.GetResponse())):
+		e.refuse(m, errLate)
+	}
+}
+
+func (e *serverStream) refuse(m *meshv1.HandlerCall, err error) {
+	r := failed(err, errors.Is(err, ErrStopping))
+	r.Seq = m.GetSeq()
+	e.out.note(r)
+}
+
+func failed(err error, unsent bool) *meshv1.HandlerResult {
+	s := status.Convert(err)
+	return &meshv1.HandlerResult{Failure: &meshv1.HandlerFailure{
+		Code: uint32(s.Code()), Message: strings.ToValidUTF8(s.Message(), "\uFFFD"), RetryAfterUs: RetryAfter(err).Microseconds(), Unsent: unsent,
+	}}
+}
+
+func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *meshv1.HandlerResult, err error) {
+	call := &Call{Method: m.GetMethod(), Request: newRequest(m.GetMethod()), Terms: Terms{
+		Namespace: Namespace{m.GetNamespace(), string(m.GetHandlerDigest())}, Publish: m.GetPublish(), Key: string(m.GetPushKey()),
+	}}
+	if call.Request == nil {
+		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100q", call.Method)
+	}
+	began := time.Now()
+	ctx = e.instruments.begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method)
+	defer func() {
+		if status.Code(err) == codes.Internal {
+			e.log.ErrorContext(ctx, "call failed", "method", call.Method, "error", err)
+		}
+		e.instruments.end(ctx, began, err)
+	}()
+	e.instruments.HandleRPC(ctx, &e.arrival)
+	if err := decode(m.GetRequest(), call.Request); err != nil {
+		return nil, status.Errorf(codes.InvalidArgument, "request: %v", err)
+	}
+	m.Request = nil // the scheduler counts only the decoded one
+	if err := e.handler.Serve(ctx, call, func() { e.out.note(&meshv1.HandlerResult{Seq: m.GetSeq(), Publishing: true}) }); err != nil {
+		return nil, err
+	}
+	response, err := encode(call.Response)
+	return &meshv1.HandlerResult{
+		Seq: m.GetSeq(), Response: response, Owners: call.Receipt.Owners, Delivery: call.Receipt.Delivery, PublishError: call.Receipt.publishError(),
+	}, err
+}
+
+// newRequest returns an empty request, or nil for a method that the stream does not carry.
+func newRequest(method string) proto.Message {
+	switch method {
+	case handlerv1.ChannelHandler_Connect_FullMethodName:
+		return &handlerv1.ConnectRequest{}
+	case handlerv1.ChannelHandler_CheckOrigin_FullMethodName:
+		return &handlerv1.CheckOriginRequest{}
+	case handlerv1.ChannelHandler_Join_FullMethodName:
+		return &handlerv1.JoinRequest{}
+	case handlerv1.ChannelHandler_Push_FullMethodName:
+		return &handlerv1.PushRequest{}
+	case handlerv1.ChannelHandler_Leave_FullMethodName:
+		return &handlerv1.LeaveRequest{}
+	}
+	return nil
+}
+
+// decode applies the limits of unary requests.
+func decode(content []byte, request proto.Message) error {
+	if len(content) > 2*limits.Elements { // an element takes two bytes or more
+		if err := bounds.Check(mem.BufferSlice{mem.SliceBuffer(content)}, request.ProtoReflect().Descriptor()); err != nil {
+			return err
+		}
+	}
+	return proto.Unmarshal(content, request)
+}
+
+func (e *serverStream) pack(parcels []parcel[*meshv1.HandlerResult]) *meshv1.CallHandlersResponse {
+	m := &meshv1.CallHandlersResponse{Results: make([]*meshv1.HandlerResult, 0, len(parcels))}
+	for _, p := range parcels {
+		if r := e.out.open(p); r != nil {
+			m.Results = append(m.Results, r)
+		} else {
+			m.Last = true
+		}
+	}
+	return m
+}
+
+// finish refuses further calls, and marks the end behind the results of the others.
+func (e *serverStream) finish() {
+	e.mu.Lock()
+	e.refusing = true
+	e.mu.Unlock()
+	e.calls.Wait()
+	e.out.note(nil)
+}
