@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/skein-mesh/skein/client"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
@@ -141,6 +142,13 @@ func subscribers(t *testing.T, c collector, f, far *fleet) {
 	}
 	c.with(t, first, "router fan-out", "messaging.message.id", results[0].Cursor, "skein.exclude_user", "bob")
 	c.with(t, invalid, "router publish", "error.type", "InvalidArgument")
+	rows := &routerv1.PublishInOrderRequest{Messages: []*routerv1.PublishRequest{{Topic: topic, Event: "row"}}}
+	if _, err := routerv1.NewOutboxServiceClient(other.conn(t)).PublishInOrder(within(t, first), rows); err != nil {
+		t.Fatal(err)
+	}
+	if row := live[0](); row.Event != "row" || row.Traceparent != "" {
+		t.Errorf("a row of the outbox must not share the trace of its call: %+v", row)
+	}
 	other.awaitMetric(t, `skein_router_resumes_total{result="recovered"} 1`)
 	other.subscribe(t, client.Subscription{Since: map[string]string{topic: "s:2:2"}})
 	other.awaitMetric(t, `skein_router_resumes_total{result="gap"} 1`)
