@@ -36,10 +36,11 @@ func withTrace(ctx context.Context) context.Context {
 	}
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(ctx, carrier)
-	for name, value := range carrier {
-		ctx = metadata.AppendToOutgoingContext(ctx, name, value)
+	pairs := []string{traceparent, carrier[traceparent]}
+	if state := carrier[tracestate]; state != "" {
+		pairs = append(pairs, tracestate, state)
 	}
-	return ctx
+	return metadata.AppendToOutgoingContext(ctx, pairs...)
 }
 
 // moveTrace moves the trace of a caller into its message, because the call of a batch belongs to
