@@ -124,11 +124,17 @@ type sentWatcher struct{}
 
 // HandleRPC implements [stats.Handler].
 func (sentWatcher) HandleRPC(ctx context.Context, s stats.RPCStats) {
-	if _, ok := s.(*stats.OutHeader); !ok {
+	a, ok := ctx.Value(attemptKey{}).(*attempt)
+	if !ok {
 		return
 	}
-	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+	switch s := s.(type) {
+	case *stats.OutHeader:
 		a.sent.Store(true)
+	case *stats.Begin:
+		if s.IsTransparentRetryAttempt { // the router has declined the call, as it does while it stops
+			a.sent.Store(false)
+		}
 	}
 }
 

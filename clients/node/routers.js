@@ -197,7 +197,9 @@ export class Routers {
       clearTimeout(timer);
       if (late) return new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms`, { code: "UNAVAILABLE" });
       const [status] = metadata.get("grpc-status-details-bin");
-      return statusError({ code, message, details: status ? Status.deserialize(status).details : [] }, sent);
+      // gRPC repeats a call by itself only if the router has declined it, as it does while it stops.
+      const declined = message.startsWith("No connection established");
+      return statusError({ code, message, details: status ? Status.deserialize(status).details : [] }, sent && !declined);
     };
     return { call, fail };
   }

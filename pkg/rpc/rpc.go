@@ -95,6 +95,9 @@ func Serve(ctx context.Context, server *grpc.Server, listener net.Listener) erro
 	go func() { served <- server.Serve(listener) }()
 	select {
 	case err := <-served:
+		if err == nil || errors.Is(err, grpc.ErrServerStopped) { // its service has stopped it earlier
+			return nil
+		}
 		return fmt.Errorf("gRPC on %s: %w", listener.Addr(), err)
 	case <-ctx.Done():
 	}

@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,11 @@ const (
 	knowTime  = time.Second     // leaving: until the exchange has the new state
 	gossip    = 2 * time.Second // leaving: until the fleet has received the change
 	step      = 20 * time.Millisecond
+
+	goAwayTime = 200 * time.Millisecond // leaving: until callers have received GOAWAY
+	// dismissTime is the time for callers to disconnect. gRPC waits 5 s for a client that does not
+	// confirm the GOAWAY, as an idle one of Python may, and closes the connection a second later.
+	dismissTime = handshakeTime + 7*time.Second
 
 	idInterval       = time.Second // between two checks for another process with the same id
 	strandedInterval = time.Minute // between two warnings of a router that finds no fleet
@@ -61,6 +67,7 @@ func (r *Router) join(ctx context.Context) {
 		return found && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
 	joined := r.await(ctx, JoinTime, prepared)
+	close(r.started)
 	for !joined && ctx.Err() == nil && stranded() {
 		log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		r.setReady(true) // the other processes may start only after this one, or find only ready routers
@@ -119,8 +126,11 @@ func (r *Router) endStreams(ctx context.Context) error {
 func (r *Router) leave(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
-	if r.exchange.Stats().Routers <= 1 { // no other router can order the broadcasts of handlers
+	last := r.exchange.Stats().Routers <= 1
+	if last { // no other router can order the broadcasts of handlers and backends
 		r.handlers.Finish()
+		r.awaitEdges(ctx)
+		r.dismissCallers(ctx)
 	}
 	r.edges.Leave()
 	if err := r.become(cluster.StateLeaving); err != nil {
@@ -129,14 +139,19 @@ func (r *Router) leave(ctx context.Context) error {
 	r.await(ctx, knowTime, func() bool { return r.stateInView() == meshv1.State_STATE_LEAVING && r.edges.Idle() })
 	r.exchange.HandOver()
 	r.awaitHistories(ctx)
-	// An edge that has detached usually gets the time to return for its last messages. Only attached edges have a queue.
-	canLeave := func() bool { return r.exchange.CanLeave() || wait.Impatient(ctx) && len(r.edges.Queued()) == 0 }
+	// An edge that has detached gets the time to return for its last messages, unless the port is closed. Only attached edges have a queue.
+	canLeave := func() bool {
+		return r.exchange.CanLeave() || (last || wait.Impatient(ctx)) && len(r.edges.Queued()) == 0
+	}
 	if r.await(ctx, LeaveTime, canLeave) {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))
 	}
 	r.handlers.Finish()
+	if !last {
+		r.dismissCallers(ctx)
+	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 	if m, ok := r.deps.Membership.(interface {
@@ -149,6 +164,41 @@ func (r *Router) leave(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitEdges waits until each edge that has topics responds. An edge with a broken stream must
+// return for its last messages before the port closes.
+func (r *Router) awaitEdges(ctx context.Context) {
+	if wait.Impatient(ctx) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, LeaveTime)
+	defer cancel()
+	absent := func(e exchange.EdgeInfo) bool {
+		if e.Interests == 0 && !e.Connected {
+			return false
+		}
+		_, err := r.edges.Call(ctx, e.Hello.GetId(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Describe{Describe: true}})
+		return err != nil
+	}
+	r.await(ctx, LeaveTime, func() bool { return !slices.ContainsFunc(r.exchange.Edges(), absent) })
+}
+
+// dismissCallers closes the gRPC port and sends GOAWAY, after which every gRPC library makes its
+// calls elsewhere. The router serves all calls that still arrive, until the callers have
+// disconnected. The streams of edges and routers stay open.
+func (r *Router) dismissCallers(ctx context.Context) {
+	if wait.Impatient(ctx) {
+		return
+	}
+	r.draining.Go(r.server.GracefulStop)
+	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
+	for end := time.Now().Add(dismissTime); !r.await(ctx, goAwayTime, r.callers.gone); r.callers.streams.End(errLeaving) {
+		if time.Now().After(end) {
+			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", dismissTime)
+			return
+		}
+	}
 }
 
 func (r *Router) become(s cluster.State) error { return r.deps.Membership.SetState(s) }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -71,6 +73,7 @@ type Router struct {
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
+	callers  *callers
 	edges    *attach.Server
 	backends *api.Server
 	presence *presence.Server
@@ -80,6 +83,8 @@ type Router struct {
 	http     *httpapi.Server // nil without a listener
 	health   *health.Server
 	ready    atomic.Bool
+	started  chan struct{}  // is closed when the router has joined the fleet, or waited for JoinTime
+	draining sync.WaitGroup // the graceful stop of server
 }
 
 // callWorkers is the number of goroutines of a server that keep their stacks for the next call.
@@ -100,7 +105,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{deps: deps}
+	r := &Router{deps: deps, callers: newCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.Histories != nil)
 	counted, err := newCounts(tel.Meter)
@@ -119,8 +124,12 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	r.exchange, r.mesh, r.edges, r.sites = x, m, edges, sites
-	further := []grpc.ServerOption{grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited), grpc.NumStreamWorkers(callWorkers)}
-	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, append(deps.Security.Server(access()), further...)...)
+	further := []grpc.ServerOption{
+		grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited),
+		grpc.ChainUnaryInterceptor(r.awaitFleet), grpc.NumStreamWorkers(callWorkers),
+	}
+	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
+	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(deps.Security.Server(access()), further, followed)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
@@ -239,6 +248,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error { return 
 // Run serves until ctx ends, and then leaves the fleet. The membership must run until Run
 // returns.
 func (r *Router) Run(ctx context.Context) error {
+	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
 	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
 	if r.deps.Histories != nil {
@@ -261,7 +271,7 @@ func (r *Router) Ready() error {
 	return nil
 }
 
-func (r *Router) serve(ctx context.Context) error { return rpc.Serve(ctx, r.server, r.deps.Listener) }
+func (r *Router) serve(ctx context.Context) error { return rpc.Serve(ctx, r.server, r.callers) }
 
 // clock calls Tick of the exchange.
 func (r *Router) clock(ctx context.Context) error {
