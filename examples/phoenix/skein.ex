@@ -194,13 +194,13 @@ defmodule Skein.Handler do
         case channel.join(socket.topic, params, socket) do
           {:ok, %Phoenix.Socket{}} -> admit(socket, %{})
           {:ok, reply, %Phoenix.Socket{}} -> admit(socket, reply)
-          {:error, reply} -> Map.put(rejection("unauthorized"), :reply, reply)
+          {:error, reply} -> Map.merge(rejection("unauthorized"), reply(reply))
         end
     end
   end
 
   # Subscriptions and presences of join/3 would end with this process, without any error.
-  @spec admit(Phoenix.Socket.t(), map()) :: map()
+  @spec admit(Phoenix.Socket.t(), Phoenix.Channel.payload()) :: map()
   defp admit(socket, reply) do
     {:links, links} = Process.info(self(), :links)
     local = Enum.filter(links, &(is_pid(&1) and node(&1) == node()))
@@ -213,9 +213,13 @@ defmodule Skein.Handler do
         refuse(socket, "channel needs its process", "join/3 tracks a presence")
 
       true ->
-        %{reply: reply}
+        reply(reply)
     end
   end
+
+  @spec reply(Phoenix.Channel.payload()) :: map()
+  defp reply({:binary, bytes}), do: %{binary: Base.encode64(bytes)}
+  defp reply(reply), do: %{reply: reply}
 
   @spec refuse(Phoenix.Socket.t(), String.t(), String.t()) :: map()
   defp refuse(%{channel: channel, topic: topic}, reason, cause) do
@@ -372,13 +376,20 @@ defmodule Skein.Publisher do
       {:binary, bytes} ->
         enqueue({:publish, topic}, Map.put(message, :binary, Base.encode64(bytes)))
 
-      %{} ->
-        enqueue({:publish, topic}, Map.put(message, :payload, payload))
-
       _ ->
-        {:error, :invalid_message}
+        if object?(payload),
+          do: enqueue({:publish, topic}, Map.put(message, :payload, payload)),
+          else: {:error, :invalid_message}
     end
   end
+
+  # A struct chooses its own JSON. That of a Date, for example, is a string.
+  @spec object?(term()) :: boolean()
+  defp object?(%_{} = struct) do
+    match?("{" <> _, IO.iodata_to_binary(Phoenix.json_library().encode_to_iodata!(struct)))
+  end
+
+  defp object?(payload), do: is_map(payload)
 
   @spec disconnect(%{user: String.t()} | %{connection_id: String.t()}) :: result()
   def disconnect(target), do: enqueue(:disconnect, target)

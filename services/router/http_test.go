@@ -139,6 +139,34 @@ func TestKeysAreCheckedOverHTTPS(t *testing.T) {
 	}
 }
 
+func TestAPayloadThatIsNoObjectFailsOnlyItsMessage(t *testing.T) {
+	address, stop := serveHTTP(t, rpc.Security{})
+	defer stop()
+	const good = `{"topic": "a", "event": "e", "payload": {}}`
+	for _, payload := range []string{`"2026-01-01"`, `"{}"`, `[{}]`, `7`, `true`} {
+		for _, header := range []http.Header{{}, {"Grpc-Timeout": {"1M"}}} { // the second takes the way of the gateway
+			body := strings.NewReader(`{"messages": [` + good + `, {"topic": "a", "event": "e", "payload": ` + payload + `}, ` + good + `]}`)
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/publish/batch", body)
+			req.Header, req.Close = header, true
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got struct {
+				Results []struct {
+					Owner string
+					Error struct{ Status string }
+				}
+			}
+			err = json.NewDecoder(resp.Body).Decode(&got)
+			resp.Body.Close()
+			if r := got.Results; err != nil || len(r) != 3 || r[0].Owner != "r1" || r[1].Error.Status != "INVALID_ARGUMENT" || r[2].Owner != "r1" {
+				t.Errorf("%s: got %s, %+v, %v", payload, resp.Status, got, err)
+			}
+		}
+	}
+}
+
 // curls returns the curl commands of a documentation page.
 func curls(t *testing.T, page, address string) []string {
 	t.Helper()

@@ -34,7 +34,8 @@ func decode(text []byte, request proto.Message) error {
 		}
 		return fmt.Errorf("%s: must be at most %d, got more", name, limits.List)
 	}
-	var t translation
+	_, batch := request.(*routerv1.PublishBatchRequest)
+	t := translation{batch: batch}
 	if err := t.object(text, message); err != nil {
 		return err
 	}
@@ -68,6 +69,7 @@ func isObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), 
 // that exceeds a limit. It skips what is not JSON. Only the outermost object of a request has
 // lists, and [decode] has counted them.
 type translation struct {
+	batch    bool     // each message has its own result, so the service judges the payloads
 	text     []byte   // for protojson
 	payloads [][]byte // JSON of each message, or nil; protojson would change the order of keys and large integers
 }
@@ -187,7 +189,7 @@ func (t *translation) content(payload, binary []byte) error {
 		payload = nil
 	case isNull(payload):
 		payload = nil
-	case payload[0] != '{':
+	case payload[0] != '{' && !t.batch:
 		return errors.New("payload: must be a JSON object")
 	}
 	t.payloads = append(t.payloads, payload)

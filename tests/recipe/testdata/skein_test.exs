@@ -84,6 +84,7 @@ defmodule SkeinTest do
     large = %{text: String.duplicate("x", 6 * 1024 * 1024)}
     assert Publisher.publish("a", "e", large) == {:error, :message_too_large}
     assert Publisher.publish("a", "e", [1]) == {:error, :invalid_message}
+    assert Publisher.publish("a", "e", ~D[2026-01-01]) == {:error, :invalid_message}
     assert Publisher.publish("a", "", %{}) == {:error, :invalid_message}
     :ok = publish("a1")
     confirm(~w(a1))
