@@ -33,7 +33,7 @@ import (
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := proc.OpenOutput(os.Stderr)
+	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
 	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
 		fmt.Fprintln(stderr, "skein-edge:", err)
@@ -46,6 +46,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
 	args, validate := reload.CutCheck(args)
+	args, request := reload.CutRequest(args)
 	reloader, cfg, err := reload.Load(edge.Default, conf.Source{
 		Name: "skein-edge", About: "Accepts client connections and exchanges their messages with the routers.",
 		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
@@ -55,6 +56,9 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	if validate {
 		return reloader.Check(ctx, edge.CheckSecrets)
+	}
+	if request {
+		return reload.Request(ctx, getenv, cfg.Admin)
 	}
 	if check {
 		return healthcheck.Check(ctx, cfg.Admin)

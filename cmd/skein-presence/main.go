@@ -31,7 +31,7 @@ const name = "skein-presence"
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := proc.OpenOutput(os.Stderr)
+	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
 	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
 		fmt.Fprintf(stderr, "%s: %v\n", name, err)
@@ -44,6 +44,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
 	args, validate := reload.CutCheck(args)
+	args, request := reload.CutRequest(args)
 	src := conf.Source{Name: name, About: "Tracks online users and rebalances the client connections of the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
 	reloader, cfg, err := reload.Load(presence.Default, src, func(c presence.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
 	if err != nil {
@@ -51,6 +52,9 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	if validate {
 		return reloader.Check(ctx, presence.CheckSecrets)
+	}
+	if request {
+		return reload.Request(ctx, getenv, cfg.Admin)
 	}
 	if check {
 		return healthcheck.Check(ctx, cfg.Admin)

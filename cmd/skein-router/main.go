@@ -26,7 +26,7 @@ const name = "skein-router"
 func main() {
 	rpc.LogFatalOnly(os.Getenv, os.Stderr)
 	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := proc.OpenOutput(os.Stderr)
+	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
 	err := run(ctx, os.Args[1:], os.Getenv, stderr)
 	if err != nil && !errors.Is(err, conf.ErrHelp) {
 		fmt.Fprintf(stderr, "%s: %v\n", name, err)
@@ -39,6 +39,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	hangups := reload.Hangups()
 	args, check := healthcheck.CutCommand(args)
 	args, validate := reload.CutCheck(args)
+	args, request := reload.CutRequest(args)
 	src := conf.Source{Name: name, About: "Orders the messages of topics and sends them to the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
 	reloader, cfg, err := reload.Load(router.Default, src, func(c router.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
 	if err != nil {
@@ -46,6 +47,9 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	}
 	if validate {
 		return reloader.Check(ctx, router.CheckSecrets)
+	}
+	if request {
+		return reload.Request(ctx, getenv, cfg.Admin)
 	}
 	if check {
 		return healthcheck.Check(ctx, cfg.Admin)

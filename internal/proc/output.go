@@ -52,6 +52,17 @@ type OutputStatus struct {
 // NewOutput returns a pipe to a writer.
 func NewOutput(to io.Writer) *Output { return &Output{to: to} }
 
+// Destination returns where a service with these arguments writes: to standard output if they
+// request its help or version, and otherwise to standard error.
+func Destination(args []string) *os.File {
+	for _, arg := range args {
+		if arg == "-h" || arg == "--help" || arg == "--help-all" || arg == "--version" {
+			return os.Stdout
+		}
+	}
+	return os.Stderr
+}
+
 // OpenOutput returns a pipe to stdout or stderr. From now on, the process survives if their reader ends.
 func OpenOutput(to io.Writer) *Output {
 	// Child processes would inherit the effect of signal.Ignore.

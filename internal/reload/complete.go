@@ -62,6 +62,9 @@ func complete(running, next version) error {
 	was, is := conf.Rules(running.options, unread), conf.Rules(next.options, unread)
 	for i, key := range before {
 		missing := !present[key] && was[key] != is[key] && !replaced(key, now)
+		if missing && key == "namespaces" && len(effective(next.options)) == 0 {
+			return errors.New("has no namespaces any more, so clients could join no topic" + ifComplete)
+		}
 		if missing && (protects.MatchString(key) || i >= end && protectsMount.MatchString(key)) {
 			return fmt.Errorf("has no %s any more, and its default accepts more"+ifComplete, key)
 		}
@@ -100,17 +103,11 @@ func cutInLine(running, next string, lostKeys bool) bool {
 // opened returns the pattern of a namespace whose last options are missing in next, if their defaults give
 // clients more rights. lost lists the YAML keys at the end of the running file that next lacks.
 func opened(running, next conf.Config, lost []string) string {
-	type rules interface{ Effective() []namespace.Namespace }
-	before, ok := running.(rules)
-	after, alike := next.(rules)
-	if !ok || !alike {
-		return ""
-	}
-	set, err := namespace.NewSet(after.Effective())
+	set, err := namespace.NewSet(effective(next))
 	if err != nil {
 		return "" // the service reports it
 	}
-	for _, was := range before.Effective() {
+	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
 		if is != nil && looser(is, &was) && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
@@ -118,6 +115,14 @@ func opened(running, next conf.Config, lost []string) string {
 		}
 	}
 	return ""
+}
+
+// effective returns the namespaces of a service, if it has any.
+func effective(options conf.Config) []namespace.Namespace {
+	if rules, ok := options.(interface{ Effective() []namespace.Namespace }); ok {
+		return rules.Effective()
+	}
+	return nil
 }
 
 func looser(is, was *namespace.Namespace) bool {

@@ -230,6 +230,30 @@ func TestTheLastNamespaceCanBeRemovedIfThatOpensNothing(t *testing.T) {
 	}
 }
 
+func TestAFileWithoutNamespacesNamesItsEffect(t *testing.T) {
+	const first = "log_level: info\n"
+	want := "clients could join no topic"
+	path := filepath.Join(t.TempDir(), "skein.yaml")
+	write(t, path, first+"namespaces:\n  - topics: a\n")
+	closed := func() config { // as skein serve
+		c := config{Settings: namespace.DefaultSettings(), Config: telemetry.Default()}
+		c.Namespaces = nil
+		return c
+	}
+	r, _, err := reload.Load(closed, conf.Source{Args: []string{"--config", path}, Getenv: func(string) string { return "" }},
+		func(c config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} })
+	if err == nil {
+		err = r.Attach(telemetry.Nop())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, path, first)
+	if got := r.Reload(t.Context(), "test").GetProblem(); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestAFileInBracesIsComplete(t *testing.T) {
 	const text = `{"namespaces": [{"topics": "a", "join": "token"}], "connect": "token"}`
 	p := start(t, text)

@@ -118,8 +118,8 @@ func TestBadFlags(t *testing.T) {
 		})
 	}
 	for _, binary := range []string{"skein", "skein-edge", "skein-router", "skein-presence"} {
-		if stdout, stderr, code := run(t, binary, "--help"); code != 0 || stdout+stderr == "" {
-			t.Errorf("%s --help: status %d, output %q", binary, code, stdout+stderr)
+		if stdout, stderr, code := run(t, binary, "--help"); code != 0 || stdout == "" || stderr != "" {
+			t.Errorf("%s --help: status %d, output %q, errors %q", binary, code, stdout, stderr)
 		}
 	}
 }

@@ -110,11 +110,15 @@ func TestUnitsReportTheirStateAndSurviveCrashes(t *testing.T) {
 		u.await("WATCHDOG=1", "STOPPING=1")
 		reload := exec.CommandContext(t.Context(), "sh", "-c", u.script("ExecReload"))
 		reload.Env = append(slices.Clone(u.env), "MAINPID="+strconv.Itoa(u.process.Cmd.Process.Pid))
-		if out, err := reload.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
+		reload.Stderr = u.process.Output
+		if err := reload.Start(); err != nil { // the socket overflows unless the test keeps reading
+			t.Fatal(err)
 		}
 		u.await("RELOADING=1", "READY=1")
 		u.await("READY=1", "STOPPING=1")
+		if err := reload.Wait(); err != nil {
+			t.Fatal(err)
+		}
 		u.process.Cmd.Process.Signal(syscall.SIGTERM)
 		u.await("STOPPING=1", "READY=1")
 		<-u.process.Exited

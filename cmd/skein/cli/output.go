@@ -274,6 +274,6 @@ func counted[N int | uint32 | uint64](n N, noun string) string {
 // note writes the lines of a message to standard error, without the passwords in URLs.
 func (a *app) note(message string) {
 	for line := range strings.SplitSeq(conf.RedactText(message), "\n") {
-		fmt.Fprintln(a.Stderr, display.Text(line))
+		fmt.Fprintln(a.Stderr, display.Text(strings.ReplaceAll(line, "\t", "  "))) // errors of the database indent with tabs
 	}
 }

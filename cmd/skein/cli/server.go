@@ -58,6 +58,7 @@ func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Sourc
 		hangups := reload.Hangups()
 		args, probe := healthcheck.CutCommand(args)
 		args, check := reload.CutCheck(args)
+		args, request := reload.CutRequest(args)
 		source := conf.Source{
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: a.Getenv, Environ: a.Environ, Alone: true,
 			Stderr: a.Stdout, // receives the help
@@ -76,6 +77,8 @@ func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Sourc
 			return err
 		case check:
 			return fleet.Check(cmd.Context())
+		case request:
+			return reload.Request(cmd.Context(), a.Getenv, fleet.Admin())
 		}
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()

@@ -127,6 +127,9 @@ func TestOtherMachinesNeedAKeyAndTLS(t *testing.T) {
 		`dashboard_url: "https://skein.example"; KEYS`:           "",
 	} {
 		_, err := LoadProduction(source(t, words.Replace(text)))
+		if strings.Contains(fmt.Sprint(err), "oidc-issuer, or set insecure") {
+			t.Errorf("%s: the advice does not help: %v", text, err)
+		}
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}

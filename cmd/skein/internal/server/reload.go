@@ -85,6 +85,9 @@ func (f *Reloading) Run(ctx context.Context, hangups <-chan os.Signal, out, stde
 // Check prints the warnings of the configuration, and reads the files that it names. It starts nothing.
 func (f *Reloading) Check(ctx context.Context) error { return f.check(ctx) }
 
+// Admin returns the address of the admin port, or "".
+func (f *Reloading) Admin() string { return f.current().Admin }
+
 // checkFiles reads the secrets and the certificates.
 func (p *plan) checkFiles(ctx context.Context) error {
 	errs, quiet := []error{edge.CheckSecrets(ctx, p.edge), router.CheckSecrets(ctx, p.router)}, telemetry.Nop().Log
