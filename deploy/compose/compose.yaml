@@ -6,12 +6,17 @@
 # of examples/go-chat. Clients connect to http://127.0.0.1:4000, the dashboard is on
 # http://127.0.0.1:6002, and
 #
-#   docker compose -f deploy/compose/compose.yaml up -d --no-recreate --scale edge=5
+#   export SKEIN_EDGE_COUNT=5
+#   docker compose -f deploy/compose/compose.yaml up -d --no-recreate
 #   docker compose -f deploy/compose/compose.yaml run --rm skein top
 #
 # adds edges, and shows the load of the fleet. With traces, metrics and dashboards:
 #
 #   SKEIN_OTLP_ENDPOINT=http://collector:4317 docker compose -f deploy/compose/compose.yaml --profile observability up --build
+#
+# Another "up" with new images or settings stops all routers at once. This command loses no message:
+#
+#   deploy/compose/replace --build -f deploy/compose/compose.yaml
 #
 # reload.yaml moves the rules into a file that you can change without a restart.
 #
@@ -80,7 +85,7 @@ services:
     build:
       <<: *image
       args: {SERVICE: skein-router, VERSION: "${SKEIN_TAG:-local}"}
-    scale: 3
+    scale: ${SKEIN_ROUTER_COUNT:-3}
     environment:
       <<: *member
       SKEIN_GRPC: ":5000"
@@ -102,7 +107,7 @@ services:
     build:
       <<: *image
       args: {SERVICE: skein-presence, VERSION: "${SKEIN_TAG:-local}"}
-    scale: 2
+    scale: ${SKEIN_PRESENCE_COUNT:-2}
     environment:
       <<: *member
       SKEIN_GRPC: ":6000"
@@ -124,7 +129,7 @@ services:
     build:
       <<: *image
       args: {SERVICE: skein-edge, VERSION: "${SKEIN_TAG:-local}"}
-    scale: 3
+    scale: ${SKEIN_EDGE_COUNT:-3}
     environment:
       <<: *fleet
       SKEIN_LISTEN: ":4000"

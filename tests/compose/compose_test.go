@@ -36,8 +36,9 @@ func TestFleet(t *testing.T) {
 		{"certificates are renewed", renewed},
 		{"a router is upgraded", upgradeRouter},
 		{"a router loses its network for a while", cutRouter},
-		{"an edge is upgraded", upgradeEdge},
+		{"a faulty change is rejected", rejectChange},
 		{"a new edge gets its share", addEdge},
+		{"all containers are replaced in turn", replaceFleet},
 		{"another backend replaces the example", replaceBackend},
 		{"two sites share a Redis server", connectSites},
 		{"one container serves alone", func(t *testing.T, s *stack, _ group) { serveAlone(t, s.engine) }},
@@ -153,7 +154,7 @@ func (s *stack) replace(t *testing.T, service string) {
 
 func upgradeRouter(t *testing.T, s *stack, c group) {
 	before := c.lost()
-	speeches := speak(t, c[0])
+	speeches := speak(t, c[0], "said")
 	s.replace(t, "router")
 	s.agreed(t, 3, 3)
 	texts := speeches()
@@ -176,17 +177,6 @@ func cutRouter(t *testing.T, s *stack, c group) {
 	s.agreed(t, 3, 3)
 	c.talk(t, "after the router is connected again")
 	c.stayed(t, before, "a router had no network")
-}
-
-func upgradeEdge(t *testing.T, s *stack, c group) {
-	before := c.lost()
-	s.replace(t, "edge")
-	s.agreed(t, 3, 3)
-	c.present(t)
-	c.talk(t, "with another edge")
-	if moved := c.lost() - before; moved == 0 || moved > len(c) {
-		t.Errorf("%d channels were closed; only those of one edge should close, once each", moved)
-	}
 }
 
 func addEdge(t *testing.T, s *stack, c group) {

@@ -36,6 +36,16 @@ func TestComposeFileIsValid(t *testing.T) {
 	}
 }
 
+func TestVariablesSetTheNumbersOfContainers(t *testing.T) {
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), "docker-compose", "--file", folder+"/compose.yaml", "config")
+	cmd.Env = append(os.Environ(), "SKEIN_EDGE_COUNT=7", "SKEIN_ROUTER_COUNT=5", "SKEIN_PRESENCE_COUNT=4")
+	out, err := cmd.Output()
+	if got := regexp.MustCompile(`scale: \d+`).FindAllString(string(out), -1); err != nil || !slices.Equal(got, []string{"scale: 7", "scale: 4", "scale: 5"}) {
+		t.Errorf("edge, presence and router have %q (%v)", got, err)
+	}
+}
+
 // mount matches volumes with files of the repository.
 var mount = regexp.MustCompile(`(?m)^ +- (\.[^:]+):(/[^:]+):ro$`)
 

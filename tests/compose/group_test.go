@@ -107,7 +107,7 @@ func (c group) stayed(t *testing.T, before int, while string) {
 
 // speak lets a visitor send ten messages per second. The returned function stops it,
 // waits until all messages are accepted, and returns their texts.
-func speak(t *testing.T, v *visitor) (stop func() []string) {
+func speak(t *testing.T, v *visitor, event string) (stop func() []string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	lines, failed := make(chan []string, 1), make(chan error, 1)
@@ -118,7 +118,7 @@ func speak(t *testing.T, v *visitor) (stop func() []string) {
 		defer tick.Stop()
 		for ctx.Err() == nil && err == nil {
 			text := fmt.Sprintf("speech %d", len(texts))
-			err = v.send("said", text)
+			err = v.send(event, text)
 			texts = append(texts, text)
 			select {
 			case <-ctx.Done():

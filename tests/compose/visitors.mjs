@@ -4,6 +4,7 @@
 // disconnect.
 
 import { createInterface } from "node:readline";
+import { resume, send } from "../../clients/js/index.js";
 import { Client, versions } from "../phoenixjs/client.mjs";
 
 const published = Object.values(versions);
@@ -12,23 +13,29 @@ const visitors = new Map();
 const report = (visitor, what, text = "") => process.stdout.write(`${JSON.stringify({ visitor, what, text })}\n`);
 
 const orders = {
-  // visit opens a socket and joins a topic.
+  // visit opens a socket and joins a topic. With the parameter reliable, it resumes and repeats its pushes.
   visit({ visitor, url, topic, params }) {
     const client = new Client(published[visitor % published.length], url);
     client.socket.onClose(({ code }) => report(visitor, "closed", String(code)));
     const channel = client.socket.channel(topic, params);
+    if (params.reliable) resume(channel, { onGap: () => report(visitor, "gap") });
     channel.on("said", ({ text }) => report(visitor, "heard", text));
     channel.onError(() => report(visitor, "lost"));
     channel.join()
       .receive("ok", () => report(visitor, "joined"))
       .receive("error", (reason) => report(visitor, "refused", JSON.stringify(reason)))
       .receive("timeout", () => report(visitor, "refused", "timeout"));
-    visitors.set(visitor, { client, channel });
+    visitors.set(visitor, { client, channel, reliable: params.reliable });
   },
 
   // say pushes a text, and reports the result.
   say({ visitor, event, text }) {
-    const push = visitors.get(visitor).channel.push(event, { text });
+    const { channel, reliable } = visitors.get(visitor);
+    if (reliable) {
+      send(channel, event, { text }).then(() => report(visitor, "accepted", text), () => report(visitor, "rejected", text));
+      return;
+    }
+    const push = channel.push(event, { text });
     push.receive("ok", () => report(visitor, "accepted", text));
     for (const status of ["error", "timeout"]) push.receive(status, () => report(visitor, "rejected", text));
   },
