@@ -74,7 +74,7 @@ def repeat(call):
         try:
             call()
             done.append(call)
-        except Exception as error:
+        except (grpc.RpcError, AssertionError, queue.Empty) as error:
             failures.append(repr(error))
         time.sleep(1.5 if kind == "seldom" else 0.005)  # An idle channel does not read its socket.
 
