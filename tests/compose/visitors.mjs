@@ -17,12 +17,15 @@ const orders = {
   visit({ visitor, url, topic, params }) {
     const client = new Client(published[visitor % published.length], url);
     client.socket.onClose(({ code }) => report(visitor, "closed", String(code)));
-    const channel = client.socket.channel(topic, params);
+    const channel = client.socket.channel(topic, () => params);
     if (params.reliable) resume(channel, { onGap: () => report(visitor, "gap") });
     channel.on("said", ({ text }) => report(visitor, "heard", text));
     channel.onError(() => report(visitor, "lost"));
     channel.join()
-      .receive("ok", () => report(visitor, "joined"))
+      .receive("ok", ({ token }) => {
+        params.token = token; // the chat needs it for the next join with this name
+        report(visitor, "joined");
+      })
       .receive("error", (reason) => report(visitor, "refused", JSON.stringify(reason)))
       .receive("timeout", () => report(visitor, "refused", "timeout"));
     visitors.set(visitor, { client, channel, reliable: params.reliable });
