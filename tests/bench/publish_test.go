@@ -23,7 +23,7 @@ const (
 func unheardPublishes(t *testing.T, c contender) []figure {
 	s := c.start(t, setup{})
 	each := oneSubscriber(t, s, backendTopics).costOfMessage(t, s.receiver(), overHTTP(t, s))
-	return []figure{{"CPU of the router per publish, us", each.micros, atMost(2)}}
+	return []figure{{"CPU of the router per publish, us", each.micros, atMost(1.5)}}
 }
 
 // oneSubscriber returns an audience in which only the first topic has a subscriber.
