@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
@@ -151,6 +152,10 @@ func readFile(path string, before *file) (*file, error) {
 		return before, nil
 	}
 	f := &file{data: data}
+	if before != nil && before.withdrawnBy(data) {
+		f.doubt = errors.New("has all its keys in comments; add a key, or remove the file from token_keys")
+		return f, nil
+	}
 	if f.content, err = readContent(data); err == nil && before != nil {
 		err = f.checkChange(before)
 	}
@@ -162,6 +167,26 @@ func readFile(path string, before *file) (*file, error) {
 		return nil, fmt.Errorf("%s: has the name of a public key, but no key as PEM or JWK; if it is a secret, rename the file", path)
 	}
 	return f, nil
+}
+
+// withdrawnBy reports whether the new content of a file has only comments, because the operator has put its
+// keys into them. Only the previous keys show that: otherwise, #SECRET is a password, which the thief of SECRET can guess.
+func (f *file) withdrawnBy(data []byte) bool {
+	if len(linesOf(keyfile.Text(data))) > 0 {
+		return false
+	}
+	bare := func(data []byte) string {
+		return strings.Join(strings.FieldsFunc(keyfile.Text(data), func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("#/;", r) }), "")
+	}
+	comments := bare(data)
+	commented := func(k *key) bool {
+		text := cmp.Or(bare(k.text), bare(k.secret()))
+		return text != "" && strings.Contains(comments, text)
+	}
+	if len(f.keys) == 0 {
+		return comments != "" // They were withdrawn before.
+	}
+	return len(linesOf(keyfile.Text(f.data))) > 0 && slices.ContainsFunc(f.written(), commented)
 }
 
 // checkChange returns an error for accidents that only the previous content reveals. The main rule needs no

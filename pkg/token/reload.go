@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"time"
 
@@ -51,14 +52,10 @@ func (s *keySet) under(p *policy) *keySet {
 	return s
 }
 
-// revokes reports whether s may reject tokens that an earlier set has accepted.
-func (s *keySet) revokes(earlier *keySet) bool {
-	for key := range earlier.fingerprints {
-		if !s.fingerprints[key] {
-			return true
-		}
-	}
-	return s.policy != earlier.policy
+// differs reports whether s may judge tokens differently than an earlier set. An added key also counts,
+// because it can undo a revocation.
+func (s *keySet) differs(earlier *keySet) bool {
+	return s.policy != earlier.policy || !maps.Equal(s.fingerprints, earlier.fingerprints)
 }
 
 // Revocations receives a value after a change for which [Verifier.Revoked] may have other results.

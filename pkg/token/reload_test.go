@@ -2,6 +2,7 @@ package token
 
 import (
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 
@@ -58,5 +59,34 @@ func TestGrantsFollowAnotherConfiguration(t *testing.T) {
 				t.Errorf("revoked: %t, with %d notices", v.Revoked(granted), len(v.Revocations()))
 			}
 		})
+	}
+}
+
+func TestARemovedAndARestoredKeyAreBothAnnounced(t *testing.T) {
+	old, added := string(pairs()["ES256"].public), string(pairs()["EdDSA"].public)
+	cfg := Default()
+	cfg.Keys = []string{write(t, []byte(old+added))}
+	v, err := New(cfg, slog.New(slog.DiscardHandler), noop.Meter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := v.readFiles(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	v.publish()
+	for _, step := range []struct {
+		name, text string
+		notices    int
+	}{{"removed", added, 1}, {"restored", old + added, 1}, {"reordered", added + old, 0}} {
+		for len(v.Revocations()) > 0 {
+			<-v.Revocations()
+		}
+		if err := os.WriteFile(cfg.Keys[0], []byte(step.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		v.ReadFiles(t.Context())
+		if got := len(v.Revocations()); got != step.notices {
+			t.Errorf("%s: %d notices, want %d", step.name, got, step.notices)
+		}
 	}
 }

@@ -145,3 +145,31 @@ func TestALabelledSecretIsReportedAtTheStart(t *testing.T) {
 		t.Errorf("%v, %v", c.warning(), err)
 	}
 }
+
+func TestTheLastKeyOfAFileCanBeWithdrawn(t *testing.T) {
+	forms, _ := formsOf(t, pairs()["ES256"])
+	forms["secret"], forms["two secrets"] = oldSecret, oldSecret+"\n"+hexSecret
+	for name, text := range forms {
+		for _, mark := range []string{"#", "# ", "##", "// ", "; "} {
+			path := write(t, []byte(text))
+			f, err := readVerifying(path, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			withdrawn := mark + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n"+mark) + "\n"
+			for _, next := range []string{withdrawn, withdrawn + "#stolen in May\n", text} {
+				if err := os.WriteFile(path, []byte(next), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				f, err = readVerifying(path, f)
+				if restored := next == text; err != nil || (len(f.keys) > 0) != restored || (f.warning() == nil) != restored {
+					t.Fatalf("%s, %q: %v", name, next, err)
+				}
+			}
+		}
+	}
+	// Comments without a previous key can be the beginning of a file that is being written.
+	if keys, err := rotate(t, oldSecret, "# The secrets of the production system, one per line\n"); err == nil || !accepts(keys, oldSecret) {
+		t.Errorf("a heading has replaced the key: %v", err)
+	}
+}

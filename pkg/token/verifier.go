@@ -299,7 +299,7 @@ func (v *Verifier) publishUnder(p *policy) {
 		all = append(all, v.files[path].keys...)
 	}
 	keys := newKeySet(append(all, v.jwks...), p.JWKS != "" && v.jwks == nil).under(p)
-	if keys.revokes(v.keys.Swap(keys)) {
+	if keys.differs(v.keys.Swap(keys)) {
 		wait.Wake(v.revocations)
 	}
 }

@@ -138,7 +138,7 @@ func (r *review) step() <-chan time.Time {
 	return time.After(min(redecideInterval, share))
 }
 
-// Run ends outdated channels and sockets, and reviews all sessions when token keys are removed,
+// Run ends outdated channels and sockets, and reviews all sessions when token keys change,
 // until ctx ends. A client whose rules were restored in the meantime notices nothing.
 func (r *review) Run(ctx context.Context) error {
 	var due <-chan time.Time // nil while no connection is outdated
