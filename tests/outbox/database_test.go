@@ -3,11 +3,13 @@
 package outbox
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -145,6 +147,33 @@ func TestReplacedPassword(t *testing.T) {
 	}
 }
 
+func TestRetiredUserEndsTheReader(t *testing.T) {
+	t.Parallel()
+	for _, retire := range []string{"ALTER USER reader NOLOGIN", "REVOKE CONNECT ON DATABASE postgres FROM public"} {
+		t.Run(retire, func(t *testing.T) {
+			t.Parallel()
+			d := newDatabase(t)
+			reader := d.reader(address(), "--poll", "250ms")
+			reader.awaitOutput("reading the outbox")
+			d.exec(retire)
+			d.exec("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'reader'")
+			if code := reader.end(0); code != 1 || !strings.Contains(reader.output.String(), "start again with the new password") {
+				t.Errorf("exit code %d", code)
+			}
+		})
+	}
+}
+
+func TestLostHostOfAListIsPassed(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	silent := newHostName(t, d.address)
+	silent.lost.Store(&d.address)
+	d.insert("plain", 1, 1)
+	d.reader(r.grpc, "--database", readerURL(silent.address+","+d.address)+"?connect_timeout=60")
+	d.awaitNone("true")
+}
+
 func TestCommitsDoNotWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, "-c", "synchronous_standby_names=absent", "-c", "synchronous_commit=local")
@@ -274,5 +303,71 @@ func TestMigrationWhileTheTableIsInUse(t *testing.T) {
 	d.migrate().end(0)
 	if created := dump(); created != migrated || !strings.Contains(created, "skein_outbox_commits") {
 		t.Errorf("a new table:\n%s\nthe migrated one:\n%s", created, migrated)
+	}
+}
+
+func TestMigrationOutlastsTheTimeoutOfItsRole(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t).useFormat1()
+	report := d.begin("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1")
+	migration := launch(t, nil, syscall.SIGKILL, built("skein"), "outbox", "migrate", "--database", d.ownerURL()+"?statement_timeout=2s&default_transaction_read_only=on")
+	eventually(t, "the build has waited for longer", func() bool {
+		return d.number("SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX%' AND query_start < now() - interval '3s'") == 1
+	})
+	must(t, report.Commit(t.Context()))
+	if code := migration.end(0); code != 0 {
+		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestMigrationLosesARaceWithAnother(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	// The first attempt stops after it has created the table, as if another migration had committed the same one.
+	d.exec(`DROP TABLE skein_outbox; CREATE SEQUENCE attempts;
+		CREATE FUNCTION lose() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN IF nextval('attempts') = 1 THEN RAISE unique_violation; END IF; END$$;
+		CREATE EVENT TRIGGER lose ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION lose()`)
+	for _, migration := range []*program{d.migrate(), d.migrate(), d.migrate()} {
+		if code := migration.end(0); code != 0 {
+			t.Errorf("exit code %d", code)
+		}
+	}
+}
+
+func TestMigrationOfAPartitionedTable(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	s := r.subscribe()
+	schema, err := os.ReadFile("testdata/format1.sql")
+	must(t, err)
+	d.exec("DROP TABLE skein_outbox;" + regexp.MustCompile(`\) WITH .*`).ReplaceAllString(string(schema), ") PARTITION BY HASH (id);") + `
+		CREATE TABLE even PARTITION OF skein_outbox FOR VALUES WITH (modulus 2, remainder 0);
+		CREATE TABLE odd PARTITION OF skein_outbox FOR VALUES WITH (modulus 2, remainder 1);
+		GRANT SELECT, UPDATE, DELETE ON skein_outbox TO reader`)
+	d.insert("plain", 1, 10)
+	if code := d.migrate().end(0); code != 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	reader := d.reader(r.grpc).ready()
+	d.insert("plain", 11, 20)
+	d.awaitNone("true")
+	s.expect("plain", numbered(1, 20)...)
+	if strings.Contains(reader.output.String(), "format 1") {
+		t.Error("the table still has format 1")
+	}
+}
+
+func TestRowThatWasSetAsideCanBeRestored(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t).useFormat1()
+	d.exec(`INSERT INTO skein_outbox (topic, event, payload, failed_at) VALUES ('room:1', 'e', '[]', now())`)
+	d.migrate().end(0)
+	dump, err := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/pg_dump"), "--data-only", d.ownerURL()).Output()
+	must(t, err)
+	d.exec("TRUNCATE skein_outbox")
+	restore := exec.Command(installed(t, "/usr/lib/postgresql/*/bin/psql"), "-v", "ON_ERROR_STOP=1", d.ownerURL())
+	restore.Stdin = bytes.NewReader(dump)
+	if out, err := restore.CombinedOutput(); err != nil || d.count("failed_at IS NOT NULL") != 1 {
+		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -149,7 +149,7 @@ func TestURLsOfApplications(t *testing.T) {
 		readerURL(pooler) + "?pgbouncer=true&connection_limit=1&schema=App",
 		"postgresql+psycopg2://" + login + "?keepalives=1&keepalives_idle=30&gssencmode=disable&options=-csearch_path%3D%22App%22",
 		"ecto://" + login + "?ssl=false&pool_size=10&search_path=%22App%22",
-		"jdbc:postgresql://" + d.address + "/postgres?user=reader&password=" + password + "&currentSchema=%22App%22&ApplicationName=a@b",
+		"jdbc:postgresql://" + d.address + "/postgres?user=reader&password=" + password + "&currentSchema=%22App%22&sslfactory=org.postgresql.ssl.NonValidatingFactory&ApplicationName=a@b",
 		"host=" + host + " port=" + port + " dbname=postgres user=reader password=" + password + " schema=App target_session_attrs=standby",
 	} {
 		d.insert("room:1", 1, 1)

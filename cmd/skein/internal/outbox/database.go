@@ -54,6 +54,14 @@ func requirePrimary(writable bool) pgconn.ValidateConnectFunc {
 	return pgconn.ValidateConnectTargetSessionAttrsPrimary
 }
 
+// behindPooler reports whether conn shares its session with other clients. A pooler invents the process
+// id of a connection.
+func behindPooler(ctx context.Context, conn *pgx.Conn) (bool, error) {
+	var pid uint32
+	err := conn.QueryRow(ctx, "SELECT pg_backend_pid()").Scan(&pid)
+	return pid != conn.PgConn().PID(), err
+}
+
 // beginSQL starts a transaction in which each statement has a new snapshot, to see what the last
 // holder of a lock did.
 func beginSQL(searchPath string) string {
@@ -93,6 +101,7 @@ func release(ctx context.Context, tx pgx.Tx) {
 const (
 	insufficientPrivilege = "42501"
 	lockNotAvailable      = "55P03"
+	queryCanceled         = "57014"
 	poolerError           = "08P01" // PgBouncer has this code for everything
 )
 
@@ -107,10 +116,13 @@ func mentions(err error, texts ...string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 
-// wrongPassword reports whether the server or a pooler has rejected the user or the password.
-func wrongPassword(err error) bool {
+// wrongLogin reports whether the server or a pooler has rejected the user or the password. A rotation
+// can also retire a user with NOLOGIN, or by revoking CONNECT.
+func wrongLogin(err error) bool {
+	_, connecting := errors.AsType[*pgconn.ConnectError](err)
 	code := sqlState(err)
-	return code == "28P01" || code == poolerError && mentions(err, "authentication failed", "no such user")
+	return strings.HasPrefix(code, "28") || code == insufficientPrivilege && connecting ||
+		code == poolerError && mentions(err, "authentication failed", "no such user", "not permitted to log in")
 }
 
 // advice returns the remedy for an error that does not end by itself, or else "".
@@ -125,7 +137,7 @@ func advice(err error) string {
 		return "run GRANT SELECT, UPDATE, DELETE ON skein_outbox TO this user, who must also be exempt from row security"
 	case !connecting:
 		return ""
-	case wrongPassword(err) || strings.HasPrefix(code, "28") || code == "3D000" || code == insufficientPrivilege,
+	case wrongLogin(err) || code == "3D000",
 		code == poolerError && mentions(err, "no such database", "login rejected", "not allowed", "SSL required"),
 		mentions(err, "Tenant or user not found"): // Supavisor
 		return "check the user, the password, the name of the database and sslmode in the URL"

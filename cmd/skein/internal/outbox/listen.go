@@ -48,15 +48,14 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close(ctx) //nolint:errcheck // it closes the socket in any case
-	// A pooler invents the process id of a connection. LISTEN would stay on one of its server
-	// connections, and send the notifications to its other clients.
+	// LISTEN would stay on one server connection of a pooler, and send the notifications to its other clients.
 	call, cancel := context.WithTimeout(ctx, pingAfter)
 	defer cancel()
-	var pid uint32
-	if err := conn.QueryRow(call, "SELECT pg_backend_pid()").Scan(&pid); err != nil {
+	pooled, err := behindPooler(call, conn)
+	if err != nil {
 		return err
 	}
-	if pid != conn.PgConn().PID() && r.options.NotifyDatabase == "" {
+	if pooled && r.options.NotifyDatabase == "" {
 		return errPooler
 	}
 	for news := true; ; news = false { // rows may have arrived before the first LISTEN

@@ -94,6 +94,9 @@ BEGIN
     NEW.retry_at := 'infinity'; -- Readers that do not know actions leave this topic alone.
   END IF;
   IF problem IS NOT NULL OR octet_length(NEW.topic) NOT BETWEEN 1 AND 1024 OR NEW.topic = 'phoenix' THEN
+    IF NEW.failed_at IS NOT NULL THEN
+      RETURN NEW; -- A restore or a replication copies a row that was set aside.
+    END IF;
     RAISE check_violation USING MESSAGE = 'skein_outbox: ' || coalesce(problem, 'topic must be 1 to 1024 bytes, and must not be phoenix');
   END IF;
   NEW.xact_id := pg_current_xact_id();

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/url"
 	"os"
 	"regexp"
@@ -30,6 +31,7 @@ var (
 	keywords = regexp.MustCompile(`^(?:\w+\s*=.*\s)?(?:host|dbname|service)\s*=`)
 	// atInQuery recognizes a URL such as //db/app?user=ada@server.
 	atInQuery      = regexp.MustCompile(`^([^@/?#]*@)?[^@/?#]*/[^@?#]*\?\w+=`)
+	strayPassword  = regexp.MustCompile(`(?i)(?:password|pwd)\s*=`)
 	inlinePassword = regexp.MustCompile(`^\w+://[^/@:]*:[^/@]+@|[?&\s]password\s*=|^password\s*=`)
 )
 
@@ -43,7 +45,7 @@ const foreign = `
 	pool poolsize maxoverflow poolrecycle poolpreping timeout commandtimeout checkouttimeout reapingfrequency queuetarget queueinterval
 	preparedstatements preparedstatementcachesize preparethreshold preparedstatementcachequeries advisorylocks connmaxage connhealthchecks
 	encoding charset serverversion binaryparameters applicationname connecttimeout logintimeout tcpkeepalive targetservertype
-	rewritebatchedinserts stringtype defaultrowfetchsize preferquerymode useunicode characterencoding`
+	reconnect workaround rewritebatchedinserts stringtype defaultrowfetchsize preferquerymode useunicode characterencoding`
 
 // endpoint contains the settings of a database.
 type endpoint struct {
@@ -61,6 +63,9 @@ func parseURL(text string) (endpoint, error) {
 		return endpoint{}, err
 	}
 	config, err := pgxpool.ParseConfig(text)
+	if err != nil && mentions(err, `"sslcert" and "sslkey"`) { // Prisma names the authority with sslcert.
+		config, err = pgxpool.ParseConfig(strings.Replace(text, "sslcert=", "sslrootcert=", 1))
+	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		return endpoint{}, file
 	}
@@ -72,12 +77,31 @@ func parseURL(text string) (endpoint, error) {
 		return endpoint{}, err
 	}
 	conn := config.ConnConfig
+	hosts := e.hosts()
+	// Errors of the network and of the server quote these values.
+	quoted := slices.Concat(hosts, []string{conn.User, conn.Database}, slices.Collect(maps.Values(conn.RuntimeParams)))
+	if slices.ContainsFunc(quoted, strayPassword.MatchString) {
+		return endpoint{}, errors.New("the password is part of another value; begin the parameters of a URL with ?, and separate them with &, or write it like " + exampleURL)
+	}
 	conn.DefaultQueryExecMode = pgx.QueryExecModeExec // poolers lose prepared statements
 	conn.RuntimeParams["client_encoding"] = "UTF8"
 	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "skein outbox")
 	conn.ConnectTimeout = cmp.Or(conn.ConnectTimeout, connectTimeout)
+	if len(hosts) > 1 { // A round has to pass a lost host within its patience.
+		conn.ConnectTimeout = min(conn.ConnectTimeout, connectTimeout)
+	}
 	conn.ValidateConnect = requirePrimary(strings.Contains(text, "target_session_attrs=read-write"))
 	return e, nil
+}
+
+// hosts returns the addresses that a connection tries.
+func (e *endpoint) hosts() []string {
+	conn := e.ConnConfig
+	hosts := []string{fmt.Sprint(conn.Host, ":", conn.Port)}
+	for _, next := range conn.Fallbacks {
+		hosts = append(hosts, fmt.Sprint(next.Host, ":", next.Port))
+	}
+	return slices.Compact(hosts) // A host can have an attempt with TLS and one without.
 }
 
 // libpqForm translates the scheme and the TLS parameters of other clients.
@@ -143,6 +167,7 @@ func (e *endpoint) takeParameters() error {
 			conn.Password, e.fixedPassword = password, false
 		case plain == "gssencmode" && value == "require":
 			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
+		case plain == "sslfactory" && value == "org.postgresql.ssl.NonValidatingFactory": // Other classes can check more than sslmode does.
 		case !slices.Contains(strings.Fields(foreign), plain):
 			continue
 		}

@@ -1,6 +1,13 @@
 package outbox
 
-import "testing"
+import (
+	"encoding/pem"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
 
 func TestTLSParametersOfOtherClientsKeepTheirMeaning(t *testing.T) {
 	for query, want := range map[string]string{
@@ -16,5 +23,50 @@ func TestTLSParametersOfOtherClientsKeepTheirMeaning(t *testing.T) {
 		if err != nil || got != "postgres://db/app?"+want {
 			t.Errorf("%s: got %q and %v, want %s", query, got, err, want)
 		}
+	}
+}
+
+func TestPasswordInAnotherValueIsRejected(t *testing.T) {
+	for _, text := range []string{
+		"host=db;username=ada;password=s3cr3t;database=app",
+		"host=db dbname=app;Pwd=s3cr3t",
+		"host=db user=ada,password=s3cr3t",
+		"host=db timezone=UTC;password=s3cr3t",
+		"jdbc:postgresql://db/app;user=ada;password=s3cr3t",
+		"postgres://ada@db/app&password=s3cr3t",
+	} {
+		if _, err := parseURL(text); err == nil || strings.Contains(err.Error(), "s3cr3t") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+	if _, err := parseURL("postgres://ada:password=x@db/app"); err != nil {
+		t.Errorf("a password can have any text: %v", err)
+	}
+}
+
+func TestOnlySeveralHostsShortenTheTimeoutOfTheURL(t *testing.T) {
+	for hosts, want := range map[string]time.Duration{"a": 10 * time.Second, "a,b": connectTimeout, "a:1,a:2": connectTimeout} {
+		e, err := parseURL("postgres://" + hosts + "/app?connect_timeout=10")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := e.ConnConfig.ConnectTimeout; got != want {
+			t.Errorf("%s: got %s, want %s", hosts, got, want)
+		}
+	}
+}
+
+func TestPrismaNamesTheAuthorityWithSSLCert(t *testing.T) {
+	server, file := httptest.NewTLSServer(nil), t.TempDir()+"/ca.pem"
+	defer server.Close()
+	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	e, err := parseURL("postgresql://db/app?sslaccept=strict&sslcert=" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := e.ConnConfig.TLSConfig; c.RootCAs == nil || c.InsecureSkipVerify {
+		t.Error("the certificate of the server is not checked with the file")
 	}
 }

@@ -120,7 +120,7 @@ func (w *worker) handleFailure(ctx context.Context, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) && w.problem.Load() != nil {
 		w.patience = min(w.patience+time.Second, 8*minPatience) // the server may only be slow
 	}
-	if !wrongPassword(err) {
+	if !wrongLogin(err) {
 		w.rejected = time.Time{}
 	} else if w.rejected.IsZero() {
 		w.rejected = time.Now()
