@@ -2,7 +2,7 @@
 // languages without gRPC. Each request becomes a call to an in-memory gRPC server with
 // the same interceptors as the public gRPC server. API keys, limits, metrics and traces
 // are therefore the same for both. Publishes can pass these checks without that server: see
-// [Server.PublishDirectly]. A connection that sends only publishes then leaves net/http too, see lanes.go.
+// [Server.PublishDirectly].
 //
 // The paths are generated from the protos. [OpenAPI] describes them; it is written by
 // hand, because payloads and errors differ from the JSON form of the protos.
@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
@@ -80,7 +79,6 @@ type Server struct {
 	tel      *telemetry.Telemetry
 	router   routerv1.RouterServiceServer
 	screen   *screen
-	lanes    *lanes
 	routes   http.Handler // behind the screen
 }
 
@@ -111,7 +109,6 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 		return nil, err
 	}
 	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)}
-	s.lanes = newLanes(s.screen, listener.Addr())
 	s.http = &http.Server{
 		Handler:           s.screen,
 		ReadHeaderTimeout: headerTime,
@@ -172,24 +169,19 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 func (s *Server) serve(ctx context.Context) error {
-	tasks, ctx := errgroup.WithContext(ctx)
-	tasks.Go(func() error { return s.accept(s.listener) })
-	tasks.Go(func() error { return s.accept(s.lanes) })
-	<-ctx.Done()
+	served := make(chan error, 1)
+	go func() { served <- s.http.Serve(s.listener) }()
+	select {
+	case err := <-served:
+		return fmt.Errorf("HTTP API: %w", err)
+	case <-ctx.Done():
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
 	defer cancel()
-	tasks.Go(func() error {
-		s.lanes.stop(ctx)
-		return nil
-	})
 	if s.http.Shutdown(ctx) != nil {
 		_ = s.http.Close() // requests did not finish in time
 	}
-	return tasks.Wait()
-}
-
-func (s *Server) accept(listener net.Listener) error {
-	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("HTTP API: %w", err)
 	}
 	return nil
