@@ -196,6 +196,19 @@ final Tests channelTests = {
     ]);
     expect(scene.errors, ['SendException: overloaded']);
   },
+  'a count replaces a presence list that is too large': (scene) async {
+    final room = await scene.joined();
+    final events = <String>[];
+    room.messages.listen((message) => events.add(message.event));
+    scene.socket
+      ..emit('presence_state', {
+        'ada': {'metas': <Object?>[]},
+      })
+      ..emit('presence_count', {'count': 1200});
+    await scene.settle();
+    expect(room.presence.keys, <String>[]);
+    expect(events, ['presence_count']);
+  },
   'a user is present until the last connection has left': (scene) async {
     final room = await scene.joined();
     final lists = <PresenceList>[];

@@ -238,11 +238,17 @@ final class MemoryStore implements Store {
   /// Each write waits for this, and fails if it does.
   Future<void> Function() beforeWrite = () async {};
 
+  /// Each read waits for this.
+  Future<void>? readable;
+
   bool has(String text) =>
       values.values.any((value) => value?.contains(text) ?? false);
 
   @override
-  Future<String?> read(String key) async => values[key];
+  Future<String?> read(String key) async {
+    await readable;
+    return values[key];
+  }
 
   @override
   Future<void> write(String key, String? value) async {

@@ -81,6 +81,21 @@ final Tests storeTests = {
       ],
     );
   },
+  'a store that does not respond keeps its messages': (scene) async {
+    final store = MemoryStore()
+      ..values['skein:unsent:room'] = '["unread"]'
+      ..readable = Completer<void>().future;
+    final room = (await scene.open(scene.client(store: store))).join('room');
+    final result = outcome(room.send('message', {}));
+    await scene.elapse(10);
+    await scene.accept();
+    scene.socket.reply('message', 'sent');
+    room.leave();
+    await scene.settle();
+    expect(result, ['sent']);
+    expect(scene.errors.single is TimeoutException, true);
+    expect(store.has('unread'), true);
+  },
   'a damaged message does not take the others with it': (scene) async {
     final store = MemoryStore()
       ..values['skein:unsent:room'] =

@@ -27,6 +27,13 @@ export default {
     await app.receives(room, ["a", "b", "c", "d"]);
   },
 
+  async "a presence event from a backend moves the cursor like any message"(scene) {
+    const room = scene.topic("room");
+    const app = await scene.start(room);
+    for (const event of ["presence_state", "presence_diff"]) await scene.stage.call("publish", { topic: room, event, payload: event === "presence_diff" ? { joins: {}, leaves: {} } : {} });
+    await app.receives(room, []);
+  },
+
   async "a position of another history is a gap"(scene) {
     const room = scene.topic("room");
     const app = await scene.start(room);

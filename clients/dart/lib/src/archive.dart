@@ -6,6 +6,7 @@ import 'inbox.dart';
 import 'outbox.dart';
 import 'outgoing.dart';
 import 'store.dart';
+import 'tokens.dart';
 import 'users.dart';
 
 /// Keeps the unsent messages and the cursor of one channel in the store.
@@ -46,7 +47,7 @@ final class Archive {
       _store.read(_messagesKey),
       _cursorKey == null ? Future<Object?>.value() : _store.read(_cursorKey),
       _users.restored,
-    ).wait;
+    ).wait.timeout(patience, onTimeout: _giveUp);
     if (_isClosed) return const [];
     final restored = [
       if (messages is List<Object?>)
@@ -101,6 +102,16 @@ final class Archive {
     _delay?.cancel();
     final messages = _encode(_outbox.messages);
     if (isRead) _store.write(_messagesKey, () => messages);
+  }
+
+  // The channel continues from memory, and the store keeps what it has.
+  (Object?, Object?, void) _giveUp() {
+    _isClosed = isRead = true;
+    onError(
+      TimeoutException('The store has not responded', patience),
+      StackTrace.empty,
+    );
+    return (null, null, null);
   }
 
   List<Object?>? _encode(Iterable<QueuedMessage> messages) => messages.isEmpty

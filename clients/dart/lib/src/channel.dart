@@ -41,6 +41,7 @@ abstract interface class SkeinChannel {
   /// The users who are online, if the namespace has a presence list.
   ///
   /// While the channel is not joined, this is the last list that it has seen.
+  /// It is empty while the server sends only the message `presence_count`.
   PresenceList get presence;
 
   /// The changes of [presence], as a broadcast stream.
@@ -261,6 +262,8 @@ final class Channel implements SkeinChannel {
         break; // The next join repeats the messages among these frames.
       case 'phx_reply':
         _pushReplied(frame.ref ?? '', Reply(frame.payload));
+      case _ when Inbox.hasPosition(frame):
+        _inbox.receive(frame); // A backend can publish the events below too.
       case 'skein:token_expired':
         _renewal.tokenExpired();
       case 'presence_state':
@@ -268,6 +271,11 @@ final class Channel implements SkeinChannel {
         _presences.add(presence);
       case 'presence_diff':
         if (_presence.applyDiff(frame.payload)) _presences.add(presence);
+      case 'presence_count':
+        // The list has become too large, so no diff will correct it any more.
+        _presence.clear();
+        _presences.add(presence);
+        _inbox.receive(frame);
       default:
         _inbox.receive(frame);
     }

@@ -50,7 +50,9 @@ final class Connection {
   bool _isSilent = false;
   bool _isProbing = false;
 
-  /// The token with which the WebSocket was opened.
+  /// The token with which the WebSocket was opened, unless it had expired.
+  ///
+  /// An edge can ignore an expired token here, but it refuses that of a join.
   Token? token;
 
   ClientState get state => _state;
@@ -104,9 +106,10 @@ final class Connection {
       if (!isNew && !tokens.isValid) return _retry();
     }
     _wantsNewToken = false;
-    final token = this.token = tokens?.current;
+    final token = tokens?.current;
     // If the clock of the device is far ahead, even a new token seems expired.
     final wasValid = token?.isValid ?? false;
+    this.token = wasValid ? token : null;
     _timer = Timer(
       patience,
       () => _ended(const ConnectionException('the handshake has timed out')),

@@ -80,6 +80,9 @@ final class Inbox {
     'connections': connections,
   };
 
+  /// Whether a history has this frame, so that the cursor must pass it.
+  static bool hasPosition(Frame frame) => _parse(frame.ref) != null;
+
   /// Continues an earlier run of the app. A cursor that exists already stays.
   void restore(String? position, List<String> connections) {
     cursor = _handled = _received ??= position;

@@ -23,6 +23,12 @@ final class Presence {
     early.forEach(applyDiff);
   }
 
+  /// Empties the list, and drops the diffs that wait for a state.
+  void clear() {
+    _early?.clear();
+    list = const {};
+  }
+
   /// Returns whether the diff was applied, instead of waiting for the state.
   bool applyDiff(Object? diff) {
     _early?.add(diff);

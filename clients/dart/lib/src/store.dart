@@ -21,6 +21,8 @@ abstract interface class Store {
   factory Store.browser({bool local = false}) => browserStore(local: local);
 
   /// Returns the value of [key], or `null` if there is none.
+  ///
+  /// A channel that has waited 10 seconds for this continues without the store.
   Future<String?> read(String key);
 
   /// Replaces the value of [key] atomically. A `null` removes the key.

@@ -5,7 +5,7 @@ import 'dart:math';
 import 'backoff.dart';
 import 'frame.dart';
 
-/// The time after which a connection, a join or a request for a token fails.
+/// The longest wait for a connection, a join, a token, or a read of the store.
 const patience = Duration(seconds: 10);
 
 /// A token, with what its claims reveal if it is a JWT.
