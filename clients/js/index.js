@@ -40,6 +40,32 @@ class Hold {
   }
 }
 
+// src/callback.js
+
+// Functions of the application can throw, and can take forever.
+
+function reporter(onError) {
+  return (error) => {
+    try {
+      (onError ?? console.error)(error);
+    } catch (thrown) {
+      console.error(thrown);
+    }
+  };
+}
+
+async function within(milliseconds, name, result) {
+  let timer;
+  const late = new Promise((_, reject) => {
+    timer = setTimeout(reject, milliseconds, new Error(`${name} took more than ${milliseconds} ms`));
+  });
+  try {
+    return await Promise.race([result, late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
 // src/base64.js
 
 // Older versions of React Native have neither atob nor btoa.
@@ -76,17 +102,9 @@ function claimsOf(token) {
 }
 
 async function requestToken(caller, getToken, timeout) {
-  let timer;
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(reject, timeout, new Error(`${caller}: getToken took more than ${timeout} ms`));
-  });
-  try {
-    const text = await Promise.race([getToken(), late]);
-    if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-    return text;
-  } finally {
-    clearTimeout(timer);
-  }
+  const text = await within(timeout, `${caller}: getToken`, getToken());
+  if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+  return text;
 }
 
 class Token {
@@ -130,9 +148,9 @@ function expiryOf(token) {
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
 class Authenticator {
-  constructor(owner, getToken, { param, onError = console.error }) {
+  constructor(owner, getToken, { param, onError }) {
     this.owner = owner;
-    this.token = new Token(() => this.request(getToken, onError));
+    this.token = new Token(() => this.request(getToken, reporter(onError)));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
@@ -171,6 +189,11 @@ class Authenticator {
 
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
+  }
+
+  joinToken() {
+    const { text } = this.token;
+    return text === this.inherited && this.validAtDial ? "" : text;
   }
 
   async obtain(expired) {
@@ -463,8 +486,8 @@ class Renewal {
     const { authenticator } = this;
     // A join that waits in a buffer of phoenix.js could reach the connection of another user.
     if (!authenticator || this.inherits || !this.owner.channel.socket.isConnected()) return {};
-    const { text } = authenticator.token;
-    return text === "" || text === authenticator.inherited ? {} : { token: text };
+    const text = authenticator.joinToken();
+    return text === "" ? {} : { token: text };
   }
 
   joined() {
@@ -640,6 +663,7 @@ class SizeGuard {
 
 // src/socket.js
 
+const closeNormal = 1000;
 const closeTooLarge = 1009;
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const closeSessionGone = 3410; // long-poll
@@ -660,7 +684,9 @@ class SocketState {
     this.sizes = new SizeGuard(this.channels);
     this.authenticator = (null); // with authenticate
     this.attempts = 0; // calls of connect and disconnect; each one cancels those that wait
+    this.dial = (null); // of the latest connect, until a disconnect
     this.opened = socket.isConnected() ? socket.conn : null;
+    this.abandoned = (null); // the latest connection that open has closed
 
     socketStates.set(socket, this);
     if (socket.conn || socket.establishedConnections > 0) {
@@ -673,12 +699,16 @@ class SocketState {
   hook() {
     const { socket } = this;
     const { connect, disconnect, encode, endPointURL, transportConnect } = socket;
-    socket.connect = (...args) => this.connect(() => connect.apply(socket, args));
-    socket.disconnect = (...args) => {
+    socket.connect = (...args) => this.connect(() => connect.apply(socket, args), args[0]);
+    socket.disconnect = (callback, ...args) => {
       this.attempts++;
+      this.dial = null;
       this.logins.end();
       this.authenticator?.forget(); // the next connect may be that of another user
-      disconnect.apply(socket, args);
+      disconnect.call(socket, () => {
+        if (!socket.conn) this.dial?.(); // older versions of phoenix.js ignore a connect while they close a connection
+        callback?.();
+      }, ...args);
     };
     // Browsers hide the response to a handshake. With this parameter, a refusal is a close frame instead.
     socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
@@ -698,23 +728,27 @@ class SocketState {
     socket.onMessage(() => this.hold.release());
   }
 
-  connect(dial) {
+  connect(dial, params) {
     const { authenticator, logins } = this;
     const attempt = ++this.attempts;
     logins.begin();
-    this.learn(logins.current, authenticator ? null : this.credentials());
+    this.learn(logins.current, authenticator ? null : this.credentials(params));
     if (attempt !== this.attempts) return; // the user has changed, and another attempt follows
-    if (!authenticator) return dial();
+    const proceed = () => {
+      this.dial = dial;
+      dial();
+    };
+    if (!authenticator) return proceed();
     return authenticator.prepare().then((ready) => {
       if (attempt !== this.attempts) return;
-      if (ready) dial();
+      if (ready) proceed();
       else this.socket.reconnectTimer.scheduleTimeout();
     });
   }
 
-  credentials() {
+  credentials(given) {
     const { authToken } = this.socket;
-    const params = this.socket.params();
+    const params = (typeof given === "function" ? given() : given) || this.socket.params();
     return String((typeof authToken === "function" ? authToken() : authToken) || params.token || params.access_token || JSON.stringify(params));
   }
 
@@ -745,17 +779,20 @@ class SocketState {
     // Before 1.8.2, phoenix.js replaces a long-poll session that has ended. It keeps the old token, and joins nothing.
     if (this.authenticator && (conn === this.opened || this.authenticator.expiredInHandshake())) {
       this.logins.connected = {}; // its user is in doubt, so it carries no message
+      this.abandoned = conn;
       setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(closeSessionGone, "session gone"));
     }
     this.opened = conn;
     this.sizes.reset();
     this.authenticator?.judged(true);
-    for (const channel of this.channels) channel.rejoin();
+    for (const channel of this.channels) channel.opened();
   }
 
   closed({ code = 0, reason = "" }) {
     const { socket } = this;
     if (closeKicked.includes(code)) this.authenticator?.judged(false);
+    // The edge confirms a close with this code, after which older versions of phoenix.js do not reconnect.
+    if (code === closeNormal && socket.conn === this.abandoned && !socket.closeWasClean) socket.reconnectTimer.scheduleTimeout();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused && !socket.closeWasClean) {
       this.refused(parseRefusal(reason));
@@ -812,6 +849,7 @@ class ChannelState {
     this.cursor = (null); // with resume
     this.store = (null); // with persist
     this.deferred = false; // the first join waits for the store
+    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
 
     channelStates.set(channel, this);
     if (!this.ended) this.socket.channels.add(this);
@@ -820,7 +858,7 @@ class ChannelState {
 
   get ended() {
     const { channel } = this;
-    return channel.joinedOnce && (channel.isClosed() || channel.isLeaving());
+    return this.wasClosed || (channel.joinedOnce && (channel.isClosed() || channel.isLeaving()));
   }
 
   hook() {
@@ -882,6 +920,13 @@ class ChannelState {
     if (this.channel.isJoined()) this.channel.trigger("phx_error", { reason: "messages missing" });
   }
 
+  opened() {
+    const { channel } = this;
+    this.rejoin();
+    // A join that has waited in a buffer of phoenix.js has no token.
+    if (channel.isJoining() && "token" in this.renewal.params()) channel.trigger("phx_error", { reason: "token missing" });
+  }
+
   joinNow() {
     const { channel } = this;
     if (!channel.isErrored() || !channel.socket.isConnected()) return;
@@ -901,6 +946,7 @@ class ChannelState {
   }
 
   closed() {
+    this.wasClosed = true;
     this.socket.channels.delete(this);
     this.renewal.cancel();
     this.cursor?.close();
@@ -955,7 +1001,7 @@ const maxConnections = 8; // earlier connections whose own messages the edge lea
 const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
 
 class Cursor {
-  constructor(owner, { since = null, onGap, onLoad, onError = console.error }) {
+  constructor(owner, { since = null, onGap, onLoad, onError }) {
     this.owner = owner;
     this.position = since; // of the latest message
     this.beforeGap = since; // while a loader has not succeeded
@@ -963,8 +1009,8 @@ class Cursor {
     this.connections = ([]);
     this.everyOffset = false; // older edges skip the offsets of binary and own messages
     this.mayJump = false; // there may be such messages
-    this.onGap = new Loader(owner, onGap, onError);
-    this.onLoad = new Loader(owner, onLoad, onError);
+    this.onGap = new Loader(owner, onGap, reporter(onError));
+    this.onLoad = new Loader(owner, onLoad, reporter(onError));
   }
 
   get loaded() {
@@ -1240,7 +1286,7 @@ class Follower {
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
-    this.onError = options.onError ?? console.error;
+    this.onError = reporter(options.onError);
     this.tokens = new StreamToken(getToken, this.onError);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
     this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
@@ -1428,14 +1474,14 @@ const longQueue = 100;
 const removalDelay = 200;
 
 class ChannelStore {
-  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError = console.error }) {
+  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError }) {
     const { topic } = owner.channel;
     this.owner = owner;
     this.onRestore = onRestore;
-    this.onError = onError;
-    this.userItem = new Item(store, `${prefix}:user`, onError);
-    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, onError);
-    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, onError) : null;
+    this.onError = reporter(onError);
+    this.userItem = new Item(store, `${prefix}:user`, this.onError);
+    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, this.onError);
+    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, this.onError) : null;
     this.ready = false; // the items were read
     this.lastUser = (null); // stands in until the user is known, as after a start without a network
     this.cursor = (null); // until the first join
@@ -1445,7 +1491,9 @@ class ChannelStore {
   }
 
   async load() {
-    const [user, messages, cursor] = await Promise.all([this.userItem.read(), this.messagesItem.read(), this.cursorItem?.read()]);
+    const items = Promise.all([this.userItem, this.messagesItem, this.cursorItem].map((item) => item?.load()));
+    // Messages that come too late stay in the store, like those of another tab.
+    const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
     if (this.owner.ended) return;
     this.lastUser = typeof user === "string" ? user : null;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
@@ -1539,13 +1587,18 @@ function isStoredCursor(value) {
   return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
 }
 
+const latestTasks = new WeakMap();
+
 class Item {
   constructor(store, key, onError) {
     this.store = store;
     this.key = key;
     this.onError = onError;
     this.next = (null);
-    this.writing = false;
+  }
+
+  load() {
+    return this.inTurn(() => this.read());
   }
 
   async read() {
@@ -1558,24 +1611,28 @@ class Item {
   }
 
   write(value) {
+    if (!this.next) void this.inTurn(() => this.flush());
     this.next = value;
-    if (this.writing) return;
-    this.writing = true;
-    void Promise.resolve().then(() => this.drain());
   }
 
-  async drain() {
-    while (this.next) {
-      const { next, store, key } = this;
-      this.next = null;
-      try {
-        const value = await next();
-        await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
-      } catch (error) {
-        this.onError(error);
-      }
+  async flush() {
+    const { next, store, key } = this;
+    this.next = null;
+    try {
+      const value = await next?.();
+      await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
+    } catch (error) {
+      this.onError(error);
     }
-    this.writing = false;
+  }
+
+  inTurn(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const turn = Promise.resolve(tasks.get(key)).then(task);
+    latestTasks.set(store, tasks.set(key, turn));
+    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
+    return turn;
   }
 }
 
@@ -1608,6 +1665,7 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
 export function persist(channel, store, options = {}) {
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
   const state = ChannelState.of(channel);
+  if (typeof store?.getItem !== "function") throw new TypeError("persist: the store must have the methods getItem, setItem and removeItem");
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
   state.store = new ChannelStore(state, store, options);
 }

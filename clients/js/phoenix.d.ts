@@ -81,7 +81,7 @@ export interface Socket {
   reconnectTimer: Timer;
   params(): Params;
   connect(...args: unknown[]): void;
-  disconnect(...args: unknown[]): void;
+  disconnect(callback?: () => unknown, ...args: unknown[]): void;
   channel(...args: unknown[]): Channel;
   transportConnect(): void;
   endPointURL(): string;

@@ -18,13 +18,17 @@ const faults = {
     replace: ["if (logins.active) await this.pause(backoff.rejoinAfterMs(tries));", "return false;"],
     scenario: "a failed request is repeated", complaint: /must repeat a failed request/,
   },
-  "the client connects although its token has expired": {
-    replace: ["(await token.renew()) || !token.expired;", "(await token.renew()) || true;"],
+  "the client connects and joins although its token has expired": {
+    replace: ["(await token.renew()) || !token.expired;", '(await token.renew()) || true; this.joinToken = () => "";'],
     scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
   },
   "a connection whose token has expired in the handshake is used": {
     replace: ["return this.validAtDial && this.token.expired;", "return false;"],
     scenario: "during the handshake", complaint: /handler must receive the user/,
+  },
+  "joins rely on a token that had expired before the connection": {
+    replace: ["text === this.inherited && this.validAtDial", "text === this.inherited"],
+    scenario: "before the app returns it", complaint: /handler must receive the user/,
   },
   "joins never carry a newer token": {
     replace: ["? {} : { token: text };", "? {} : {};"],

@@ -129,6 +129,121 @@ for (const [version, phoenix] of Object.entries(versions)) {
       assert.deepEqual(restored.sort((a, b) => a.length - b.length), payloads);
     });
 
+    test("a channel that replaces a left one does not send the messages that the leave has failed", async (t) => {
+      const [store, restored] = [new Storage(), []];
+      const edge = new Edge(t, phoenix, {}, (_, channel) => persist(channel, store));
+      edge.channel.join();
+      edge.send("a");
+      await settle();
+      edge.channel.leave();
+      persist(edge.socket.channel("room:1"), store, { onRestore: ({ key }) => restored.push(key) });
+      await edge.settled("a channel closed");
+      assert.deepEqual(restored, []);
+    });
+
+    test("a slow write of a left channel does not remove the messages of the next one", async (t) => {
+      const [store, removals] = [new Storage(), []];
+      const edge = new Edge(t, phoenix, {}, (_, channel) => persist(channel, store));
+      await edge.join();
+      edge.send("a");
+      await settle();
+      store.removeItem = (key) => new Promise((resolve) => removals.push(() => resolve(store.delete(key))));
+      await edge.reply(edge.expect("key=a")[0]);
+      edge.channel.leave();
+      const next = edge.socket.channel("room:1");
+      persist(next, store);
+      send(next, "b", {}, { key: "b" });
+      await settle();
+      for (const finish of removals) finish();
+      await settle();
+      assert.deepEqual(JSON.parse(store.get("skein:unsent:room:1") ?? "[]").map(({ key }) => key), ["b"]);
+    });
+
+    test("a channel that is left before its join fails later messages", async (t) => {
+      const edge = new Edge(t, phoenix);
+      edge.send("a");
+      edge.channel.leave();
+      edge.send("b");
+      await edge.settled("a channel closed", "b channel closed");
+    });
+
+    test("a connect directly after a disconnect continues the messages", async (t) => {
+      const edge = await new Edge(t, phoenix).join();
+      edge.send("a");
+      const { conn } = edge;
+      conn.close = () => (conn.readyState = 2);
+      edge.socket.disconnect();
+      edge.socket.connect();
+      conn.readyState = 3;
+      await edge.pass(3000);
+      assert.notEqual(edge.conn, conn);
+      await edge.join();
+      edge.expect("key=a", "key=a");
+    });
+
+    test("a connection whose token has expired in the handshake is replaced", async (t) => {
+      const token = () => sign({ sub: "ada", exp: Date.now() / 1000 + 5 });
+      const edge = new Edge(t, phoenix, {}, (socket) => authenticate(socket, token));
+      await settle();
+      await edge.pass(6000);
+      const { conn } = edge;
+      edge.open();
+      await edge.pass(1);
+      edge.close(1000); // an edge confirms each close with this code
+      await edge.pass(100);
+      assert.notEqual(edge.conn, conn);
+    });
+
+    test("the parameters of connect name the user too", async (t) => {
+      t.mock.method(console, "log", () => {}); // phoenix.js calls them deprecated
+      const edge = await new Edge(t, phoenix, { params: { token: sign({ sub: "ada" }) } }).join();
+      edge.send("a");
+      edge.expect("key=a");
+      edge.socket.disconnect();
+      edge.close(1000);
+      await edge.pass(3000);
+      edge.socket.connect({ token: sign({ sub: "bob" }) });
+      await edge.join();
+      edge.expect();
+      await edge.settled("a user changed");
+    });
+
+    test("an onError that throws stops neither tokens nor the store", async (t) => {
+      const logged = t.mock.method(console, "error", () => {});
+      const onError = (error) => assert.fail(error);
+      const store = new Storage([["skein:unsent:room:1", "{damaged"]]);
+      const tokens = [sign({ sub: "ada" }), ""];
+      const edge = new Edge(t, phoenix, {}, (socket, channel) => {
+        authenticate(socket, () => tokens.pop(), { onError });
+        persist(channel, store, { onError });
+      });
+      edge.send("a");
+      await settle();
+      await edge.join();
+      edge.expect("key=a");
+      assert.match(store.get("skein:unsent:room:1"), /"key":"a"/);
+      assert.ok(logged.mock.callCount() >= 2);
+    });
+
+    test("a channel joins although its store does not respond, and the stored messages stay", async (t) => {
+      const old = { user: null, key: "old", event: "old", payload: {} };
+      const [store, errors] = [new Storage([["skein:unsent:room:1", JSON.stringify([old])]]), []];
+      let respond;
+      const responding = new Promise((resolve) => (respond = resolve));
+      store.getItem = (key) => responding.then(() => store.get(key));
+      const edge = new Edge(t, phoenix, {}, (_, channel) => persist(channel, store, { onError: ({ message }) => errors.push(message) }));
+      edge.open();
+      edge.channel.join();
+      edge.send("a");
+      await edge.pass(10_000);
+      await edge.reply({ ref: edge.joinRef });
+      edge.expect("key=a");
+      assert.deepEqual(errors, ["persist: the store took more than 10000 ms"]);
+      respond();
+      await settle();
+      assert.deepEqual(JSON.parse(store.get("skein:unsent:room:1")).map(({ key }) => key), ["old", "a"]);
+    });
+
     test("a channel continues if its store fails", async (t) => {
       const errors = new Set();
       const fail = () => assert.fail("quota");

@@ -1,4 +1,5 @@
 import { backoff } from "./backoff.js";
+import { reporter } from "./callback.js";
 import { Token, requestToken } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
@@ -10,9 +11,9 @@ export class Authenticator {
    * @param {() => string | Promise<string>} getToken
    * @param {import("../index.js").AuthenticateOptions} options
    */
-  constructor(owner, getToken, { param, onError = console.error }) {
+  constructor(owner, getToken, { param, onError }) {
     this.owner = owner;
-    this.token = new Token(() => this.request(getToken, onError));
+    this.token = new Token(() => this.request(getToken, reporter(onError)));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
@@ -55,6 +56,16 @@ export class Authenticator {
   /** @returns {boolean} whether the token has expired since prepare, so that the edge may have admitted the socket without a user */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
+  }
+
+  /**
+   * joinToken returns the token for a join, or an empty string if that of the connection will do. An
+   * edge can ignore an expired token of a connection, but it refuses that of a join.
+   * @returns {string}
+   */
+  joinToken() {
+    const { text } = this.token;
+    return text === this.inherited && this.validAtDial ? "" : text;
   }
 
   /** @type {(expired: boolean) => Promise<boolean>} gets a new token for a channel, and gives up only with the connection */

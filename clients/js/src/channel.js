@@ -31,6 +31,7 @@ export class ChannelState {
     this.cursor = /** @type {Cursor | null} */ (null); // with resume
     this.store = /** @type {ChannelStore | null} */ (null); // with persist
     this.deferred = false; // the first join waits for the store
+    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
 
     channelStates.set(channel, this);
     if (!this.ended) this.socket.channels.add(this);
@@ -40,7 +41,7 @@ export class ChannelState {
   /** @returns {boolean} whether the channel never joins again */
   get ended() {
     const { channel } = this;
-    return channel.joinedOnce && (channel.isClosed() || channel.isLeaving());
+    return this.wasClosed || (channel.joinedOnce && (channel.isClosed() || channel.isLeaving()));
   }
 
   /** @returns {void} */
@@ -107,6 +108,14 @@ export class ChannelState {
     if (this.channel.isJoined()) this.channel.trigger("phx_error", { reason: "messages missing" });
   }
 
+  /** @returns {void} follows the opening of a connection */
+  opened() {
+    const { channel } = this;
+    this.rejoin();
+    // A join that has waited in a buffer of phoenix.js has no token.
+    if (channel.isJoining() && "token" in this.renewal.params()) channel.trigger("phx_error", { reason: "token missing" });
+  }
+
   /** @returns {void} skips the rest of the pause after a failed join */
   joinNow() {
     const { channel } = this;
@@ -130,6 +139,7 @@ export class ChannelState {
 
   /** @returns {void} */
   closed() {
+    this.wasClosed = true;
     this.socket.channels.delete(this);
     this.renewal.cancel();
     this.cursor?.close();

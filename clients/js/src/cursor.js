@@ -1,3 +1,4 @@
+import { reporter } from "./callback.js";
 import { Loader } from "./loader.js";
 
 /** @import { JoinReply } from "../phoenix.js" */
@@ -17,7 +18,7 @@ export class Cursor {
    * @param {ChannelState} owner
    * @param {import("../index.js").ResumeOptions} options
    */
-  constructor(owner, { since = null, onGap, onLoad, onError = console.error }) {
+  constructor(owner, { since = null, onGap, onLoad, onError }) {
     this.owner = owner;
     this.position = since; // of the latest message
     this.beforeGap = since; // while a loader has not succeeded
@@ -25,8 +26,8 @@ export class Cursor {
     this.connections = /** @type {string[]} */ ([]);
     this.everyOffset = false; // older edges skip the offsets of binary and own messages
     this.mayJump = false; // there may be such messages
-    this.onGap = new Loader(owner, onGap, onError);
-    this.onLoad = new Loader(owner, onLoad, onError);
+    this.onGap = new Loader(owner, onGap, reporter(onError));
+    this.onLoad = new Loader(owner, onLoad, reporter(onError));
   }
 
   /** @returns {string | null} the position up to which the application has everything, and which it may store */

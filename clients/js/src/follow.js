@@ -1,4 +1,5 @@
 import { backoff, retryTime } from "./backoff.js";
+import { reporter } from "./callback.js";
 import { StreamToken } from "./stream-token.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
 import { readStream } from "./stream.js";
@@ -42,7 +43,7 @@ class Follower {
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
-    this.onError = options.onError ?? console.error;
+    this.onError = reporter(options.onError);
     this.tokens = new StreamToken(getToken, this.onError);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
     this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));

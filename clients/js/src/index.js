@@ -61,6 +61,7 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
 export function persist(channel, store, options = {}) {
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
   const state = ChannelState.of(channel);
+  if (typeof store?.getItem !== "function") throw new TypeError("persist: the store must have the methods getItem, setItem and removeItem");
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
   state.store = new ChannelStore(state, store, options);
 }

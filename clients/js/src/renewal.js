@@ -31,8 +31,8 @@ export class Renewal {
     const { authenticator } = this;
     // A join that waits in a buffer of phoenix.js could reach the connection of another user.
     if (!authenticator || this.inherits || !this.owner.channel.socket.isConnected()) return {};
-    const { text } = authenticator.token;
-    return text === "" || text === authenticator.inherited ? {} : { token: text };
+    const text = authenticator.joinToken();
+    return text === "" ? {} : { token: text };
   }
 
   /** @returns {void} */

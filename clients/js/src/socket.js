@@ -7,6 +7,7 @@ import { SizeGuard } from "./size.js";
 /** @import { ChannelState } from "./channel.js" */
 /** @import { Login } from "./login.js" */
 
+const closeNormal = 1000;
 const closeTooLarge = 1009;
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const closeSessionGone = 3410; // long-poll
@@ -31,7 +32,9 @@ export class SocketState {
     this.sizes = new SizeGuard(this.channels);
     this.authenticator = /** @type {Authenticator | null} */ (null); // with authenticate
     this.attempts = 0; // calls of connect and disconnect; each one cancels those that wait
+    this.dial = /** @type {(() => void) | null} */ (null); // of the latest connect, until a disconnect
     this.opened = socket.isConnected() ? socket.conn : null;
+    this.abandoned = /** @type {Transport | null} */ (null); // the latest connection that open has closed
 
     socketStates.set(socket, this);
     if (socket.conn || socket.establishedConnections > 0) {
@@ -45,12 +48,16 @@ export class SocketState {
   hook() {
     const { socket } = this;
     const { connect, disconnect, encode, endPointURL, transportConnect } = socket;
-    socket.connect = (...args) => this.connect(() => connect.apply(socket, args));
-    socket.disconnect = (...args) => {
+    socket.connect = (...args) => this.connect(() => connect.apply(socket, args), args[0]);
+    socket.disconnect = (callback, ...args) => {
       this.attempts++;
+      this.dial = null;
       this.logins.end();
       this.authenticator?.forget(); // the next connect may be that of another user
-      disconnect.apply(socket, args);
+      disconnect.call(socket, () => {
+        if (!socket.conn) this.dial?.(); // older versions of phoenix.js ignore a connect while they close a connection
+        callback?.();
+      }, ...args);
     };
     // Browsers hide the response to a handshake. With this parameter, a refusal is a close frame instead.
     socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
@@ -70,25 +77,32 @@ export class SocketState {
     socket.onMessage(() => this.hold.release());
   }
 
-  /** @type {(dial: () => void) => void | Promise<void>} */
-  connect(dial) {
+  /** @type {(dial: () => void, params?: unknown) => void | Promise<void>} */
+  connect(dial, params) {
     const { authenticator, logins } = this;
     const attempt = ++this.attempts;
     logins.begin();
-    this.learn(logins.current, authenticator ? null : this.credentials());
+    this.learn(logins.current, authenticator ? null : this.credentials(params));
     if (attempt !== this.attempts) return; // the user has changed, and another attempt follows
-    if (!authenticator) return dial();
+    const proceed = () => {
+      this.dial = dial;
+      dial();
+    };
+    if (!authenticator) return proceed();
     return authenticator.prepare().then((ready) => {
       if (attempt !== this.attempts) return;
-      if (ready) dial();
+      if (ready) proceed();
       else this.socket.reconnectTimer.scheduleTimeout();
     });
   }
 
-  /** @returns {string} what the socket sends to identify itself, except for cookies */
-  credentials() {
+  /**
+   * @param {unknown} [given] the argument of connect, which replaces the parameters of the socket
+   * @returns {string} what the socket sends to identify itself, except for cookies
+   */
+  credentials(given) {
     const { authToken } = this.socket;
-    const params = this.socket.params();
+    const params = (typeof given === "function" ? given() : given) || this.socket.params();
     return String((typeof authToken === "function" ? authToken() : authToken) || params.token || params.access_token || JSON.stringify(params));
   }
 
@@ -123,18 +137,21 @@ export class SocketState {
     // Before 1.8.2, phoenix.js replaces a long-poll session that has ended. It keeps the old token, and joins nothing.
     if (this.authenticator && (conn === this.opened || this.authenticator.expiredInHandshake())) {
       this.logins.connected = {}; // its user is in doubt, so it carries no message
+      this.abandoned = conn;
       setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(closeSessionGone, "session gone"));
     }
     this.opened = conn;
     this.sizes.reset();
     this.authenticator?.judged(true);
-    for (const channel of this.channels) channel.rejoin();
+    for (const channel of this.channels) channel.opened();
   }
 
   /** @type {(event: Closing) => void} */
   closed({ code = 0, reason = "" }) {
     const { socket } = this;
     if (closeKicked.includes(code)) this.authenticator?.judged(false);
+    // The edge confirms a close with this code, after which older versions of phoenix.js do not reconnect.
+    if (code === closeNormal && socket.conn === this.abandoned && !socket.closeWasClean) socket.reconnectTimer.scheduleTimeout();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused && !socket.closeWasClean) {
       this.refused(parseRefusal(reason));

@@ -1,4 +1,5 @@
 import { fromBase64, toBase64 } from "./base64.js";
+import { reporter, within } from "./callback.js";
 import { checkedMessage } from "./message.js";
 
 /** @import { Outgoing } from "./outbox.js" */
@@ -20,14 +21,14 @@ export class ChannelStore {
    * @param {import("../index.js").Store} store
    * @param {import("../index.js").PersistOptions} options
    */
-  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError = console.error }) {
+  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError }) {
     const { topic } = owner.channel;
     this.owner = owner;
     this.onRestore = onRestore;
-    this.onError = onError;
-    this.userItem = new Item(store, `${prefix}:user`, onError);
-    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, onError);
-    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, onError) : null;
+    this.onError = reporter(onError);
+    this.userItem = new Item(store, `${prefix}:user`, this.onError);
+    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, this.onError);
+    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, this.onError) : null;
     this.ready = false; // the items were read
     this.lastUser = /** @type {string | null} */ (null); // stands in until the user is known, as after a start without a network
     this.cursor = /** @type {StoredCursor | null} */ (null); // until the first join
@@ -38,7 +39,9 @@ export class ChannelStore {
 
   /** @returns {Promise<void>} */
   async load() {
-    const [user, messages, cursor] = await Promise.all([this.userItem.read(), this.messagesItem.read(), this.cursorItem?.read()]);
+    const items = Promise.all([this.userItem, this.messagesItem, this.cursorItem].map((item) => item?.load()));
+    // Messages that come too late stay in the store, like those of another tab.
+    const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
     if (this.owner.ended) return;
     this.lastUser = typeof user === "string" ? user : null;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
@@ -143,6 +146,9 @@ function isStoredCursor(value) {
   return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
 }
 
+/** @type {WeakMap<import("../index.js").Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
+const latestTasks = new WeakMap();
+
 /** Item is one JSON value of a store. Its writes never overlap, and those that wait become one. */
 class Item {
   /**
@@ -155,7 +161,11 @@ class Item {
     this.key = key;
     this.onError = onError;
     this.next = /** @type {(() => unknown) | null} */ (null);
-    this.writing = false;
+  }
+
+  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left */
+  load() {
+    return this.inTurn(() => this.read());
   }
 
   /** @returns {Promise<unknown>} null if the item is missing or cannot be read */
@@ -170,24 +180,29 @@ class Item {
 
   /** @type {(value: () => unknown) => void} a value of null removes the item */
   write(value) {
+    if (!this.next) void this.inTurn(() => this.flush());
     this.next = value;
-    if (this.writing) return;
-    this.writing = true;
-    void Promise.resolve().then(() => this.drain());
   }
 
   /** @returns {Promise<void>} */
-  async drain() {
-    while (this.next) {
-      const { next, store, key } = this;
-      this.next = null;
-      try {
-        const value = await next();
-        await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
-      } catch (error) {
-        this.onError(error);
-      }
+  async flush() {
+    const { next, store, key } = this;
+    this.next = null;
+    try {
+      const value = await next?.();
+      await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
+    } catch (error) {
+      this.onError(error);
     }
-    this.writing = false;
+  }
+
+  /** @type {(task: () => Promise<unknown>) => Promise<unknown>} runs a task after the earlier ones of all channels for this key */
+  inTurn(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const turn = Promise.resolve(tasks.get(key)).then(task);
+    latestTasks.set(store, tasks.set(key, turn));
+    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
+    return turn;
   }
 }

@@ -1,4 +1,5 @@
 import { fromBase64 } from "./base64.js";
+import { within } from "./callback.js";
 
 /** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
 export function claimsOf(token) {
@@ -16,17 +17,9 @@ export function claimsOf(token) {
  * @type {(caller: string, getToken: () => string | Promise<string>, timeout: number) => Promise<string>}
  */
 export async function requestToken(caller, getToken, timeout) {
-  let timer;
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(reject, timeout, new Error(`${caller}: getToken took more than ${timeout} ms`));
-  });
-  try {
-    const text = await Promise.race([getToken(), late]);
-    if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-    return text;
-  } finally {
-    clearTimeout(timer);
-  }
+  const text = await within(timeout, `${caller}: getToken`, getToken());
+  if (typeof text !== "string" || text === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+  return text;
 }
 
 /** Token is the latest token of a socket or a stream. */

@@ -117,6 +117,17 @@ export default {
     neverAnonymous(scene, chat);
   },
 
+  async "a token that has expired before the app returns it does not make the client anonymous"(scene) {
+    const [chat, app] = [scene.topic("chat"), await scene.create({ mount: "/open" })];
+    const cached = [issue(app.user, -60)];
+    app.token = () => cached.pop() ?? issue(app.user);
+    app.open(chat);
+    app.send(chat, "a");
+    app.connect();
+    await app.succeeds("a");
+    neverAnonymous(scene, chat);
+  },
+
   async "a rejected token is replaced, and a valid one is kept"(scene) {
     const [room, app] = [scene.topic("room"), await scene.create({ user: scene.topic("user") })];
     const tokens = [`${issue(app.user)}x`];

@@ -62,6 +62,9 @@ internal class Ending(val error: ConnectionException? = null, val retryTime: Dur
 internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     val token = tokens?.current
 
+    /** An edge can ignore an expired token of a connection, but it refuses that of a join. */
+    val validToken = token?.takeUnless { it.isExpired }
+
     // The threads of OkHttp use these too.
     private val opened = CompletableDeferred<Boolean>()
     private val frames = Channel<Result<Frame>>(READ_AHEAD)

@@ -84,10 +84,9 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
 
     private suspend fun serve(connection: Connection, backoff: Backoff): Ending {
         val login = core.login
-        val valid = connection.token?.takeUnless { it.isExpired }
         try {
             // An edge can admit a client without a user if its token has expired during the handshake.
-            if (connection.open() && login === core.login && valid?.isExpired != true) {
+            if (connection.open() && login === core.login && connection.validToken?.isExpired != true) {
                 networkBack.tryReceive()
                 core.attach(connection)
                 connection.receive(onError = host::report) { frame ->

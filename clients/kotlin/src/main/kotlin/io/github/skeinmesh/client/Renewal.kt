@@ -29,7 +29,7 @@ internal class Renewal(private val core: Core, private val channel: Subscription
     /** Returns the token for the parameters of a join, or null if that of the connection will do. */
     fun tokenForJoin(connection: Connection): String? {
         used = if (inherits) connection.token else connection.tokens?.current
-        return used?.takeIf { it !== connection.token }?.text
+        return used?.takeIf { !inherits && it !== connection.validToken }?.text
     }
 
     /** The edge sends this event once and ends the channel soon after, so it skips the pause. */
