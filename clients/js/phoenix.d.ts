@@ -60,6 +60,7 @@ export interface Channel {
   isClosed(): boolean;
   isErrored(): boolean;
   isJoined(): boolean;
+  isJoining(): boolean;
   isLeaving(): boolean;
   rejoin(timeout?: number): void;
   on(event: "phx_reply", callback: (reply: Reply, ref: string | null) => void): unknown;

@@ -39,7 +39,7 @@ const faults = {
     scenario: "under the next user", complaint: /"old" must fail with "user changed", but it succeeded/,
   },
   "the stored cursor passes a gap": {
-    replace: ["? this.beforeGap : this.position", "? this.position : this.position"],
+    replace: ["return this.onGap.unfinished || this.onLoad.unfinished ?", "return false ?"],
     scenario: "does not pass a gap", complaint: /next start must call onLoad/,
   },
   "the sender forgets its earlier connections": {
