@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"time"
+	"unicode/utf8"
 
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -62,7 +63,7 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 	encoded := &routerv1.PublishRequest{
 		Topic: m.Topic, Event: m.Event, IdempotencyKey: m.IdempotencyKey, LatestKey: m.LatestKey,
 		ExcludeConnectionId: m.ExcludeConnectionID, ExcludeUser: m.ExcludeUser, SkipHistory: m.SkipHistory,
-		Traceparent: m.Traceparent, Tracestate: m.Tracestate,
+		Traceparent: traceField(m.Traceparent), Tracestate: traceField(m.Tracestate),
 	}
 	switch payload := m.Payload.(type) {
 	case nil:
@@ -77,7 +78,25 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 		}
 		encoded.Payload = jsonPayload(text)
 	}
-	return encoded, nil
+	return encoded, checkTexts(encoded)
+}
+
+// checkTexts rejects a message that gRPC cannot encode, because it would fail its whole batch.
+func checkTexts(m *routerv1.PublishRequest) error {
+	for _, field := range [...]struct{ name, text string }{
+		{"Topic", m.GetTopic()},
+		{"Event", m.GetEvent()},
+		{"Payload", m.GetPayload().GetJson()},
+		{"IdempotencyKey", m.GetIdempotencyKey()},
+		{"LatestKey", m.GetLatestKey()},
+		{"ExcludeConnectionID", m.GetExcludeConnectionId()},
+		{"ExcludeUser", m.GetExcludeUser()},
+	} {
+		if !utf8.ValidString(field.text) {
+			return fmt.Errorf("%s: must be UTF-8", field.name)
+		}
+	}
+	return nil
 }
 
 func jsonPayload(text []byte) *payloadv1.Payload {

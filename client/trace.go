@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"unicode/utf8"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -51,12 +52,21 @@ func moveTrace(ctx context.Context, m *routerv1.PublishRequest) context.Context 
 		return ctx
 	}
 	if m.GetTraceparent() == "" {
-		m.Traceparent = md[traceparent][0]
+		m.Traceparent = traceField(md[traceparent][0])
 		if state := md[tracestate]; len(state) > 0 {
-			m.Tracestate = state[0]
+			m.Tracestate = traceField(state[0])
 		}
 	}
 	md.Delete(traceparent)
 	md.Delete(tracestate)
 	return metadata.NewOutgoingContext(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), md)
+}
+
+// traceField omits a header that gRPC cannot encode. Backends copy it from the requests of their
+// users, and a malformed trace must not fail a publish.
+func traceField(header string) string {
+	if !utf8.ValidString(header) {
+		return ""
+	}
+	return header
 }

@@ -2,8 +2,11 @@ package client_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -72,6 +75,36 @@ func TestPublishPassesOnTheSpanOfItsContext(t *testing.T) {
 		}
 		if trace.SpanContextFromContext(client.Message{Traceparent: "undefined"}.Context(t.Context())).IsValid() {
 			t.Error("a malformed traceparent is a parent")
+		}
+	})
+}
+
+func TestTextThatIsNotUTF8DoesNotFailOtherMessages(t *testing.T) {
+	const bad = "a=\xff"
+	router := &fake{batch: func(_ context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
+		resp := &routerv1.PublishBatchResponse{}
+		for range req.GetMessages() {
+			resp.Results = append(resp.Results, &routerv1.PublishResult{})
+		}
+		return resp, nil
+	}}
+	withFakes(t, map[string]*fake{"a": router}, func(t *testing.T, n *network) {
+		c := n.client(t, client.Options{Batch: true}, "a")
+		defer c.Close()
+		published := []client.Message{{}, {Traceparent: bad}, {Traceparent: parent(1), Tracestate: bad}}
+		invalid := []client.Message{
+			{Topic: bad}, {Event: bad}, {IdempotencyKey: bad}, {LatestKey: bad}, {ExcludeUser: bad}, {ExcludeConnectionID: bad},
+			{Payload: json.RawMessage(`{"a":"` + bad + `"}`)},
+		}
+		results, _ := c.PublishBatch(t.Context(), slices.Concat(published, invalid))
+		for i, r := range results {
+			if (r.Err == nil) != (i < len(published)) || errors.Is(r.Err, client.ErrUncertain) {
+				t.Errorf("message %d: %v", i, r.Err)
+			}
+		}
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "traceparent", parent(1), "tracestate", bad)
+		if _, err := c.PublishMessage(ctx, client.Message{}); err != nil {
+			t.Errorf("with the trace in the metadata: %v", err)
 		}
 	})
 }
