@@ -62,6 +62,19 @@ func (s privateSpan) Name() string {
 	return name
 }
 
+// SpanContext implements [sdktrace.ReadOnlySpan].
+func (s privateSpan) SpanContext() trace.SpanContext {
+	return withoutVendors(s.ReadOnlySpan.SpanContext())
+}
+
+// withoutVendors keeps only the trace state by which OpenTelemetry samples. Callers choose the
+// other entries, and some tools put the id of the user there.
+func withoutVendors(c trace.SpanContext) trace.SpanContext {
+	const key = "ot"
+	state, _ := trace.TraceState{}.Insert(key, c.TraceState().Get(key)) // stays empty if there is no such entry
+	return c.WithTraceState(state)
+}
+
 // Attributes implements [sdktrace.ReadOnlySpan].
 func (s privateSpan) Attributes() []attribute.KeyValue {
 	return onlyHarmless(s.ReadOnlySpan.Attributes())
@@ -85,6 +98,7 @@ func (s privateSpan) Events() []sdktrace.Event {
 func (s privateSpan) Links() []sdktrace.Link {
 	links := slices.Clone(s.ReadOnlySpan.Links())
 	for i := range links {
+		links[i].SpanContext = withoutVendors(links[i].SpanContext)
 		links[i].Attributes = onlyHarmless(links[i].Attributes)
 	}
 	return links
