@@ -146,6 +146,25 @@ for (const forbidden of [["b"], ["a", "b"], ["a", "b", "c"]]) {
   });
 }
 
+test("more topics than a connection may join are a rejection of the whole stream", async (t) => {
+  let limit = 2;
+  const respond = (r) => (r.topics.length > limit ? r.refuse(400, { topic: r.topics[limit], reason: "too many channels joined" }) : r.accept());
+  const s = start(t, { topics: ["a", "b", "c"], respond });
+  await s.pass(120_000);
+  assert.ok(s.requests.length < 30, `${s.requests.length} requests`);
+  assert.deepEqual(s.events[0], ["skein:rejected", null, "too many channels joined"]);
+  limit = 3;
+  const last = await s.pass(11_000);
+  assert.deepEqual([last.topics, last.signal.aborted], [["a", "b", "c"], false]);
+});
+
+test("a stored message with the name skein:disconnected does not block the later ones", async (t) => {
+  const s = start(t, { respond: accept });
+  (await s.pass(0)).write(block("skein:disconnected", "a", { n: 1 }, at("a", 1)) + block("entry", "a", { n: 2 }, at("a", 2)));
+  await s.pass(5000);
+  assert.deepEqual([s.events.at(-1), s.requests.length, s.stream.cursor], [["entry", "a", 2], 1, at("a", 2)]);
+});
+
 test("the cursor stays before a gap until onLoad has succeeded", async (t) => {
   const loads = [];
   const s = start(t, { topics: ["a", "b"], onLoad: (topic) => new Promise((resolve, reject) => loads.push({ topic, resolve, reject })) });

@@ -39,7 +39,9 @@ export async function readStream(url, options, signal, receive) {
     for await (const fields of blocksOf(response.body, watch)) {
       if (signal.aborted) break;
       const event = fields.data ? JSON.parse(fields.data) : null;
-      if (event?.event === "skein:disconnected") return disconnection(event, fields);
+      // A backend can publish this name too. A stored message would end each stream that replays it.
+      const stored = "id" in fields && !("retry" in fields);
+      if (event?.event === "skein:disconnected" && !stored) return disconnection(event, fields);
       receive(event, fields);
     }
     return lostConnection();
@@ -69,7 +71,8 @@ async function refusalIn(response) {
   const temporary = status >= 500 || status === 429 || status === 408;
   const reason = String(body.reason ?? (status === 200 ? "the response is no stream" : `status ${status}`));
   const wait = body.retry_after_ms ?? 1000 * Number(headers.get("retry-after"));
-  return { kind: temporary ? "interrupted" : "rejected", topic: body.topic ?? null, payload: { reason, status, ...(wait > 0 && { retry_after_ms: wait }) } };
+  const topic = status === 400 ? null : body.topic ?? null; // with too many topics, the named one is not at fault
+  return { kind: temporary ? "interrupted" : "rejected", topic, payload: { reason, status, ...(wait > 0 && { retry_after_ms: wait }) } };
 }
 
 /**
