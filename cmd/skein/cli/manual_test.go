@@ -74,6 +74,7 @@ access_token always_off always_on buffer_full cert-manager clients-rejected clou
 buffer-size channel_crash handler-crashes router-cut-off handler-rejects-all http-socket closed_internal closed_payload closed_protocol closed_too_big header_size not_http
 http_host large_client_header_buffers origin_refused proxy_header proxy_http_version proxy_set_header token_expired tls_certificate tls_handshake unexpected_tls
 latest_dropped latest_replaced connectivity_plus path_provider
+build compose_database compose_mesh event-source-polyfill full-handler full-history full-http full-relay grpcio-tools
 certificate-rejected configuration-rejected reload-needed new-certs token-key-file
 channel_ended channel_left connection_rejected join_rejected socket_closed
 build-arg connection_limit search_path grace_ms new-ca trace_id
