@@ -570,6 +570,7 @@ class Logins {
     this.connected = this.current; // of the latest connection
     this.active = false; // between connect and disconnect
     this.over = false; // the next connect begins a new login
+    this.first = this.current; // only its user can be the last one of a store
     this.getUser = (null); // with identify
   }
 
@@ -1476,6 +1477,8 @@ function sleep(milliseconds, signal) {
 const longQueue = 100;
 const removalDelay = 200;
 
+const nobody = {};
+
 class ChannelStore {
   constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError }) {
     const { topic } = owner.channel;
@@ -1498,7 +1501,7 @@ class ChannelStore {
     // Messages that come too late stay in the store, like those of another tab.
     const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
     if (this.owner.ended) return;
-    this.lastUser = typeof user === "string" ? user : null;
+    this.lastUser = typeof user === "string" || user === null ? user : false;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
     const restored = listOf(messages).flatMap((stored) => this.restore(stored));
     this.owner.outbox.prepend(restored.map(({ message }) => message));
@@ -1529,12 +1532,15 @@ class ChannelStore {
   }
 
   loginOf(user) {
+    if (user === false) return nobody;
     return typeof user === "string" ? { user, named: true } : this.owner.socket.logins.current;
   }
 
-  nameOf({ user, named }) {
-    if (user === undefined) return this.lastUser;
-    return named ? user : null;
+  nameOf(login) {
+    const { current, first } = this.owner.socket.logins;
+    if (login.user !== undefined) return login.named ? login.user : null;
+    // A disconnect may have been a logout.
+    return login !== nobody && current === first ? this.lastUser : false;
   }
 
   restoreCursor() {
@@ -1601,12 +1607,13 @@ class Item {
   }
 
   load() {
-    return this.inTurn(() => this.read());
+    return this.inTurn(() => this.read().catch((error) => void this.onError(error)));
   }
 
   async read() {
+    const text = await this.store.getItem(this.key);
     try {
-      return JSON.parse((await this.store.getItem(this.key)) ?? "null");
+      return JSON.parse(text ?? "null");
     } catch (error) {
       this.onError(error);
       return null;

@@ -244,6 +244,45 @@ for (const [version, phoenix] of Object.entries(versions)) {
       assert.deepEqual(JSON.parse(store.get("skein:unsent:room:1")).map(({ key }) => key), ["old", "a"]);
     });
 
+    test("a read that fails does not let a write replace the stored messages", async (t) => {
+      const old = { user: null, key: "old", event: "old", payload: {} };
+      const store = new Storage([["skein:unsent:room:1", JSON.stringify([old])]]);
+      const keys = () => JSON.parse(store.get("skein:unsent:room:1") ?? "[]").map(({ key }) => key);
+      const { getItem } = store;
+      store.getItem = () => assert.fail("locked");
+      const edge = new Edge(t, phoenix, {}, (_, channel) => persist(channel, store, { onError() {} }));
+      edge.send("a");
+      await edge.join();
+      assert.deepEqual(keys(), ["old"]);
+      store.getItem = getItem;
+      edge.send("b");
+      await settle();
+      assert.deepEqual(keys(), ["old", "a", "b"]);
+    });
+
+    test("after a disconnect, the last user of the store does not stand in", async (t) => {
+      const [store, reasons] = [new Storage(), []];
+      let token = sign({ sub: "ada" });
+      const start = () => new Edge(t, phoenix, {}, (socket, channel) => {
+        authenticate(socket, () => token, { onError() {} });
+        persist(channel, store, { onRestore: ({ key, reply }) => reply.catch(({ reason }) => reasons.push(`${key} ${reason}`)) });
+      });
+      const first = await start().join();
+      first.socket.disconnect();
+      first.close(1000);
+      await first.pass(3000);
+      token = "";
+      first.socket.connect();
+      first.send("a");
+      await settle();
+      start().send("b");
+      await settle();
+      token = sign({ sub: "ada" });
+      start();
+      await settle();
+      assert.deepEqual(reasons, ["a user changed", "b user changed"]);
+    });
+
     test("a channel continues if its store fails", async (t) => {
       const errors = new Set();
       const fail = () => assert.fail("quota");

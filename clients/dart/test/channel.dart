@@ -209,6 +209,18 @@ final Tests channelTests = {
     expect(room.presence.keys, <String>[]);
     expect(events, ['presence_count']);
   },
+  'only the latest diffs wait for a state': (scene) async {
+    final room = await scene.joined();
+    for (var id = 1; id <= 300; id++) {
+      scene.socket.emit('presence_diff', {
+        'joins': _list({
+          '$id': ['$id'],
+        }),
+      });
+    }
+    scene.socket.emit('presence_state', _list({}));
+    expect([room.presence.length, room.presence.keys.last], [256, '300']);
+  },
   'a user is present until the last connection has left': (scene) async {
     final room = await scene.joined();
     final lists = <PresenceList>[];

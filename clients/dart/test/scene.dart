@@ -152,7 +152,7 @@ final class Scene {
   // An uncaught error fails the test, and so does a timer that survives a client.
   Future<void> _play(FutureOr<void> Function(Scene scene) test) {
     final done = Completer<void>();
-    runZonedGuarded(
+    runZonedGuarded<void>(
       () async {
         await test(this);
         await [for (final client in _clients) client.close()].wait;
@@ -169,7 +169,7 @@ final class Scene {
           return _timers.last;
         },
       ),
-    )?.ignore();
+    );
     return done.future;
   }
 }
@@ -238,7 +238,7 @@ final class MemoryStore implements Store {
   /// Each write waits for this, and fails if it does.
   Future<void> Function() beforeWrite = () async {};
 
-  /// Each read waits for this.
+  /// Each read waits for this, and fails if it does.
   Future<void>? readable;
 
   bool has(String text) =>

@@ -1,5 +1,7 @@
 import 'dart:async';
 
+import 'package:skein_client/skein_client.dart';
+
 import 'scene.dart';
 
 final Tests storeTests = {
@@ -95,6 +97,49 @@ final Tests storeTests = {
     expect(result, ['sent']);
     expect(scene.errors.single is TimeoutException, true);
     expect(store.has('unread'), true);
+  },
+  'a store whose read fails keeps its messages': (scene) async {
+    final store = MemoryStore()
+      ..values['skein:unsent:room'] = '["unread"]'
+      ..readable = (Future<void>.error(Exception('locked'))..ignore());
+    final room = await scene.joined(store: store);
+    final result = outcome(room.send('message', {}));
+    scene.socket.reply('message', 'sent');
+    await scene.settle();
+    expect(result, ['sent']);
+    expect(scene.errors.first, 'Exception: locked');
+    expect(store.has('unread'), true);
+  },
+  'close stops waiting for a write that hangs': (scene) async {
+    final slow = Completer<void>();
+    final store = MemoryStore()..beforeWrite = () => slow.future;
+    final client = await scene.open(scene.client(store: store));
+    final closed = outcome(client.close());
+    await scene.elapse(10);
+    expect(closed.length, 1);
+    expect(scene.errors.single is TimeoutException, true);
+  },
+  'after a disconnect, the last user does not stand in': (scene) async {
+    final store = MemoryStore();
+    var isOnline = true;
+    SkeinClient start() => scene.client(
+      store: store,
+      getToken: () => isOnline ? jwt({'sub': 'ada'}) : throw Exception('down'),
+    );
+    final first = await scene.open(start());
+    isOnline = false;
+    first
+      ..disconnect()
+      ..connect();
+    for (final client in [first, start()]) {
+      client.join('room').send('message', {}).ignore();
+      await client.close();
+    }
+    await scene.settle();
+    scene.errors.clear();
+    isOnline = true;
+    await scene.open(start()..join('room'));
+    expect(scene.errors, List.filled(2, 'SendException: user changed'));
   },
   'a damaged message does not take the others with it': (scene) async {
     final store = MemoryStore()

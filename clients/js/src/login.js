@@ -15,6 +15,7 @@ export class Logins {
     this.connected = this.current; // of the latest connection
     this.active = false; // between connect and disconnect
     this.over = false; // the next connect begins a new login
+    this.first = this.current; // only its user can be the last one of a store
     this.getUser = /** @type {(() => unknown) | null} */ (null); // with identify
   }
 

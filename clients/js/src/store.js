@@ -6,13 +6,17 @@ import { checkedMessage } from "./message.js";
 /** @import { Login } from "./login.js" */
 
 /**
- * @typedef {{ user: string | null, key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
- * @typedef {{ user: string | null, cursor: string | null, connections: string[] }} StoredCursor
+ * @typedef {string | null | false} StoredUser data with null belongs to the next user, and data with false to none
+ * @typedef {{ user: StoredUser, key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
+ * @typedef {{ user: StoredUser, cursor: string | null, connections: string[] }} StoredCursor
  */
 
 // A long queue is not written again after each of its replies.
 const longQueue = 100;
 const removalDelay = 200;
+
+/** @type {Login} of stored data whose user nobody can tell; it stays unknown */
+const nobody = {};
 
 /** ChannelStore writes the unsent messages and the cursor of a channel to a store, and reads those of an earlier page. */
 export class ChannelStore {
@@ -30,7 +34,7 @@ export class ChannelStore {
     this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, this.onError);
     this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, this.onError) : null;
     this.ready = false; // the items were read
-    this.lastUser = /** @type {string | null} */ (null); // stands in until the user is known, as after a start without a network
+    this.lastUser = /** @type {StoredUser} */ (null); // stands in until the user is known, as after a start without a network
     this.cursor = /** @type {StoredCursor | null} */ (null); // until the first join
     this.written = /** @type {Set<string>} */ (new Set()); // the keys of this page; other tabs can have further ones
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
@@ -43,7 +47,7 @@ export class ChannelStore {
     // Messages that come too late stay in the store, like those of another tab.
     const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
     if (this.owner.ended) return;
-    this.lastUser = typeof user === "string" ? user : null;
+    this.lastUser = typeof user === "string" || user === null ? user : false;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
     const restored = listOf(messages).flatMap((stored) => this.restore(stored));
     this.owner.outbox.prepend(restored.map(({ message }) => message));
@@ -75,15 +79,18 @@ export class ChannelStore {
     }
   }
 
-  /** @type {(user: string | null) => Login} */
+  /** @type {(user: StoredUser) => Login} */
   loginOf(user) {
+    if (user === false) return nobody;
     return typeof user === "string" ? { user, named: true } : this.owner.socket.logins.current;
   }
 
-  /** @type {(login: Login) => string | null} never returns credentials */
-  nameOf({ user, named }) {
-    if (user === undefined) return this.lastUser;
-    return named ? user : null;
+  /** @type {(login: Login) => StoredUser} never returns credentials */
+  nameOf(login) {
+    const { current, first } = this.owner.socket.logins;
+    if (login.user !== undefined) return login.named ? login.user : null;
+    // A disconnect may have been a logout.
+    return login !== nobody && current === first ? this.lastUser : false;
   }
 
   /** @returns {boolean} whether the channel can join, after it has given the stored cursor to resume */
@@ -163,15 +170,16 @@ class Item {
     this.next = /** @type {(() => unknown) | null} */ (null);
   }
 
-  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left */
+  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */
   load() {
-    return this.inTurn(() => this.read());
+    return this.inTurn(() => this.read().catch((error) => void this.onError(error)));
   }
 
-  /** @returns {Promise<unknown>} null if the item is missing or cannot be read */
+  /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
   async read() {
+    const text = await this.store.getItem(this.key);
     try {
-      return JSON.parse((await this.store.getItem(this.key)) ?? "null");
+      return JSON.parse(text ?? "null");
     } catch (error) {
       this.onError(error);
       return null;

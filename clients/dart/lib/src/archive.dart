@@ -48,6 +48,8 @@ final class Archive {
       _cursorKey == null ? Future<Object?>.value() : _store.read(_cursorKey),
       _users.restored,
     ).wait.timeout(patience, onTimeout: _giveUp);
+    // The channel then continues from memory, and the store keeps what it has.
+    if (messages == JsonStore.unread) _isClosed = isRead = true;
     if (_isClosed) return const [];
     final restored = [
       if (messages is List<Object?>)
@@ -104,14 +106,12 @@ final class Archive {
     if (isRead) _store.write(_messagesKey, () => messages);
   }
 
-  // The channel continues from memory, and the store keeps what it has.
   (Object?, Object?, void) _giveUp() {
-    _isClosed = isRead = true;
     onError(
       TimeoutException('The store has not responded', patience),
       StackTrace.empty,
     );
-    return (null, null, null);
+    return (JsonStore.unread, null, null);
   }
 
   List<Object?>? _encode(Iterable<QueuedMessage> messages) => messages.isEmpty
@@ -132,7 +132,7 @@ final class Archive {
         stored.member<String>('event')!,
         jsonDecode(stored.member<String>('json')!) as Map<String, Object?>,
         key: stored.member<String>('key')!,
-        login: _users.loginOf(stored.member<String>('user')),
+        login: _users.loginOf(stored.member<Object>('user')),
         fail: _outbox.fail,
       );
     } on Object catch (error, stackTrace) {

@@ -95,7 +95,7 @@ abstract interface class SkeinClient {
     String? since,
   });
 
-  /// Disconnects, closes all channels, and waits for the store.
+  /// Disconnects, closes all channels, and waits up to 10 s for the store.
   ///
   /// Unsent messages fail, but they stay in the store, so the next client sends
   /// them. This client cannot be used afterwards.

@@ -7,6 +7,9 @@ typedef PresenceList = Map<String, List<Map<String, Object?>>>;
 
 /// Follows the presence list of a channel.
 final class Presence {
+  // A topic without a presence list never gets a state.
+  static const _maxEarly = 256;
+
   /// The latest list. A change replaces it, so the app can keep an old one.
   PresenceList list = const {};
 
@@ -31,8 +34,11 @@ final class Presence {
 
   /// Returns whether the diff was applied, instead of waiting for the state.
   bool applyDiff(Object? diff) {
-    _early?.add(diff);
-    if (_early != null) return false;
+    if (_early case final early?) {
+      if (early.length == _maxEarly) early.removeAt(0);
+      early.add(diff);
+      return false;
+    }
     final next = {...list};
     for (final MapEntry(:key, :value) in _listOf(
       diff.member<Object>('joins'),

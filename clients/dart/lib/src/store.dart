@@ -1,6 +1,8 @@
+import 'dart:async';
 import 'dart:convert';
 
 import 'platform/platform.dart';
+import 'tokens.dart';
 
 /// A place for strings that survive the end of the app.
 ///
@@ -22,7 +24,8 @@ abstract interface class Store {
 
   /// Returns the value of [key], or `null` if there is none.
   ///
-  /// A channel that has waited 10 seconds for this continues without the store.
+  /// If this throws for the messages of a channel, or takes 10 seconds, the
+  /// channel continues without the store, and leaves them there.
   Future<String?> read(String key);
 
   /// Replaces the value of [key] atomically. A `null` removes the key.
@@ -35,19 +38,25 @@ abstract interface class Store {
 final class JsonStore {
   JsonStore(this._store, this._report);
 
+  /// The result of a read that has failed. The store may still have a value.
+  static final unread = Object();
+
   final void Function(Object error, StackTrace stackTrace) _report;
   final _pending = <String, Object? Function()>{};
   final _writing = <String, Future<void>>{};
   Store? _store;
 
-  /// Returns `null` if the value is missing, or cannot be read.
+  /// Returns `null` if the value is missing or damaged, and [unread] after
+  /// an error of the store.
   Future<Object?> read(String key) async {
     await _writing[key];
+    String? text;
     try {
-      return jsonDecode(await _store?.read('skein:$key') ?? 'null');
+      text = await _store?.read('skein:$key');
+      return jsonDecode(text ?? 'null');
     } on Object catch (error, stackTrace) {
       _report(error, stackTrace);
-      return null;
+      return text == null ? unread : null;
     }
   }
 
@@ -62,7 +71,12 @@ final class JsonStore {
   /// Finishes the writes, and ignores later ones.
   Future<void> close() async {
     _store = null;
-    await Future.wait([..._writing.values]);
+    try {
+      await Future.wait([..._writing.values]).timeout(patience);
+    } on TimeoutException catch (_, stackTrace) {
+      _pending.clear(); // They would replace the entries of the next client.
+      _report(TimeoutException('A write has not ended', patience), stackTrace);
+    }
   }
 
   Future<void> _drain(Store store, String key) async {

@@ -28,21 +28,26 @@ final class Users {
 
   /// Completes when the store's last user is known.
   late final Future<void> restored = _store.read('user').then((name) {
-    if (!_hasLearned && name is String) _lastName = name;
+    if (!_hasLearned) _lastName = name is String? ? name : false;
   });
 
   bool _hasBegun = false;
   bool _hasLearned = false;
-  String? _lastName;
+  Object? _lastName;
+
+  // The login of stored data whose user nobody can tell. It stays unknown.
+  final _nobody = Login();
 
   /// Begins a login. The first one also has the messages from before it.
   void begin(String? name, {required bool hasTokens}) {
     if (_hasBegun) current = Login();
-    _hasBegun = true;
     givenName = name;
     if (name != null || !hasTokens) {
       _learn((id: name ?? '', isName: name != null));
+    } else if (_hasBegun) {
+      _remember(false); // The disconnect may have been a logout.
     }
+    _hasBegun = true;
   }
 
   /// Notes the user of a new token, and returns whether the user has changed.
@@ -61,18 +66,26 @@ final class Users {
       current.user != null && login.user != current.user;
 
   /// The name under which the data of [login] is stored. It is never a token.
-  String? storedName(Login login) => switch (login.user) {
-    null => _lastName,
+  ///
+  /// Data with `null` belongs to the next user, and data with `false` to none.
+  Object? storedName(Login login) => switch (login.user) {
+    null => login == _nobody ? false : _lastName,
     (:final id, :final isName) => isName ? id : null,
   };
 
   /// The login of data that was stored under [name].
-  Login loginOf(Object? name) =>
-      name is String ? Login((id: name, isName: true)) : current;
+  Login loginOf(Object? name) => switch (name) {
+    String() => Login((id: name, isName: true)),
+    false => _nobody,
+    _ => current,
+  };
 
   void _learn(User user) {
     current.user = user;
-    final name = storedName(current);
+    _remember(storedName(current));
+  }
+
+  void _remember(Object? name) {
     if (!_hasLearned || name != _lastName) _store.write('user', () => name);
     _hasLearned = true;
     _lastName = name;

@@ -93,7 +93,8 @@ final class _FileStore implements Store {
   @override
   Future<String?> read(String key) async {
     try {
-      return await _file(key).readAsString();
+      // A damaged file must not look like an error that passes.
+      return utf8.decode(await _file(key).readAsBytes(), allowMalformed: true);
     } on PathNotFoundException {
       return null;
     }
