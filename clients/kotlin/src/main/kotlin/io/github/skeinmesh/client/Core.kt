@@ -38,7 +38,6 @@ internal class Core(val host: Host, store: Store?) {
     init {
         host.launchAlways {
             try {
-                if (storage != null) host.scope.launch { storage.run() }
                 awaitCancellation()
             } finally {
                 withContext(NonCancellable) { finish() }
@@ -103,6 +102,6 @@ internal class Core(val host: Host, store: Store?) {
         shutDown()
         starts.coroutineContext.job.children.forEach { it.join() }
         eachChannel { it.abandon() }
-        storage?.flush()
+        storage?.close()
     }
 }

@@ -30,7 +30,7 @@ internal class Position private constructor(val history: String, val offset: Lon
 internal class Cursor(
     private val core: Core,
     private val topic: String,
-    private val storage: Storage?,
+    private var storage: Storage?,
     private val inbox: Inbox,
     private val onLoad: (suspend () -> Unit)?,
 ) {
@@ -46,7 +46,8 @@ internal class Cursor(
     private var closed = false
 
     suspend fun restore() {
-        stored = storage?.read(key) { it.jsonObject }
+        stored = storage?.read(key, missing = emptyObject) { it.jsonObject }
+        if (stored == null) storage = null
     }
 
     fun forJoin(): JsonObject {
@@ -106,7 +107,7 @@ internal class Cursor(
             put("cursor", storable)
             put("connections", connections.toJson())
         }
-        if (entry != written) storage.write(key) { entry }
+        if (entry != written) storage?.write(key) { entry }
         written = entry
     }
 

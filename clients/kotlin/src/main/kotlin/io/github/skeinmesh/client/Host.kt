@@ -70,7 +70,7 @@ internal class Engine(val dispatcher: CoroutineDispatcher) : AbstractCoroutineCo
 /** Catches the errors of [block], including a timeout of its own, but not the cancellation of the caller. */
 internal suspend inline fun <T> attempt(block: () -> T): Result<T> = try {
     Result.success(block())
-} catch (error: Exception) {
+} catch (error: Throwable) {
     currentCoroutineContext().ensureActive()
     Result.failure(error)
 }

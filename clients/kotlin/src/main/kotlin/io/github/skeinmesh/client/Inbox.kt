@@ -7,7 +7,10 @@ import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.FlowCollector
+import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.flow
+import kotlinx.coroutines.flow.flowOf
+import kotlinx.coroutines.flow.onCompletion
 import kotlinx.coroutines.isActive
 import kotlinx.coroutines.sync.Mutex
 import kotlinx.coroutines.sync.withLock
@@ -83,9 +86,17 @@ internal class Inbox(private val dispatcher: CoroutineDispatcher, private val on
             emit(item.message)
             item.isHandled = true
         } catch (end: CancellationException) {
-            item.isHandled = currentCoroutineContext().isActive // Operators such as `first` throw this when they have enough.
+            item.isHandled = currentCoroutineContext().isActive && end.meansEnough()
             throw end
         }
+    }
+
+    // Operators such as `first` throw when they have enough, but so does a timeout in the collector. Only the class tells them apart.
+    // It is not public, and R8 renames it, so this compares with a sample.
+    private suspend fun CancellationException.meansEnough(): Boolean {
+        var sample: Throwable? = null
+        flowOf(Unit).onCompletion { sample = it }.first()
+        return sample?.javaClass == javaClass
     }
 
     private suspend fun next(): Item? {

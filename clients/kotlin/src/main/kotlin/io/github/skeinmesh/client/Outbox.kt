@@ -43,13 +43,16 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
     /** Puts the messages of an earlier run at the front of the queue, and returns them. */
     suspend fun restore(): List<Outgoing> {
-        val entries = core.storage?.read(key) { it.jsonArray.map(::decode) }.orEmpty()
+        val source = core.storage ?: return emptyList()
+        val stored = source.read(key, missing = JsonArray(emptyList())) { it.jsonArray } ?: return emptyList()
+        source.awaitLastUser()
+        val entries = stored.mapNotNull { source.guarded(key) { decode(it) } }
         if (channel.isClosed) return emptyList()
         val later = queue.toList()
         queue.clear()
         entries.forEach(::append)
         queue += later
-        storage = core.storage
+        storage = source
         checkUsers()
         return entries.map { it.message }
     }

@@ -58,5 +58,8 @@ public class TokenException(cause: Throwable) : SkeinException("cannot get a tok
 /** `onLoad` of [topic] has failed. The client calls it again. */
 public class LoadException(public val topic: String, cause: Throwable) : SkeinException("cannot load $topic", cause)
 
+/** `onRestore` of [topic] has failed. The client still sends the message. */
+public class RestoreException(public val topic: String, cause: Throwable) : SkeinException("onRestore of $topic has failed", cause)
+
 /** The entry [key] of the store cannot be read or written. The client continues from memory. */
 public class StoreException(public val key: String, cause: Throwable) : SkeinException("cannot use \"$key\" of the store", cause)

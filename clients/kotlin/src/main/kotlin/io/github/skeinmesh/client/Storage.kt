@@ -1,66 +1,84 @@
 package io.github.skeinmesh.client
 
-import kotlinx.coroutines.NonCancellable
-import kotlinx.coroutines.channels.Channel
-import kotlinx.coroutines.channels.consumeEach
-import kotlinx.coroutines.sync.Mutex
-import kotlinx.coroutines.sync.withLock
-import kotlinx.coroutines.withContext
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.SupervisorJob
+import kotlinx.coroutines.async
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.joinAll
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.plus
+import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.JsonNull
 import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.jsonPrimitive
+import java.util.concurrent.TimeoutException
 
 private const val USER_KEY = "skein:user"
 
-/** Keeps JSON in the app's store. It makes one call at a time, and the writes to a key that wait become one. */
+/** Keeps JSON in the app's store. The writes to a key that wait become one, and a call that hangs delays no other key. */
 internal class Storage(private val host: Host, private val store: Store) {
-    private val pending = LinkedHashMap<String, () -> JsonElement?>()
-    private val due = Channel<Unit>(Channel.CONFLATED)
-    private val turn = Mutex()
-    private var userKnown = false
+    // The calls are no children of the client. Writes must outlive it, and a call that ignores its cancellation must not keep it alive.
+    private val calls = host.scope + SupervisorJob()
+    private val pending = HashMap<String, () -> JsonElement?>()
+    private val writers = HashMap<String, Job>()
 
-    /** Stands in until the user is known, as after a start without a network. */
+    /** Stands in until the user is known, as after a start without a network. It is valid after [awaitLastUser]. */
     var lastUser: String? = null
         private set
 
-    /** Writes until it is cancelled. Call [flush] afterwards. */
-    suspend fun run() {
-        val stored = read(USER_KEY) { it.jsonPrimitive.content }
-        if (!userKnown) lastUser = stored
-        due.consumeEach { flush() }
+    private val userRead = calls.launch {
+        val stored = read(USER_KEY, missing = JsonNull) { it.jsonPrimitive }
+        if (lastUser == null) lastUser = stored.text
     }
+
+    suspend fun awaitLastUser() = userRead.join()
 
     fun rememberUser(user: String) {
         if (user != lastUser) write(USER_KEY) { JsonPrimitive(user) }
         lastUser = user
-        userKnown = true
     }
 
-    /** Returns null for an entry that is missing or damaged. */
-    suspend fun <T> read(key: String, decode: (JsonElement) -> T): T? = turn.withLock {
-        guarded(key) {
-            val unwritten = pending[key]
-            (if (unwritten != null) unwritten() else store.read(key)?.let(Json::parseToJsonElement))?.let(decode)
+    /** Returns [missing] for an entry that is missing or damaged. After null, the entry may still be intact, so do not write it. */
+    suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): T? {
+        val call = calls.async {
+            writers[key]?.join()
+            guarded(key) { store.read(key)?.let(Json::parseToJsonElement)?.let(decode) } ?: missing
         }
+        val value = withTimeoutOrNull(timeout) { call.await() }
+        call.cancel()
+        if (value == null) reportSilence(key)
+        return value
     }
 
-    /** [value] is called when the store is free, and returns null to remove the key. */
+    /** [value] is called when the key is free, and returns null to remove the key. */
     fun write(key: String, value: () -> JsonElement?) {
         pending[key] = value
-        due.trySend(Unit)
+        if (key !in writers) writers[key] = calls.launch { drain(key) }
     }
 
-    suspend fun flush(): Unit = withContext(NonCancellable) {
-        while (pending.isNotEmpty()) turn.withLock { writeOldest() }
+    /** Waits for the last writes. It cancels those that hang, because they could overwrite the entries of the next client. */
+    suspend fun close() {
+        withTimeoutOrNull(timeout) { writers.values.toList().joinAll() }
+        writers.keys.forEach(::reportSilence)
+        calls.cancel()
     }
 
-    private suspend fun writeOldest() {
-        val key = pending.keys.firstOrNull() ?: return
-        val text = pending.remove(key)?.invoke()?.toString()
-        guarded(key) { store.write(key, text) }
-    }
-
-    private suspend fun <T> guarded(key: String, call: suspend () -> T): T? =
+    /** Gives an error of [call] to the app, and returns null then. */
+    suspend fun <T> guarded(key: String, call: suspend () -> T): T? =
         attempt { call() }.onFailure { host.report(StoreException(key, it)) }.getOrNull()
+
+    // A slow write continues, so a store that recovers gets the latest value.
+    private suspend fun drain(key: String) {
+        while (true) {
+            val value = pending.remove(key) ?: break
+            val alarm = host.after(timeout) { reportSilence(key) }
+            guarded(key) { store.write(key, value()?.toString()) }
+            alarm.cancel()
+        }
+        writers -= key
+    }
+
+    private fun reportSilence(key: String) = host.report(StoreException(key, TimeoutException("no response in $timeout")))
 }

@@ -6,9 +6,13 @@ import java.io.File
 import java.io.IOException
 import java.security.MessageDigest
 
-/** Keeps strings across the end of the app. A client calls one function at a time. They must not block their thread. */
+/**
+ * Keeps strings across the end of the app.
+ *
+ * Its functions must not block their thread. Calls for different keys can overlap, but the writes to one key never do.
+ */
 public interface Store {
-    /** Returns the value of [key], or null if there is none. */
+    /** Returns the value of [key], or null if there is none. After 10 s, the client continues without this entry. */
     public suspend fun read(key: String): String?
 
     /** Replaces the value of [key] completely or not at all. A [value] of null removes the key. */

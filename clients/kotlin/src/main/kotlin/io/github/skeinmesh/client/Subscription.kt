@@ -1,7 +1,9 @@
 package io.github.skeinmesh.client
 
 import kotlinx.coroutines.Job
+import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.coroutines.launch
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.buildJsonObject
@@ -35,9 +37,11 @@ internal class Subscription(
     fun frame(ref: String?, event: String, payload: JsonElement = emptyObject) = Frame(joinRef, ref, topic, event, payload)
 
     suspend fun start() {
-        cursor.restore()
-        val messages = outbox.restore()
-        if (messages.isNotEmpty()) core.host.notifyApp { messages.forEach(onRestore) }
+        coroutineScope {
+            launch { cursor.restore() }
+            val messages = outbox.restore()
+            if (messages.isNotEmpty()) core.host.notifyApp { messages.forEach(::announce) }
+        }
         restored = true
         joinIfDue()
     }
@@ -104,6 +108,11 @@ internal class Subscription(
     fun abandon() {
         outbox.abandon()
         close(null)
+    }
+
+    // The message stays in the store, so an error that ended the app would do that at each start.
+    private fun announce(message: Outgoing) {
+        runCatching { onRestore(message) }.onFailure { core.host.report(RestoreException(topic, it)) }
     }
 
     private fun joinReplied(reply: Frame) {

@@ -38,6 +38,30 @@ class ReceivingTest {
     }
 
     @Test
+    fun `a message is not handled if its collector ends with a timeout or another cancellation of its own`() = scene {
+        val room = room()
+        (1..2).forEach(::broadcast)
+        scope.launch { room.messages.collect { withTimeout(1.seconds) { awaitCancellation() } } }
+        time.pass(2.seconds)
+        step { scope.launch { room.messages.collect { CompletableDeferred<Unit>().apply { cancel() }.await() } } }
+        assertEquals(listOf(1, 2), collect(room))
+    }
+
+    @Test
+    fun `getToken and onLoad are called again after an Error`() = scene {
+        var loads = 0
+        token = { if (requests == 1) throw NotImplementedError() else "opaque" }
+        client.join("room") { if (++loads == 1) throw NotImplementedError() }
+        client.connect()
+        time.pass(2.seconds)
+        open()
+        accept()
+        time.pass(2.seconds)
+        assertEquals(2, loads)
+        assertEquals(listOf(TokenException::class, LoadException::class), errors.map { it::class })
+    }
+
+    @Test
     fun `a second collector fails instead of stealing messages`() = scene {
         val room = room()
         val numbers = collect(room)

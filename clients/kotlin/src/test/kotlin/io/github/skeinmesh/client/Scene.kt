@@ -93,12 +93,18 @@ internal class FakeSocket(private val request: Request, val listener: WebSocketL
 internal class MemoryStore : Store {
     val values = mutableMapOf<String, String>()
     var isBroken = false
+    var beforeRead: suspend (key: String) -> Unit = {}
+    var beforeWrite: suspend (key: String) -> Unit = {}
 
     fun has(text: String) = values.values.any { text in it }
 
-    override suspend fun read(key: String) = values[key].also { yield() }
+    override suspend fun read(key: String): String? {
+        beforeRead(key)
+        return values[key].also { yield() }
+    }
 
     override suspend fun write(key: String, value: String?) {
+        beforeWrite(key)
         if (isBroken) throw IOException("the disk is full")
         if (value == null) values -= key else values[key] = value
     }
