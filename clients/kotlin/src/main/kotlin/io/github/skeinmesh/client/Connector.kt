@@ -24,7 +24,11 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
     fun connect(user: String?) {
         if (core.closed || (session?.isActive == true && (user == null || user == namedUser))) return
         disconnect()
-        if (session != null) core.login = Login() // Messages from before the first connect belong to its user.
+        // Messages from before the first connect belong to its user.
+        if (session != null) {
+            core.login = Login()
+            core.storage?.forgetUser()
+        }
         val scope = host.scope + Job(host.scope.coroutineContext.job)
         session = scope.coroutineContext.job
         namedUser = user

@@ -5,6 +5,8 @@ import kotlinx.serialization.json.JsonArray
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
 
+private const val MAX_EARLY = 256 // A topic without a presence list never gets a state.
+
 /** The presence list of a channel, as Phoenix defines it. */
 internal class Presence {
     val list = MutableStateFlow<Map<String, List<JsonObject>>>(emptyMap())
@@ -23,7 +25,12 @@ internal class Presence {
                 early = null
             }
 
-            "presence_diff" -> if (diffs != null) diffs += frame.payload else list.value = apply(list.value, frame.payload)
+            "presence_diff" -> if (diffs == null) {
+                list.value = apply(list.value, frame.payload)
+            } else {
+                if (diffs.size == MAX_EARLY) diffs.removeAt(0)
+                diffs += frame.payload
+            }
 
             else -> {
                 if (frame.event == "presence_count") list.value = emptyMap() // The list has become too large, and gets no more diffs.

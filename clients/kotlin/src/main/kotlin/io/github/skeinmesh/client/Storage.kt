@@ -40,16 +40,23 @@ internal class Storage(private val host: Host, private val store: Store) {
         lastUser = user
     }
 
-    /** Returns [missing] for an entry that is missing or damaged. After null, the entry may still be intact, so do not write it. */
+    /** A disconnect can be a logout. Until the next user is known, messages are stored under a name that nobody has. */
+    fun forgetUser() = rememberUser("unknown ${randomKey()}")
+
+    /** Returns [missing] for a missing or damaged entry, and null if the store fails. The entry may be intact then, so do not write it. */
     suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): T? {
         val call = calls.async {
             writers[key]?.join()
-            guarded(key) { store.read(key)?.let(Json::parseToJsonElement)?.let(decode) } ?: missing
+            guarded(key) {
+                val text = store.read(key)
+                guarded(key) { text?.let(Json::parseToJsonElement)?.let(decode) } ?: missing
+            }
         }
-        val value = withTimeoutOrNull(timeout) { call.await() }
+        withTimeoutOrNull(timeout) { call.join() }
+        if (call.isCompleted) return call.await()
         call.cancel()
-        if (value == null) reportSilence(key)
-        return value
+        reportSilence(key)
+        return null
     }
 
     /** [value] is called when the key is free, and returns null to remove the key. */

@@ -12,7 +12,7 @@ import java.security.MessageDigest
  * Its functions must not block their thread. Calls for different keys can overlap, but the writes to one key never do.
  */
 public interface Store {
-    /** Returns the value of [key], or null if there is none. After 10 s, the client continues without this entry. */
+    /** Returns the value of [key], or null if there is none. If this throws or takes 10 s, the client leaves the entry alone. */
     public suspend fun read(key: String): String?
 
     /** Replaces the value of [key] completely or not at all. A [value] of null removes the key. */

@@ -118,6 +118,14 @@ class ReceivingTest {
     }
 
     @Test
+    fun `presence keeps only the latest diffs that wait for a state`() = scene {
+        val room = room()
+        repeat(300) { receive(Frame(null, null, "room", "presence_diff", json("""{"joins": {"$it": {"metas": [{}]}}}"""))) }
+        receive(Frame(null, null, "room", "presence_state"))
+        assertEquals((44..299).map(Int::toString), room.presence.value.keys.toList())
+    }
+
+    @Test
     fun `presence applies early diffs after the state, and keeps each connection of a user`() = scene {
         val room = room()
         fun event(name: String, payload: String) = receive(Frame(null, null, "room", name, json(payload)))

@@ -7,6 +7,7 @@ import kotlinx.coroutines.delay
 import kotlinx.coroutines.job
 import kotlinx.coroutines.withContext
 import org.junit.Test
+import java.io.IOException
 import kotlin.test.assertEquals
 import kotlin.test.assertIs
 import kotlin.test.assertTrue
@@ -86,6 +87,35 @@ class StorageTest {
             time.pass(2.seconds)
             accept()
             assertEquals(emptyList(), sentKeys())
+        }
+    }
+
+    @Test
+    fun `an entry is replaced if it is damaged, but not if its read has failed`() = scene(store) {
+        store.values["skein:unsent:room"] = "[${stored("old")}]"
+        store.values["skein:unsent:other"] = "[{"
+        store.beforeRead = { if (it == "skein:unsent:room") throw IOException("the device is locked") }
+        step { room().enqueue("message", hello, key = "new") }
+        step { client.join("other").enqueue("message", hello, key = "replacement") }
+        assertEquals(listOf("new"), sentKeys())
+        assertEquals("[${stored("old")}]", store.values["skein:unsent:room"])
+        assertTrue(store.has("replacement"))
+        assertEquals(2, errors.size)
+    }
+
+    @Test
+    fun `a message from after a logout is not stored under the earlier user`() {
+        scene(store) {
+            val room = room()
+            token = { throw IOException("no network") }
+            client.disconnect()
+            client.connect()
+            step { room.enqueue("message", hello) }
+        }
+        scene(store) {
+            room()
+            assertEquals(emptyList(), sentKeys())
+            assertEquals(SendException.USER_CHANGED, assertIs<SendException>(errors.single()).reason)
         }
     }
 
