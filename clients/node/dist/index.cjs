@@ -103,8 +103,8 @@ call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",ca
 address},deadline,begin){if(this.closing.aborted)throw new SkeinError("the client is closed",{code:"CANCELLED"});let sent=false;const credentials=import_grpc_js.default.
 credentials.createFromMetadataGenerator((_,done)=>{sent=true;clearTimeout(timer);done(null,this.#metadata)});const call=begin({deadline,credentials});let late=false;
 const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message,metadata})=>{clearTimeout(timer);if(late)return new SkeinError(
-`no connection to ${address} within ${CONNECT_TIMEOUT} ms`,{code:"UNAVAILABLE"});const[status]=metadata.get("grpc-status-details-bin");return statusError({code,
-message,details:status?Status.deserialize(status).details:[]},sent)};return{call,fail}}};var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEM\
+`no connection to ${address} within ${CONNECT_TIMEOUT} ms`,{code:"UNAVAILABLE"});const[status]=metadata.get("grpc-status-details-bin");const declined=message.startsWith(
+"No connection established");return statusError({code,message,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEM\
 ENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var Client=class{#routers;#timeout;#allowDuplicates;constructor(addresses,{tls,apiKey,insecure=false,
 timeout=1e4,allowDuplicates=false}={}){this.#routers=new Routers(addresses,{tls,apiKey,insecure});this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){
 this.#routers.close()}async publish(topic,event,payload,options={}){const message=encode({...options,topic,event,payload});const limits={deadline:Date.now()+this.#timeout,
