@@ -148,7 +148,7 @@ func TestAPayloadThatIsNoObjectFailsOnlyItsMessage(t *testing.T) {
 			body := strings.NewReader(`{"messages": [` + good + `, {"topic": "a", "event": "e", "payload": ` + payload + `}, ` + good + `]}`)
 			req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/v1/publish/batch", body)
 			req.Header, req.Close = header, true
-			resp, err := http.DefaultClient.Do(req)
+			resp, err := (&http.Client{Transport: &http.Transport{}}).Do(req)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -49,10 +49,11 @@ func pythonProject(t *testing.T) (dir, page string) {
 	return dir, page
 }
 
-// startCaller starts a program of testdata, and waits for its first call. finish ends it, and fails
+// startCaller starts a program of testdata with its argument, and waits for its first call. finish ends it, and fails
 // the test if any call has failed.
-func startCaller(t *testing.T, dir, file, kind string, addresses []string, env ...string) (finish func()) {
+func startCaller(t *testing.T, dir, call string, addresses []string, env ...string) (finish func()) {
 	t.Helper()
+	file, kind, _ := strings.Cut(call, " ")
 	command := map[string][]string{".py": {tool(), "python3"}, ".mjs": {"node"}}[filepath.Ext(file)]
 	command = append(command, filepath.Join(process.Root(), "tests/e2e/testdata", file), kind, strings.Join(addresses, ","))
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
@@ -98,10 +99,9 @@ func TestRestartsOfRoutersFailNoCallOfGeneratedClients(t *testing.T) {
 		_, _, code := run(t, "skein", "presence", "presence:1", "--router", f.routers[0].grpc, "--presence", f.presence.grpc)
 		return code == 0
 	})
-	for file, kinds := range map[string][]string{"caller.py": {"default", "round_robin", "seldom"}, "caller.mjs": {"default", "round_robin", "own"}} {
-		for _, kind := range kinds {
-			defer startCaller(t, dir, file, kind, f.grpc())()
-		}
+	var finishes []func()
+	for _, call := range []string{"caller.py default", "caller.py round_robin", "caller.py seldom", "caller.mjs default", "caller.mjs round_robin", "caller.mjs own"} {
+		finishes = append(finishes, startCaller(t, dir, call, f.grpc()))
 	}
 	for _, r := range f.routers {
 		// gRPC sends no GOAWAY while it waits for the handshake of a connection.
@@ -112,6 +112,9 @@ func TestRestartsOfRoutersFailNoCallOfGeneratedClients(t *testing.T) {
 		r.Restart(t)
 		silent.Close()
 	}
+	for _, finish := range finishes {
+		finish()
+	}
 }
 
 func TestCallsOfGeneratedClientsWaitForTheRestartOfOneServer(t *testing.T) {
@@ -121,8 +124,8 @@ func TestCallsOfGeneratedClientsWaitForTheRestartOfOneServer(t *testing.T) {
 	server := newProcess(t, "serve", "skein", a[0], "serve", "--admin", a[0], "--grpc", a[1], "--listen", a[2],
 		"--http=", "--presence-grpc=", "--dashboard=", "--namespaces", callerTopics)
 	server.Start(t)
-	defer startCaller(t, dir, "caller.py", "wait", a[1:2])()
-	defer startCaller(t, dir, "caller.mjs", "wait", a[1:2])()
+	defer startCaller(t, dir, "caller.py wait", a[1:2])()
+	defer startCaller(t, dir, "caller.mjs wait", a[1:2])()
 	server.Restart(t)
 }
 
@@ -140,7 +143,7 @@ func TestPythonPage(t *testing.T) {
 	}}.start(t)
 	grpcurl := strings.NewReplacer("grpcurl", tool()+" grpcurl", "127.0.0.1:5000", f.routers[0].grpc)
 	shell(t, dir, fmt.Sprintf("SKEIN_TLS_CA='%s' SKEIN_API_KEY='%s'\n{ %s} | grep cursor", ca, key, grpcurl.Replace(block(t, page, "grpcurl"))))
-	defer startCaller(t, dir, "caller.py", "manual", f.grpc(), "SKEIN_TLS_CA="+ca, "SKEIN_API_KEY="+key)()
+	defer startCaller(t, dir, "caller.py manual", f.grpc(), "SKEIN_TLS_CA="+ca, "SKEIN_API_KEY="+key)()
 	for _, r := range f.routers {
 		r.Restart(t)
 	}
