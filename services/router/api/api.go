@@ -75,6 +75,13 @@ func (s *Server) Refuse() {
 	s.refusing = true
 }
 
+// stopping reports whether [Server.Refuse] was called.
+func (s *Server) stopping() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refusing
+}
+
 // Idle reports whether no call that publishes is in flight.
 func (s *Server) Idle() bool {
 	s.mu.Lock()

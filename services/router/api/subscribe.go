@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,6 +24,14 @@ const maxPatterns = 1000
 // Subscribe implements skein.router.v1. A backend that reads too slowly receives an
 // error and has to subscribe again, because it would not notice missing messages.
 func (s *Server) Subscribe(req *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
+	err := s.subscribe(req, stream)
+	if errors.Is(err, errInterrupted) && s.stopping() { // the other routers disconnect from one that has left
+		return status.Errorf(codes.Unavailable, "router %s is leaving: subscribe again", s.config.ID)
+	}
+	return err
+}
+
+func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream routerv1.RouterService_SubscribeServer) error {
 	filters, bad := filtersOf(req)
 	resumed, invalid := s.feedsOf(req)
 	if bad = append(bad, invalid...); bad != nil {
