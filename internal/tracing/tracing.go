@@ -77,3 +77,12 @@ func Headers(ctx context.Context) (traceparent, tracestate string) {
 	propagation.TraceContext{}.Inject(ctx, carrier)
 	return carrier["traceparent"], carrier["tracestate"]
 }
+
+type decidedKey struct{}
+
+// Decided returns a context for work whose sampling is decided. If it has no span, the decision was
+// against a trace, and calls within it must not begin one.
+func Decided(ctx context.Context) context.Context { return context.WithValue(ctx, decidedKey{}, true) }
+
+// IsDecided reports whether ctx comes from [Decided].
+func IsDecided(ctx context.Context) bool { return ctx.Value(decidedKey{}) != nil }

@@ -15,6 +15,8 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/skein-mesh/skein/internal/tracing"
 )
 
 // Limits for topics with their own ratio.
@@ -196,14 +198,18 @@ func (s *Sampling) of(topic string) (ratio float64, own bool) {
 // chosen marks a context whose next root span is recorded.
 type chosen struct{}
 
-// choice is the sampler of root spans. It records the spans that [Tracer.Begin] selected.
-// For all other root spans, such as calls from backends, it uses the general ratio.
+// choice is the sampler of root spans. It records the spans that [Tracer.Begin] selected, and
+// drops those of work that it did not select. For all other root spans, such as calls from backends,
+// it uses the general ratio.
 type choice struct{ sdktrace.Sampler }
 
 // ShouldSample implements [sdktrace.Sampler].
 func (c choice) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
 	if p.ParentContext.Value(chosen{}) != nil {
 		return sdktrace.SamplingResult{Decision: sdktrace.RecordAndSample}
+	}
+	if tracing.IsDecided(p.ParentContext) {
+		return sdktrace.SamplingResult{Decision: sdktrace.Drop}
 	}
 	return c.Sampler.ShouldSample(p)
 }

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"pgregory.net/rapid"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
@@ -122,6 +123,20 @@ func TestTracesFollowTheDecisionOfTheirBeginning(t *testing.T) {
 	if !ok || len(read.Links()) != 1 || read.Links()[0].SpanContext.TraceID() != trace.SpanContextFromContext(sampled()).TraceID() ||
 		read.SpanContext().TraceID() == read.Links()[0].SpanContext.TraceID() {
 		t.Errorf("a new trace does not link to the one it came from: %v", span)
+	}
+}
+
+func TestDecidedWorkBeginsNoTrace(t *testing.T) {
+	tracer, _, _ := recorded(t, 1)
+	ctx, call := tracer.spans.Start(tracing.Decided(t.Context()), "call")
+	if call.IsRecording() || !call.SpanContext().IsValid() {
+		t.Errorf("a call without a parent has the span %v", call.SpanContext())
+	}
+	if _, next := tracer.spans.Start(trace.ContextWithRemoteSpanContext(t.Context(), trace.SpanContextFromContext(ctx)), "next"); next.IsRecording() {
+		t.Error("the next process has sampled the call again")
+	}
+	if _, child := tracer.spans.Start(tracing.Decided(sampled()), "call"); !child.IsRecording() {
+		t.Error("a call within a recorded trace is not recorded")
 	}
 }
 

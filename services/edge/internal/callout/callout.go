@@ -26,6 +26,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -271,6 +272,7 @@ type callSpec struct {
 	timeout   time.Duration // of one attempt of a call that is repeated after a refusal; else 0
 	cost      int           // in bytes
 	trace     []byte        // trace context; may be nil
+	root      bool          // the edge has no span for its cause, so the call can begin a trace
 }
 
 const (
@@ -364,11 +366,19 @@ func (c *Callout) within(o callSpec) (context.Context, context.CancelFunc) {
 		o.deadline = time.Now().Add(o.timeout)
 	}
 	if o.ctx == nil {
-		return context.WithDeadline(telemetry.Context(c.runCtx, o.trace), o.deadline)
+		return context.WithDeadline(o.sampling(telemetry.Context(c.runCtx, o.trace)), o.deadline)
 	}
-	ctx, cancel := context.WithDeadline(o.ctx, o.deadline)
+	ctx, cancel := context.WithDeadline(o.sampling(o.ctx), o.deadline)
 	stop := context.AfterFunc(c.runCtx, cancel)
 	return ctx, func() { stop(); cancel() }
+}
+
+// sampling keeps a call from being sampled again, after its connect, join or push was not.
+func (o callSpec) sampling(ctx context.Context) context.Context {
+	if o.root {
+		return ctx
+	}
+	return tracing.Decided(ctx)
 }
 
 var _ session.Backend = (*Callout)(nil)

@@ -67,7 +67,9 @@ func (c *Callout) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, 
 	req := &handlerv1.CheckOriginRequest{Origin: clean(r.Origin), Info: c.info(r)}
 	resp := &handlerv1.CheckOriginResponse{}
 	call := &callstream.Call{Method: handlerv1.ChannelHandler_CheckOrigin_FullMethodName, Request: req, Response: resp}
-	err := c.await(c.connectSpec(ctx, "check_origin", turns.Caller{}, req), call)
+	o := c.connectSpec(ctx, "check_origin", turns.Caller{}, req)
+	o.root = true
+	err := c.await(o, call)
 	return err == nil && resp.GetRejection() == nil, err
 }
 

@@ -34,6 +34,7 @@ func (c *Callout) newLeavePool() *workerPool {
 func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
 	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
 	o := c.spec(turns.Background, "leave", ns, who, req)
+	o.root = true
 	o.pool, o.timeout, o.latest = c.poolsOf(ns).leaves, callstream.LeaveWait+ns.Timeout, time.Now().Add(maxLeaveWait)
 	o.deadline = o.latest.Add(ns.Timeout)
 	call := &callstream.Call{Method: handlerv1.ChannelHandler_Leave_FullMethodName, Request: req, Response: &handlerv1.LeaveResponse{}}
