@@ -64,6 +64,7 @@ type world struct {
 	listener atomic.Pointer[bufconn.Listener]
 	delay    atomic.Int64 // of each read of the client
 	perByte  atomic.Int64 // time that each byte takes, in both directions
+	silent   atomic.Bool  // nothing reaches the client
 }
 
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
@@ -91,6 +92,9 @@ type slowConn struct {
 
 func (c slowConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	for err == nil && c.w.silent.Load() {
+		n, err = c.Conn.Read(p)
+	}
 	time.Sleep(time.Duration(c.w.delay.Load() + int64(n)*c.w.perByte.Load())) // virtual time
 	return n, err
 }
@@ -285,15 +289,52 @@ func TestSilentRouterGetsNoFurtherCalls(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		r := w.start(true, nil)
 		w.expect(w.push("1"), codes.OK, 0)
-		w.delay.Store(int64(9 * time.Second))
-		inDoubt, next := w.push("2"), w.push("3")
-		w.expect(next, codes.Unavailable, pump.IdleTimeout)
-		if status.Code(inDoubt.err) != codes.Unavailable || !inDoubt.sent || next.sent || r.calls.Load() != 2 {
+		w.silent.Store(true)
+		inDoubt := w.push("2")
+		w.expect(inDoubt, codes.DeadlineExceeded, timeout)
+		time.Sleep(8 * time.Second) // virtual time, until the keepalive has closed the connection
+		next := w.push("3")
+		if status.Code(next.err) != codes.Unavailable || !inDoubt.sent || next.sent || r.calls.Load() != 2 {
 			t.Errorf("got %+v and %+v after %d calls", inDoubt, next, r.calls.Load())
 		}
-		w.delay.Store(0)
+		w.silent.Store(false)
 		time.Sleep(time.Minute) // virtual time
 		w.expect(w.push("4"), codes.OK, 0)
+	})
+}
+
+func TestRouterMustAcceptTheStreamInTime(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		r := w.start(true, nil)
+		if _, err := w.unary(t.Context(), &Call{Method: handlerv1.ChannelHandler_Push_FullMethodName, Request: &handlerv1.PushRequest{}, Response: &handlerv1.PushResponse{}}); err != nil {
+			t.Fatal(err)
+		}
+		w.silent.Store(true)
+		o := w.push("1")
+		w.expect(o, codes.Unavailable, pump.IdleTimeout)
+		if o.sent || r.calls.Load() != 1 {
+			t.Errorf("got %+v after %d calls", o, r.calls.Load())
+		}
+	})
+}
+
+func TestSlowNetworkFailsNoCall(t *testing.T) {
+	eachForm(t, func(t *testing.T, w *world, streams bool) {
+		w.start(streams, sleeps(20*time.Second))
+		w.perByte.Store(2000) // each direction of the large call takes 17 s
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var calls sync.WaitGroup
+		for _, size := range []int{1, 8 << 20} {
+			calls.Go(func() {
+				call := pushOf(strings.Repeat("x", size))
+				if _, err := w.Do(ctx, call); err != nil || len(call.Response.(*handlerv1.PushResponse).GetAssigns()) != size {
+					t.Errorf("the call of %d bytes got %v", size, err)
+				}
+			})
+		}
+		calls.Wait()
+		w.perByte.Store(0)
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/bounds"
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -75,7 +76,7 @@ func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServe
 		Pack:      e.pack,
 		Heartbeat: empty,
 		Handle:    func(m *meshv1.CallHandlersRequest) error { e.handle(ctx, m); return nil },
-	}.Server(ctx, stream)
+	}.Server(meshcall.Patient(ctx), stream)
 	return status.Errorf(codes.Unavailable, "stream of calls: %v", err)
 }
 

@@ -10,6 +10,8 @@
 //
 // Both ends send a heartbeat every [HeartbeatInterval]. If nothing
 // was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
+// Only whole messages count, so a stream with large ones can leave this to the keepalive of gRPC,
+// see [meshcall.Patient].
 package pump
 
 import (
@@ -22,6 +24,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
 
@@ -74,7 +77,11 @@ func (s Stream[Item, Out, In]) Client(
 	}
 	received := receive(stream.Recv, s.Handle)
 	// Flow control may block the sender, so a timer detects an unresponsive peer.
-	silence := newSilenceTimer(received, func() { cancel(ErrUnresponsive) })
+	silence := newSilenceTimer(received, func() {
+		if !meshcall.IsPatient(ctx) || received.messages.Load() == 0 {
+			cancel(ErrUnresponsive)
+		}
+	})
 	defer silence.stop()
 	err = s.send(ctx, stream.Send, received)
 	cancel(nil) // unblocks the receiver
@@ -93,8 +100,10 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 	received := receive(stream.Recv, s.Handle)
 	ended := make(chan error, 2)
 	silence := newSilenceTimer(received, func() {
-		cancel(ErrUnresponsive)
-		ended <- context.Cause(ctx)
+		if !meshcall.IsPatient(ctx) {
+			cancel(ErrUnresponsive)
+			ended <- context.Cause(ctx)
+		}
 	})
 	defer silence.stop()
 
