@@ -163,6 +163,8 @@ func TestRowsThatCanNeverBeSentFailAtTheInsert(t *testing.T) {
 		`topic, event) VALUES (repeat('ü', 513), 'e'`:                                       "topic must",
 		`topic, event, exclude_connection_id) VALUES ('t', 'e', 'undefined'`:                "exclude_connection_id",
 		`topic, event, target_user) VALUES ('t', 'e', 'ada'`:                                "set action",
+		`topic, event, payload, idempotency_key) VALUES ('t', 'e', '{}', repeat('ü', 128)`:  "skein_outbox: idempotency_key must",
+		`action, target_user) VALUES ('close_channels', 'ada'`:                              "skein_outbox: close_channels needs a topic",
 		`topic, action) VALUES ('t', 'kick'`:                                                "action must",
 		`topic, action, target_user) VALUES ('t', 'close_channels', NULL`:                   "set one of",
 		`topic, action, target_user) VALUES ('t', 'close_channels', ''`:                     "target_user must",

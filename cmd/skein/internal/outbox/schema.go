@@ -62,7 +62,7 @@ BEGIN
   -- PostgreSQL prepares each expression again in each transaction, so a usual row skips most of them.
   IF NEW.action = 'publish' AND json_typeof(NEW.payload) = 'object' AND octet_length(NEW.payload::text) <= 15000000
     AND octet_length(NEW.event) BETWEEN 1 AND 255 AND NOT starts_with(NEW.event, 'phx_')
-    AND num_nonnulls(NEW.binary_payload, NEW.latest_key, NEW.exclude_user, NEW.exclude_connection_id, NEW.target_user, NEW.target_connection_id) = 0 THEN
+    AND num_nonnulls(NEW.binary_payload, NEW.idempotency_key, NEW.latest_key, NEW.exclude_user, NEW.exclude_connection_id, NEW.target_user, NEW.target_connection_id) = 0 THEN
     NULL;
   ELSIF NEW.action = 'publish' THEN
     problem := CASE
@@ -72,6 +72,7 @@ BEGIN
       WHEN greatest(octet_length(NEW.payload::text), octet_length(NEW.binary_payload)) > 15000000 THEN 'a payload can have 15000000 bytes; publish a link to the data instead'
       WHEN octet_length(NEW.event) NOT BETWEEN 1 AND 255 OR starts_with(NEW.event, 'phx_') THEN 'event must be 1 to 255 bytes, and must not begin with phx_'
       WHEN NEW.binary_payload IS NOT NULL AND octet_length(NEW.topic) > 255 THEN 'topic must be at most 255 bytes with a binary payload'
+      WHEN octet_length(NEW.idempotency_key) > 255 THEN 'idempotency_key must be at most 255 bytes'
       WHEN octet_length(NEW.latest_key) > 255 THEN 'latest_key must be at most 255 bytes'
       WHEN octet_length(NEW.exclude_user) > 1024 THEN 'exclude_user must be at most 1024 bytes'
       WHEN NEW.exclude_connection_id <> '' AND NEW.exclude_connection_id !~ '^[^/]+/[0-9a-z]+/[0-9]+$' THEN 'exclude_connection_id is not the id of a connection'
@@ -81,6 +82,7 @@ BEGIN
     problem := CASE
       WHEN NEW.action NOT IN ('close_channels', 'disconnect') THEN 'action must be publish, close_channels or disconnect'
       WHEN num_nonnulls(NEW.target_user, NEW.target_connection_id, nullif(NEW.all_users, false)) <> 1 THEN 'set one of target_user, target_connection_id and all_users'
+      WHEN NEW.action = 'close_channels' AND NEW.topic IS NULL THEN 'close_channels needs a topic'
       WHEN NEW.action = 'disconnect' AND NEW.all_users THEN 'all_users works only with close_channels'
       WHEN octet_length(NEW.target_user) NOT BETWEEN 1 AND 1024 THEN 'target_user must be 1 to 1024 bytes'
       WHEN NEW.target_connection_id !~ '^[^/]+/[0-9a-z]+/[0-9]+$' THEN 'target_connection_id is not the id of a connection'
