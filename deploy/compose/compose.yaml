@@ -51,6 +51,7 @@ x-fleet: &fleet
   SKEIN_CLUSTER: ${SKEIN_CLUSTER:-}   # names the fleet, so that processes of other fleets are rejected
   SKEIN_LOG_LEVEL: ${SKEIN_LOG_LEVEL:-info}
   SKEIN_OTLP_ENDPOINT: ${SKEIN_OTLP_ENDPOINT:-}
+  SKEIN_TRACE_PERSONAL_DATA: ${SKEIN_TRACE_PERSONAL_DATA:-}
   SKEIN_NAMESPACES: |
     - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
     - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}
@@ -233,6 +234,7 @@ services:
       SKEIN_DATABASE: ${SKEIN_DATABASE:-}
       SKEIN_NOTIFY_DATABASE: ${SKEIN_NOTIFY_DATABASE:-}
       SKEIN_OTLP_ENDPOINT: ${SKEIN_OTLP_ENDPOINT:-}
+      SKEIN_TRACE_PERSONAL_DATA: ${SKEIN_TRACE_PERSONAL_DATA:-}
       SKEIN_ADMIN: ":7001"
     volumes: ["certs:/certs:ro"]
     networks: [mesh, database]
