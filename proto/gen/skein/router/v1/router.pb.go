@@ -32,7 +32,8 @@ type PublishRequest struct {
 	// Topic is 1 to 1024 bytes, such as "room:42".
 	Topic string `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Event is 1 to 255 bytes, such as "new_msg". Names that begin with "phx_"
-	// belong to the protocol and are rejected.
+	// belong to the protocol and are rejected. Names that begin with "skein:"
+	// belong to Skein, whose clients act on them.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// Payload of the event: a JSON object, or bytes.
 	Payload *v1.Payload `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
