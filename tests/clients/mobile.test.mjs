@@ -149,7 +149,7 @@ for (const start of [native, web]) {
     link.disconnect();
     first.tell("deliver", { job: 1 });
     await assign(id, 2);
-    await until("the stored report", async () => (await platform.stored()).includes("delivered"));
+    await until("the stored report", () => first.all("saved").length > 0);
     await platform.restart();
     link.restore();
 

@@ -28,7 +28,12 @@ class Courier {
   }
 
   /// Completes when the backend has the report, however long that takes.
-  Future<void> delivered(int job) => _own.send('delivered', {'job': job});
+  Future<void> delivered(int job, {required void Function() onSaved}) async {
+    final report = _own.enqueue('delivered', {'job': job});
+    await report.stored;
+    onSaved(); // The report now survives the end of the app.
+    await report.response;
+  }
 
   /// Does nothing while there is no connection.
   void moved(double lat, double lng) =>

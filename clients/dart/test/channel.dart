@@ -52,6 +52,16 @@ final Tests channelTests = {
     );
     expect(client.join('room').state is ChannelWaiting, true);
   },
+  'a state prints its details': (_) => expect(
+    const [
+      ChannelWaiting(),
+      ChannelWaiting({'reason': 'banned'}),
+      ChannelJoining(),
+      ChannelJoined(7),
+      ChannelClosed('deleted'),
+    ].join(' '),
+    'ChannelWaiting() ChannelWaiting({reason: banned}) ChannelJoining() ChannelJoined(7) ChannelClosed(deleted)',
+  ),
   'positions beyond 32 bits are counted, and since needs no load':
       (scene) async {
         const start = 0x1ffffffff;

@@ -58,6 +58,30 @@ final Tests platformTests = {
       await write;
     }
   }),
+  'two stores of one directory are equal': (_) {
+    final store = Store.file('${Directory.current.path}/a');
+    expect(
+      ['a', './a/', 'b/../a', 'b'].map((path) => Store.file(path) == store),
+      [true, true, true, false],
+    );
+  },
+  'the next client finds all messages in the directory': (scene) =>
+      _withStore((store, directory) async {
+        final first = scene.client(store: store);
+        final room = first.join('room');
+        for (var i = 0; i < 5; i++) {
+          room.send('message', {}).ignore();
+        }
+        first.close().ignore();
+        final restored = <Outgoing>[];
+        final second = scene.client(store: Store.file(directory.path));
+        await second
+            .join('room', onRestore: restored.add)
+            .enqueue('message', {})
+            .stored;
+        await second.close();
+        expect(restored.length, 5);
+      }),
   'there is no browser store': (_) =>
       expectThrows<UnsupportedError>(Store.browser),
 };

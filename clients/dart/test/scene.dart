@@ -54,7 +54,8 @@ List<Object?> outcome(Future<Object?> response) {
   response
       .then(
         result.add,
-        onError: (Object error) => result.add((error as SendException).reason),
+        onError: (Object error) =>
+            result.add(error is SendException ? error.reason : '$error'),
       )
       .ignore();
   return result;

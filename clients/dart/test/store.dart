@@ -14,7 +14,7 @@ final Tests storeTests = {
         );
         await first.close();
         await scene.settle();
-        expect(result, ['channel closed']);
+        expect(result, ['client closed']);
 
         final restored = <Object?>[];
         final second = scene.client(store: store);
@@ -168,5 +168,112 @@ final Tests storeTests = {
             ..join('room'),
         );
         expect(scene.errors.last, 'SendException: user changed');
+      },
+  'the next client waits for the last writes of a closed one': (scene) async {
+    final slow = Completer<void>();
+    final store = MemoryStore()..beforeWrite = () => slow.future;
+    final restored = <String>[];
+    for (final key in ['a', 'b', 'c']) {
+      final client = scene.client(store: store);
+      client.join('room').send('message', {}, key: key).ignore();
+      client.close().ignore();
+    }
+    scene
+        .client(store: store)
+        .join('room', onRestore: (message) => restored.add(message.key));
+    await scene.elapse(1);
+    slow.complete();
+    await scene.settle();
+    expect(restored, ['a', 'b', 'c']);
+  },
+  'a write that outlives its client delays only its own key': (scene) async {
+    final slow = Completer<void>();
+    final store = MemoryStore()..beforeWrite = () => slow.future;
+    final first = scene.client(store: store);
+    final stored = outcome(
+      first.join('room').enqueue('message', {}, key: 'late').stored,
+    );
+    first.close().ignore();
+    await scene.elapse(10);
+    expect('${stored.single}'.startsWith('StoreException: Timeout'), true);
+
+    store.beforeWrite = () async {};
+    final restored = <String>[];
+    final second = scene.client(store: store)
+      ..join('room', onRestore: (message) => restored.add(message.key));
+    final other = outcome(second.join('other').enqueue('message', {}).stored);
+    await scene.settle();
+    expect(other, [null]);
+    slow.complete();
+    await scene.settle();
+    expect(restored, ['late']);
+  },
+  'stored waits for the write that has the message, also after close':
+      (scene) async {
+        final store = MemoryStore();
+        final client = scene.client(store: store);
+        final room = client.join('room');
+        final writes = <Completer<void>>[];
+        store.beforeWrite = () => (writes..add(Completer())).last.future;
+        final first = outcome(room.enqueue('message', {}).stored);
+        await scene.settle();
+        final second = outcome(
+          room.enqueue('message', {}, key: 'second').stored,
+        );
+        client.close().ignore();
+        await scene.settle();
+        expect([first.length, second.length], [0, 0]);
+        writes.last.complete();
+        await scene.settle();
+        expect([...first, second.length], [null, 0]);
+        writes.last.complete();
+        await scene.settle();
+        expect(
+          [...second, store.has('second'), scene.errors.length],
+          [null, true, 0],
+        );
+      },
+  'stored fails if a read or a write does': (scene) async {
+    final error = Exception('broken');
+    for (final store in [
+      MemoryStore()..beforeWrite = () => throw error,
+      MemoryStore()..readable = (Future<void>.error(error)..ignore()),
+    ]) {
+      final room = scene.client(store: store).join('room');
+      for (var i = 0; i < 2; i++) {
+        final stored = outcome(room.enqueue('message', {}).stored);
+        await scene.settle();
+        expect(stored, ['StoreException: Exception: broken']);
+      }
+    }
+  },
+  'without a store, stored follows the reply, and close drops the message':
+      (scene) async {
+        final client = await scene.open(scene.client());
+        final room = client.join('room');
+        await scene.accept();
+        final sent = outcome(room.enqueue('message', {}).stored);
+        await scene.settle();
+        expect(sent.length, 0);
+        scene.socket.reply('message', {});
+        final unsent = outcome(room.enqueue('message', {}).stored);
+        await client.close();
+        await scene.settle();
+        expect(
+          [...sent, ...unsent, ...scene.errors],
+          [null, 'channel closed', 'SendException: channel closed'],
+        );
+      },
+  'a message that no client will send fails with channel closed':
+      (scene) async {
+        final client = scene.client(store: MemoryStore());
+        final [left, room] = [client.join('left'), client.join('room')];
+        final dropped = outcome(left.send('message', {}));
+        await scene.settle();
+        left.leave();
+        await client.close();
+        final tooLate = outcome(room.send('message', {}));
+        await scene.settle();
+        expect([...dropped, ...tooLate], ['channel closed', 'channel closed']);
       },
 };

@@ -33,7 +33,11 @@ final class _Guide extends App implements Jobs {
         _courier = Courier(_url, id, openStore(store), this);
         unawaited(_courier.receiveJobs());
       case {'do': 'deliver', 'job': final int job}:
-        unawaited(_courier.delivered(job).then((_) => report('delivered')));
+        unawaited(
+          _courier
+              .delivered(job, onSaved: () => report('saved'))
+              .then((_) => report('delivered')),
+        );
       case {'do': 'move', 'lat': final num lat, 'lng': final num lng}:
         _courier.moved(lat.toDouble(), lng.toDouble());
       case {'do': 'watch'}:

@@ -28,7 +28,7 @@ fun main(args: Array<String>): Unit = runBlocking {
     launch { courier.receiveJobs() }
     launch {
         for (job in open) {
-            courier.delivered(job)
+            courier.delivered(job) { println("saved $job") }
             println("delivered $job")
         }
     }

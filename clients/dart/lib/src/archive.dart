@@ -1,6 +1,7 @@
 import 'dart:async';
 import 'dart:convert';
 
+import 'exceptions.dart';
 import 'frame.dart';
 import 'inbox.dart';
 import 'outbox.dart';
@@ -37,9 +38,13 @@ final class Archive {
   Object? _storedCursor;
   Timer? _delay;
   bool _isClosed = false;
+  StoreException? _readError;
 
   /// Whether [read] has finished. Earlier writes would replace unread messages.
   bool isRead = false;
+
+  /// Whether the messages of the queue go to a store.
+  bool get isWritable => isRead && !_isClosed && _store.isOpen;
 
   /// Reads the store, and returns its messages after adding them to the outbox.
   Future<List<QueuedMessage>> read() async {
@@ -49,7 +54,11 @@ final class Archive {
       _users.restored,
     ).wait.timeout(patience, onTimeout: _giveUp);
     // The channel then continues from memory, and the store keeps what it has.
-    if (messages == JsonStore.unread) _isClosed = isRead = true;
+    if (messages is StoreException) {
+      _readError = messages;
+      _isClosed = isRead = true;
+      _settle(_outbox.messages, messages);
+    }
     if (_isClosed) return const [];
     final restored = [
       if (messages is List<Object?>)
@@ -87,14 +96,15 @@ final class Archive {
   }
 
   void saveMessages({bool isRemoval = false}) {
-    if (!isRead || _isClosed) return;
+    if (_readError != null && !isRemoval) _settle(_outbox.messages, _readError);
+    if (!isWritable) return;
     if (isRemoval && _outbox.messages.length > _longQueue) {
       _delay ??= Timer(_removalDelay, saveMessages);
       return;
     }
     _delay?.cancel();
     _delay = null;
-    _store.write(_messagesKey, () => _encode(_outbox.messages));
+    _write(() => [..._outbox.messages]);
   }
 
   /// Writes the queue as it is now, and nothing afterwards.
@@ -102,16 +112,29 @@ final class Archive {
     if (_isClosed) return;
     _isClosed = true;
     _delay?.cancel();
-    final messages = _encode(_outbox.messages);
-    if (isRead) _store.write(_messagesKey, () => messages);
+    final messages = [..._outbox.messages];
+    if (isRead) _write(() => messages);
+  }
+
+  void _write(List<QueuedMessage> Function() snapshot) {
+    late final messages = snapshot();
+    _store.write(
+      _messagesKey,
+      () => _encode(messages),
+      onEnd: (error) => _settle(messages, error),
+    );
+  }
+
+  void _settle(Iterable<QueuedMessage> messages, StoreException? error) {
+    for (final message in messages) {
+      message.settleStored(error);
+    }
   }
 
   (Object?, Object?, void) _giveUp() {
-    onError(
-      TimeoutException('The store has not responded', patience),
-      StackTrace.empty,
-    );
-    return (JsonStore.unread, null, null);
+    final error = TimeoutException('The store has not responded', patience);
+    onError(error, StackTrace.empty);
+    return (StoreException(error), null, null);
   }
 
   List<Object?>? _encode(Iterable<QueuedMessage> messages) => messages.isEmpty
@@ -134,7 +157,8 @@ final class Archive {
         key: stored.member<String>('key')!,
         login: _users.loginOf(stored.member<Object>('user')),
         fail: _outbox.fail,
-      );
+        onError: onError,
+      )..settleStored(null);
     } on Object catch (error, stackTrace) {
       onError(
         FormatException('A message in the store is damaged: $error'),

@@ -62,7 +62,7 @@ abstract interface class SkeinChannel {
     String? key,
   });
 
-  /// Sends a message like [send], and returns it, so that it can be canceled.
+  /// Sends a message like [send], and returns it as an [Outgoing].
   Outgoing enqueue(String event, Map<String, Object?> payload, {String? key});
 
   /// Writes a message if the channel is joined, and returns whether it is.
@@ -170,9 +170,10 @@ final class Channel implements SkeinChannel {
       key: key,
       login: _client.users.current,
       fail: _outbox.fail,
+      onError: _client.report,
     );
     if (_state is ChannelClosed) {
-      message.result.completeError(const ChannelClosedException());
+      message.completeError(const ChannelClosedException());
     } else {
       _outbox.add(message);
     }
@@ -194,7 +195,9 @@ final class Channel implements SkeinChannel {
 
   /// Closes the channel, but leaves its unsent messages in the store.
   void suspend() {
+    final isKept = _archive.isWritable;
     _archive.close();
+    if (isKept) _outbox.close(const ClientClosedException());
     _close();
   }
 
@@ -359,7 +362,7 @@ final class Channel implements SkeinChannel {
     _backoff.cancel();
     _renewal.close();
     _inbox.close();
-    _outbox.close();
+    _outbox.close(const ChannelClosedException());
     _archive.close();
     _states.close().ignore();
     _presences.close().ignore();

@@ -97,8 +97,9 @@ abstract interface class SkeinClient {
 
   /// Disconnects, closes all channels, and waits up to 10 s for the store.
   ///
-  /// Unsent messages fail, but they stay in the store, so the next client sends
-  /// them. This client cannot be used afterwards.
+  /// Unsent messages that stay in the store fail with `client closed`, and the
+  /// next client sends them. You can create that client at once, because it
+  /// waits for the last writes. This client cannot be used afterwards.
   Future<void> close();
 }
 
@@ -217,20 +218,19 @@ final class Client implements SkeinClient {
   }
 
   @override
-  Future<void> close() => _closing ??= _close();
+  Future<void> close() => _closing ??= store.close(after: _suspend());
 
   /// Passes an error to the app later, so that the caller's state stays intact.
   void report(Object error, StackTrace stackTrace) =>
       scheduleMicrotask(() => _onError(error, stackTrace));
 
-  Future<void> _close() async {
+  Future<void> _suspend() async {
     disconnect();
     await [for (final channel in channels.values) channel.restored].wait;
     for (final channel in [...channels.values]) {
       channel.suspend();
     }
     _states.close().ignore();
-    await store.close();
   }
 
   void _checkNotClosed() {

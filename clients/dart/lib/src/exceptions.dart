@@ -27,10 +27,20 @@ final class QueueFullException extends SendException {
   const QueueFullException() : super('queue full');
 }
 
-/// The channel is closed. The message may still have arrived.
+/// The channel is closed, and no client repeats the message.
+///
+/// The message may still have arrived.
 final class ChannelClosedException extends SendException {
   /// Creates the exception.
   const ChannelClosedException() : super('channel closed');
+}
+
+/// The client is closed, and leaves the message in the store for the next one.
+///
+/// Do not send it again, unless `Outgoing.stored` fails.
+final class ClientClosedException extends SendException {
+  /// Creates the exception.
+  const ClientClosedException() : super('client closed');
 }
 
 /// The message belongs to an earlier user, under whom it may have arrived.
@@ -49,6 +59,18 @@ final class MessageTooLargeException extends SendException {
 final class CanceledException extends SendException {
   /// Creates the exception.
   const CanceledException() : super('canceled');
+}
+
+/// The store has not taken a message. An open client still sends it.
+final class StoreException implements Exception {
+  /// Creates the exception.
+  const StoreException(this.cause);
+
+  /// The error of the store, which `onError` receives too.
+  final Object cause;
+
+  @override
+  String toString() => 'StoreException: $cause';
 }
 
 /// A connection has failed or ended. The client reconnects by itself.

@@ -39,7 +39,7 @@ final class Outbox {
 
   void add(QueuedMessage message) {
     if (_queue.length >= _maxQueued || _size + message.size > _maxQueuedSize) {
-      return message.result.completeError(const QueueFullException());
+      return message.completeError(const QueueFullException());
     }
     _queue.add(message);
     _size += message.size;
@@ -55,7 +55,7 @@ final class Outbox {
 
   void fail(QueuedMessage message, SendException error) {
     if (!_remove(message)) return;
-    message.result.completeError(error);
+    message.completeError(error);
     _passed(message);
   }
 
@@ -72,11 +72,11 @@ final class Outbox {
     _guard._release();
   }
 
-  void close() {
+  void close(SendException error) {
     interrupt();
     _guard._outboxes.remove(this);
     for (final message in [..._queue]) {
-      fail(message, const ChannelClosedException());
+      fail(message, error);
     }
   }
 
@@ -87,9 +87,9 @@ final class Outbox {
       _backoff.reset();
       _remove(message);
       if (reply.isOk) {
-        message.result.complete(reply.response);
+        message.complete(reply.response);
       } else {
-        message.result.completeError(reply.rejection);
+        message.completeError(reply.rejection);
       }
     } else if (_round.contains(message) && message.ref == ref) {
       // The edge refuses the later pushes of the round too.
@@ -145,7 +145,7 @@ final class SizeGuard {
   final _suspects = <QueuedMessage>{};
 
   void blame(QueuedMessage message) {
-    if (message.result.isCompleted || _suspects.add(message)) return;
+    if (message.hasResult || _suspects.add(message)) return;
     message.fail(message, const MessageTooLargeException());
   }
 

@@ -28,12 +28,18 @@ final class ChannelWaiting extends ChannelState {
   /// An example is `{'reason': 'not allowed by token'}`. The channel keeps
   /// trying, because rights change. Leave it if the reason is final.
   final Object? rejection;
+
+  @override
+  String toString() => 'ChannelWaiting(${rejection ?? ''})';
 }
 
 /// The channel waits for the reply to its join.
 final class ChannelJoining extends ChannelState {
   /// Creates the state.
   const ChannelJoining();
+
+  @override
+  String toString() => 'ChannelJoining()';
 }
 
 /// The channel receives and sends messages.
@@ -43,6 +49,9 @@ final class ChannelJoined extends ChannelState {
 
   /// The response of the reply to the join.
   final Object? response;
+
+  @override
+  String toString() => 'ChannelJoined(${response ?? ''})';
 }
 
 /// The channel has ended, and never joins again.
@@ -52,4 +61,7 @@ final class ChannelClosed extends ChannelState {
 
   /// The reason, if a backend has closed the channel and given one.
   final String? reason;
+
+  @override
+  String toString() => 'ChannelClosed(${reason ?? ''})';
 }

@@ -1,13 +1,15 @@
 import 'dart:async';
 import 'dart:convert';
 
+import 'exceptions.dart';
 import 'platform/platform.dart';
 import 'tokens.dart';
 
 /// A place for strings that survive the end of the app.
 ///
 /// A client keeps its unsent messages and cursors there, and never a token.
-/// Only one client may use a store at a time.
+/// Only one open client may use a store at a time. A client waits for the last
+/// writes of closed clients whose store is equal (`==`) to its own.
 abstract interface class Store {
   /// Creates a store with one file for each key in [directory].
   ///
@@ -34,63 +36,104 @@ abstract interface class Store {
   Future<void> write(String key, String? value);
 }
 
+typedef _Write = ({
+  Object? Function() value,
+  void Function(StoreException? error)? onEnd,
+});
+
 /// JSON values in a [Store], whose errors go to the app.
 final class JsonStore {
   JsonStore(this._store, this._report);
 
-  /// The result of a read that has failed. The store may still have a value.
-  static final unread = Object();
+  // The closed clients that may still write, in the order of their closing.
+  static final _closing = <JsonStore>[];
 
+  final Store? _store;
   final void Function(Object error, StackTrace stackTrace) _report;
-  final _pending = <String, Object? Function()>{};
+  final _pending = <String, _Write>{};
+  final _begun = <String, _Write>{};
   final _writing = <String, Future<void>>{};
-  Store? _store;
+  final _closed = Completer<void>();
+  bool _isSealed = false;
 
-  /// Returns `null` if the value is missing or damaged, and [unread] after
-  /// an error of the store.
+  /// Whether the app has given a store, and the client still uses it.
+  bool get isOpen => _store != null && !_isSealed;
+
+  /// Returns `null` if the value is missing or damaged, and a [StoreException]
+  /// after an error of the store, which may still have a value.
   Future<Object?> read(String key) async {
+    await _awaitEarlierClients(key);
     await _writing[key];
     String? text;
     try {
-      text = await _store?.read('skein:$key');
+      if (isOpen) text = await _store?.read('skein:$key');
       return jsonDecode(text ?? 'null');
     } on Object catch (error, stackTrace) {
       _report(error, stackTrace);
-      return text == null ? unread : null;
+      return text == null ? StoreException(error) : null;
     }
   }
 
-  /// Writes the result of [value] soon. Writes that wait become one.
-  void write(String key, Object? Function() value) {
-    final store = _store;
-    if (store == null) return;
-    _pending[key] = value;
-    _writing[key] ??= Future.microtask(() => _drain(store, key));
+  /// Writes the result of [value] soon, and then calls [onEnd].
+  ///
+  /// A write replaces one that still waits, together with its [onEnd].
+  void write(
+    String key,
+    Object? Function() value, {
+    void Function(StoreException? error)? onEnd,
+  }) {
+    if (!isOpen) return;
+    _pending[key] = (value: value, onEnd: onEnd);
+    _writing[key] ??= Future.microtask(() => _drain(key));
   }
 
-  /// Finishes the writes, and ignores later ones.
-  Future<void> close() async {
-    _store = null;
+  /// Finishes the writes that begin until [after], and ignores later ones.
+  ///
+  /// Other clients of the store wait from the moment of this call.
+  Future<void> close({required Future<void> after}) async {
+    _closing.add(this);
+    await after;
+    _isSealed = true;
+    final writes = Future.wait([..._writing.values]);
+    writes.whenComplete(() => _closing.remove(this)).ignore();
     try {
-      await Future.wait([..._writing.values]).timeout(patience);
+      await writes.timeout(patience);
     } on TimeoutException catch (_, stackTrace) {
+      final error = TimeoutException('A write has not ended', patience);
+      for (final write in [..._begun.values, ..._pending.values]) {
+        write.onEnd?.call(StoreException(error));
+      }
       _pending.clear(); // They would replace the entries of the next client.
-      _report(TimeoutException('A write has not ended', patience), stackTrace);
+      _report(error, stackTrace);
+    }
+    _closed.complete();
+  }
+
+  Future<void> _awaitEarlierClients(String key) async {
+    for (final other in [..._closing.takeWhile((other) => other != this)]) {
+      if (_store == null || other._store != _store) continue;
+      await other._closed.future;
+      await other._writing[key]; // A write that hangs outlives its client.
     }
   }
 
-  Future<void> _drain(Store store, String key) async {
+  Future<void> _drain(String key) async {
+    await _awaitEarlierClients(key);
     while (_pending.containsKey(key)) {
+      final write = _begun[key] = _pending.remove(key)!;
       try {
-        final value = _pending.remove(key)!();
-        await store.write(
+        final value = write.value();
+        await _store?.write(
           'skein:$key',
           value == null ? null : jsonEncode(value),
         );
+        write.onEnd?.call(null);
       } on Object catch (error, stackTrace) {
         _report(error, stackTrace);
+        write.onEnd?.call(StoreException(error));
       }
     }
+    _begun.remove(key);
     _writing.remove(key)?.ignore();
   }
 }

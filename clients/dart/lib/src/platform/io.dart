@@ -86,9 +86,19 @@ Store browserStore({required bool local}) =>
 Store fileStore(String directory) => _FileStore(directory);
 
 final class _FileStore implements Store {
-  _FileStore(this._directory);
+  _FileStore(String directory)
+    : _directory = Directory(
+        directory,
+      ).absolute.uri.normalizePath().toFilePath();
 
-  final String _directory;
+  final String _directory; // It ends with a separator.
+
+  @override
+  int get hashCode => _directory.hashCode;
+
+  @override
+  bool operator ==(Object other) =>
+      other is _FileStore && other._directory == _directory;
 
   @override
   Future<String?> read(String key) async {
@@ -124,6 +134,6 @@ final class _FileStore implements Store {
         );
     final readable = key.replaceAll(RegExp('[^a-zA-Z0-9]'), '_');
     final start = readable.length > 64 ? readable.substring(0, 64) : readable;
-    return File('$_directory/$start-${(hash >>> 1).toRadixString(16)}');
+    return File('$_directory$start-${(hash >>> 1).toRadixString(16)}');
   }
 }

@@ -64,6 +64,13 @@ final class _BrowserStore implements Store {
 
   final bool isLocal;
 
+  @override
+  int get hashCode => isLocal.hashCode;
+
+  @override
+  bool operator ==(Object other) =>
+      other is _BrowserStore && other.isLocal == isLocal;
+
   // The access throws if the user has blocked storage.
   _Storage get _storage => isLocal ? _localStorage : _sessionStorage;
 

@@ -13,6 +13,7 @@ import okhttp3.Response
 import okhttp3.WebSocket
 import okhttp3.WebSocketListener
 import okio.ByteString
+import java.net.ProtocolException
 import java.net.URLEncoder
 import java.util.concurrent.atomic.AtomicInteger
 import java.util.concurrent.atomic.AtomicReference
@@ -155,6 +156,8 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
         }
 
         override fun onFailure(webSocket: WebSocket, t: Throwable, response: Response?) {
+            // OkHttp 3 does not know this close code, and names it only in the text of an error.
+            if (t is ProtocolException && t.message.orEmpty().startsWith("Code $PLANNED_MOVE ")) return end(Ending())
             val seconds = response?.header("Retry-After")?.toLongOrNull() ?: 0
             end(Ending(ConnectionException("the connection failed", response?.let(Responses::status), t), retryTime(seconds.seconds)))
         }

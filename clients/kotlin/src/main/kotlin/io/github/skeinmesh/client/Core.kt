@@ -1,5 +1,6 @@
 package io.github.skeinmesh.client
 
+import kotlinx.coroutines.Job
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.awaitCancellation
@@ -19,6 +20,7 @@ internal class Login(var user: String? = null)
 internal class Core(val host: Host, store: Store?) {
     val storage = store?.let { Storage(host, it) }
     val state = MutableStateFlow(ConnectionState.Closed)
+    val finished = Job()
 
     /** Other threads use this, so that a second join of a topic can fail at once. */
     val topics: ConcurrentMap<String, Subscription> = ConcurrentHashMap()
@@ -103,5 +105,6 @@ internal class Core(val host: Host, store: Store?) {
         starts.coroutineContext.job.children.forEach { it.join() }
         eachChannel { it.abandon() }
         storage?.close()
+        finished.complete()
     }
 }

@@ -46,7 +46,7 @@ internal class Cursor(
     private var closed = false
 
     suspend fun restore() {
-        stored = storage?.read(key, missing = emptyObject) { it.jsonObject }
+        stored = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
         if (stored == null) storage = null
     }
 

@@ -13,6 +13,7 @@ import kotlinx.coroutines.async
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.isActive
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
 import kotlin.coroutines.AbstractCoroutineContextElement
@@ -32,6 +33,11 @@ internal class Host(parent: CoroutineScope, private val onError: (SkeinException
     @OptIn(ExperimentalCoroutinesApi::class)
     val dispatcher = (parent.coroutineContext[Engine]?.dispatcher ?: Dispatchers.Default.limitedParallelism(1))
     val scope = parent + SupervisorJob(parent.coroutineContext[Job]) + dispatcher
+
+    /** The thread that closes the client sets this, because the next client can begin before [dispatcher] runs again. */
+    @Volatile
+    var isClosing = false
+    val isEnding get() = isClosing || !scope.isActive
 
     /** Runs [action] even if the scope has ended, so that each message gets its result. */
     fun post(action: () -> Unit) = dispatcher.asExecutor().execute(action)

@@ -36,6 +36,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private var probing = false // After a temporary error, one message finds out whether the next attempt succeeds.
     private var pause: Job? = null
     private var storage: Storage? = null // while the queue is the truth about the entry of the store
+    private var readError: Throwable? = null
 
     private val canSend get() = channel.isJoined && pause == null
     val hasSuspectNext get() = canSend && queue.firstOrNull()?.isSuspect == true
@@ -44,7 +45,11 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     /** Puts the messages of an earlier run at the front of the queue, and returns them. */
     suspend fun restore(): List<Outgoing> {
         val source = core.storage ?: return emptyList()
-        val stored = source.read(key, missing = JsonArray(emptyList())) { it.jsonArray } ?: return emptyList()
+        val stored = source.read(key, missing = JsonArray(emptyList())) { it.jsonArray }.getOrElse { error ->
+            readError = error
+            queue.forEach { it.message.settleStored(error) }
+            return emptyList()
+        }
         source.awaitLastUser()
         val entries = stored.mapNotNull { source.guarded(key) { decode(it) } }
         if (channel.isClosed) return emptyList()
@@ -65,6 +70,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
             else -> {
                 append(Entry(message, core.login))
+                readError?.let(message::settleStored)
                 save()
                 core.flush()
             }
@@ -120,11 +126,11 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
     /** Ends the messages for this client. Those in the store are not lost, so only a caller that waits needs to know. */
     fun abandon() {
-        val kept = storage ?: return
-        val stored = encode()
-        if (stored != null) kept.write(key) { stored }
+        if (storage == null) return
+        val entries = queue.toList()
+        if (entries.isNotEmpty()) save { entries }
         storage = null
-        for (entry in queue) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CHANNEL_CLOSED))
+        for (entry in queue) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CLIENT_CLOSED))
     }
 
     fun close() {
@@ -172,11 +178,12 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         if (message.result.completeExceptionally(error) && !isAwaited) core.host.report(error)
     }
 
-    private fun save() {
-        storage?.write(key, ::encode)
+    private fun save(snapshot: () -> List<Entry> = { queue.toList() }) {
+        val entries by lazy(snapshot)
+        storage?.write(key, onEnd = { error -> entries.forEach { it.message.settleStored(error) } }) { encode(entries) }
     }
 
-    private fun encode(): JsonArray? = queue.map { entry ->
+    private fun encode(entries: List<Entry>): JsonArray? = entries.map { entry ->
         buildJsonObject {
             put("user", entry.login.user ?: core.storage?.lastUser)
             put("key", entry.message.key)
@@ -188,6 +195,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private fun decode(stored: JsonElement): Entry {
         val payload = requireNotNull(stored["payload"]).jsonObject
         val message = Outgoing(channel.topic, stored["event"].text.orEmpty(), payload, stored["key"].text.orEmpty())
+        message.settleStored(null)
         return Entry(message, stored["user"].text?.let(::Login) ?: core.login)
     }
 }

@@ -30,6 +30,23 @@ public class Outgoing internal constructor(topic: String, public val event: Stri
     internal val size = Frame(null, key, topic, event, payload).encode().utf8Size() + REF_BYTES
     internal val result = CompletableDeferred<JsonElement>()
     internal val waiters = AtomicInteger()
+    private val safe = CompletableDeferred<Unit>()
+
+    init {
+        result.invokeOnCompletion { error ->
+            // After a close, the last write decides. A reply can have any reason, but it also has a response.
+            val isLeftInStore = error is SendException && error.reason == SendException.CLIENT_CLOSED && error.response == null
+            if (!isLeftInStore) settleStored(error)
+        }
+    }
+
+    /**
+     * Returns when the end of the app can no longer lose the message: the store has it, or the reply is `ok`.
+     *
+     * @throws StoreException if the store has failed. An open client still sends the message.
+     * @throws SendException if the message has failed for good before it was stored.
+     */
+    public suspend fun stored(): Unit = safe.await()
 
     /**
      * Returns the response of the reply. A failure that no coroutine waits for also goes to `onError` of the client.
@@ -41,6 +58,11 @@ public class Outgoing internal constructor(topic: String, public val event: Stri
     /** Withdraws the message, which then fails with `cancelled`. If it is already on its way, it may still arrive. */
     public fun cancel() {
         result.completeExceptionally(SendException(event, SendException.CANCELLED))
+    }
+
+    /** Ends the wait of [stored]. Only the first call counts. */
+    internal fun settleStored(error: Throwable?) {
+        if (error == null) safe.complete(Unit) else safe.completeExceptionally(error)
     }
 
     /** Counts the caller as a waiter before [start] can let the message fail. */

@@ -31,12 +31,12 @@ public enum class ConnectionState {
 /**
  * A connection to Skein that loses no message in either direction, or tells the app that it did.
  *
- * Its functions return at once. You can call them on any thread, and they take effect in their order.
+ * Except for [closeAndJoin], its functions return at once. You can call them on any thread, and they take effect in their order.
  *
  * @param url the mount, such as `wss://example.com/socket`.
  * @param scope is the parent of the client's coroutines, and cancelling it has the effect of [close]. All callbacks run on its dispatcher.
  * @param getToken returns a new token from your backend. If it throws or takes more than 10 s, the client calls it again later.
- * @param store lets unsent messages and cursors survive the end of the app. Two clients must not use it at the same time.
+ * @param store lets unsent messages and cursors survive the end of the app. Only one open client may use it at a time.
  * @param params are added to the URL, for the connect handler.
  * @param httpClient opens the WebSockets. Pass the [OkHttpClient] of your app to share its threads and its settings for TLS.
  * @param heartbeatInterval is the time between two heartbeats. A connection that stays silent for this long after one is replaced.
@@ -103,8 +103,20 @@ public class SkeinClient(
         return SkeinChannel(core, subscription)
     }
 
-    /** Ends the client for good. Unsent messages fail with `channel closed`, but stay in the store for the next client. */
-    override fun close(): Unit = core.host.post { core.shutDown() }
+    /**
+     * Ends the client for good. Unsent messages that stay in the store fail with `client closed`, and the next client sends them.
+     * You can create that client at once, because it waits for the last writes.
+     */
+    override fun close() {
+        core.host.isClosing = true
+        core.host.post { core.shutDown() }
+    }
+
+    /** Calls [close], and waits for the last writes to the store, which get 10 s. Call it before the process exits. */
+    public suspend fun closeAndJoin() {
+        close()
+        core.finished.join()
+    }
 }
 
 // The idle threads of OkHttp's own pool would keep a JVM alive for a minute after its last client has closed.

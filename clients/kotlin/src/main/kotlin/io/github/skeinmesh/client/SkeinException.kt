@@ -20,8 +20,11 @@ public class SendException(public val event: String, public val reason: String, 
         /** The channel has 5,000 unsent messages, or would have more than 16 MiB. */
         public const val QUEUE_FULL: String = "queue full"
 
-        /** The channel is closed. The message may still have arrived. */
+        /** The channel is closed, and no client repeats the message. It may still have arrived. */
         public const val CHANNEL_CLOSED: String = "channel closed"
+
+        /** The client leaves the message in the store for the next one. Do not send it again, unless [Outgoing.stored] fails. */
+        public const val CLIENT_CLOSED: String = "client closed"
 
         /** The message belongs to another user. It may have arrived earlier, under that user. */
         public const val USER_CHANGED: String = "user changed"

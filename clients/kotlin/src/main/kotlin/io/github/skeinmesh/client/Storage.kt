@@ -1,9 +1,11 @@
 package io.github.skeinmesh.client
 
+import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.async
 import kotlinx.coroutines.cancel
+import kotlinx.coroutines.job
 import kotlinx.coroutines.joinAll
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
@@ -13,23 +15,36 @@ import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonNull
 import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.jsonPrimitive
+import java.util.concurrent.CopyOnWriteArrayList
 import java.util.concurrent.TimeoutException
 
 private const val USER_KEY = "skein:user"
 
+/** Those of all clients that may still write, in the order of their creation. */
+private val storages = CopyOnWriteArrayList<Storage>()
+
 /** Keeps JSON in the app's store. The writes to a key that wait become one, and a call that hangs delays no other key. */
 internal class Storage(private val host: Host, private val store: Store) {
+    private class Write(val onEnd: (StoreException?) -> Unit, val value: () -> JsonElement?)
+
     // The calls are no children of the client. Writes must outlive it, and a call that ignores its cancellation must not keep it alive.
     private val calls = host.scope + SupervisorJob()
-    private val pending = HashMap<String, () -> JsonElement?>()
+    private val pending = HashMap<String, Write>()
+    private val begun = HashMap<String, Write>()
     private val writers = HashMap<String, Job>()
+    private val lateWriters = CompletableDeferred<Map<String, Job>>() // They have outlived the close. Later clients read this.
+
+    init {
+        storages += this
+        calls.coroutineContext.job.invokeOnCompletion { storages -= this }
+    }
 
     /** Stands in until the user is known, as after a start without a network. It is valid after [awaitLastUser]. */
     var lastUser: String? = null
         private set
 
     private val userRead = calls.launch {
-        val stored = read(USER_KEY, missing = JsonNull) { it.jsonPrimitive }
+        val stored = read(USER_KEY, missing = JsonNull) { it.jsonPrimitive }.getOrNull()
         if (lastUser == null) lastUser = stored.text
     }
 
@@ -43,49 +58,62 @@ internal class Storage(private val host: Host, private val store: Store) {
     /** A disconnect can be a logout. Until the next user is known, messages are stored under a name that nobody has. */
     fun forgetUser() = rememberUser("unknown ${randomKey()}")
 
-    /** Returns [missing] for a missing or damaged entry, and null if the store fails. The entry may be intact then, so do not write it. */
-    suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): T? {
+    /** Returns [missing] for a missing or damaged entry. After a failure of the store, the entry may be intact, so do not write it. */
+    suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): Result<T> {
         val call = calls.async {
+            awaitEarlierClients(key)
             writers[key]?.join()
-            guarded(key) {
-                val text = store.read(key)
-                guarded(key) { text?.let(Json::parseToJsonElement)?.let(decode) } ?: missing
-            }
+            val text = attempt { store.read(key) }.getOrElse { return@async Result.failure<T>(report(key, it)) }
+            Result.success(guarded(key) { text?.let(Json::parseToJsonElement)?.let(decode) } ?: missing)
         }
         withTimeoutOrNull(timeout) { call.join() }
         if (call.isCompleted) return call.await()
         call.cancel()
-        reportSilence(key)
-        return null
+        return Result.failure(reportSilence(key))
     }
 
-    /** [value] is called when the key is free, and returns null to remove the key. */
-    fun write(key: String, value: () -> JsonElement?) {
-        pending[key] = value
+    /** [value] is called when the key is free, and returns null to remove the key. This replaces a write that waits, with its [onEnd]. */
+    fun write(key: String, onEnd: (StoreException?) -> Unit = {}, value: () -> JsonElement?) {
+        pending[key] = Write(onEnd, value)
         if (key !in writers) writers[key] = calls.launch { drain(key) }
     }
 
     /** Waits for the last writes. It cancels those that hang, because they could overwrite the entries of the next client. */
     suspend fun close() {
         withTimeoutOrNull(timeout) { writers.values.toList().joinAll() }
-        writers.keys.forEach(::reportSilence)
+        for (key in writers.keys) {
+            val error = reportSilence(key)
+            listOfNotNull(begun[key], pending.remove(key)).forEach { it.onEnd(error) }
+        }
         calls.cancel()
+        lateWriters.complete(writers.toMap())
     }
 
     /** Gives an error of [call] to the app, and returns null then. */
-    suspend fun <T> guarded(key: String, call: suspend () -> T): T? =
-        attempt { call() }.onFailure { host.report(StoreException(key, it)) }.getOrNull()
+    suspend fun <T> guarded(key: String, call: suspend () -> T): T? = attempt { call() }.onFailure { report(key, it) }.getOrNull()
+
+    private suspend fun awaitEarlierClients(key: String) {
+        for (other in storages.takeWhile { it !== this }) {
+            if (other.store == store && other.host.isEnding) other.lateWriters.await()[key]?.join()
+        }
+    }
 
     // A slow write continues, so a store that recovers gets the latest value.
     private suspend fun drain(key: String) {
+        awaitEarlierClients(key)
         while (true) {
-            val value = pending.remove(key) ?: break
+            val write = pending.remove(key) ?: break
+            begun[key] = write
             val alarm = host.after(timeout) { reportSilence(key) }
-            guarded(key) { store.write(key, value()?.toString()) }
+            val error = attempt { store.write(key, write.value()?.toString()) }.exceptionOrNull()
             alarm.cancel()
+            write.onEnd(error?.let { report(key, it) })
         }
+        begun -= key
         writers -= key
     }
 
-    private fun reportSilence(key: String) = host.report(StoreException(key, TimeoutException("no response in $timeout")))
+    private fun report(key: String, cause: Throwable) = StoreException(key, cause).also(host::report)
+
+    private fun reportSilence(key: String) = report(key, TimeoutException("no response in $timeout"))
 }

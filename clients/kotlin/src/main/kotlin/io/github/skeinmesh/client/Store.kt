@@ -10,6 +10,7 @@ import java.security.MessageDigest
  * Keeps strings across the end of the app.
  *
  * Its functions must not block their thread. Calls for different keys can overlap, but the writes to one key never do.
+ * A client waits for the last writes of closed clients whose store equals its own.
  */
 public interface Store {
     /** Returns the value of [key], or null if there is none. If this throws or takes 10 s, the client leaves the entry alone. */
@@ -24,7 +25,9 @@ public interface Store {
  *
  * @param directory is created if it is missing. On Android, put it into `Context.noBackupFilesDir`, so that no other device restores it.
  */
-public class FileStore(private val directory: File) : Store {
+public class FileStore(directory: File) : Store {
+    private val directory = directory.absoluteFile.normalize()
+
     override suspend fun read(key: String): String? = withContext(Dispatchers.IO) { fileOf(key).takeIf(File::exists)?.readText() }
 
     override suspend fun write(key: String, value: String?): Unit = withContext(Dispatchers.IO) {
@@ -35,6 +38,10 @@ public class FileStore(private val directory: File) : Store {
             throw IOException("cannot delete $file")
         }
     }
+
+    override fun equals(other: Any?): Boolean = other is FileStore && other.directory == directory
+
+    override fun hashCode(): Int = directory.hashCode()
 
     // Android has java.nio.file only from API level 26.
     private fun replace(file: File, value: String) {

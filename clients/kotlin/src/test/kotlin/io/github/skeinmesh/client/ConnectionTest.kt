@@ -5,6 +5,7 @@ import okhttp3.WebSocket
 import okhttp3.WebSocketListener
 import org.junit.Test
 import java.io.IOException
+import java.net.ProtocolException
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertIs
@@ -74,6 +75,18 @@ class ConnectionTest {
         assertEquals(emptyList(), errors)
         assertEquals(listOf(1000, 1000), sockets.map { it.closeCode })
         assertEquals(ConnectionState.Closed, client.state.value)
+    }
+
+    @Test
+    fun `a planned move is no error with OkHttp 3, but another reserved code is`() = scene {
+        connect()
+        for (code in listOf(1012, 1016)) {
+            step { socket.listener.onFailure(socket, ProtocolException("Code $code is reserved and may not be used."), null) }
+            time.pass(2.seconds)
+            open()
+        }
+        assertTrue("1016" in errors.single().message.orEmpty())
+        assertEquals(3, sockets.size)
     }
 
     @Test

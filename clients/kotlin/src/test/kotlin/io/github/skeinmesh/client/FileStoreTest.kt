@@ -8,6 +8,7 @@ import java.io.File
 import java.io.IOException
 import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
+import kotlin.test.assertNotEquals
 import kotlin.test.assertNull
 
 class FileStoreTest {
@@ -33,5 +34,22 @@ class FileStoreTest {
         File(folder.root, "${sha256("key")}.new").mkdir()
         assertFailsWith<IOException> { store.write("key", "new") }
         assertEquals("old", store.read("key"))
+    }
+
+    @Test
+    fun `two stores of one directory are equal`() {
+        assertEquals(FileStore(File("a").absoluteFile), FileStore(File("./b/../a/")))
+        assertNotEquals(FileStore(File("a")), FileStore(File("b")))
+    }
+
+    @Test
+    fun `the next client finds all messages in the directory`(): Unit = runBlocking {
+        fun newClient() = SkeinClient("wss://example.com/socket", this, store = FileStore(folder.root))
+        repeat(5) { number -> newClient().use { it.join("room").enqueue("message", emptyObject, key = "k$number") } }
+        val restored = mutableListOf<String>()
+        val last = newClient()
+        last.join("room", onRestore = { restored += it.key }).enqueue("message", emptyObject).stored()
+        last.closeAndJoin()
+        assertEquals(List(5) { "k$it" }, restored)
     }
 }

@@ -67,7 +67,7 @@ class SendingTest {
                 val room = client.join("room")
                 val message = room.enqueue("message", hello, key = "first")
                 step { end() }
-                assertEquals(SendException.CHANNEL_CLOSED, failureOf(message))
+                assertEquals(SendException.CLIENT_CLOSED, failureOf(message))
                 assertEquals(SendException.CHANNEL_CLOSED, failureOf(room.enqueue("message", hello)))
                 assertEquals(0, scope.coroutineContext.job.children.count())
             }
@@ -84,9 +84,10 @@ class SendingTest {
         val store = MemoryStore()
         scene(store) {
             val room = client.join("room")
-            step { room.enqueue("message", hello) }
+            val message = step { room.enqueue("message", hello) }
             room.leave()
             room()
+            assertEquals(SendException.CHANNEL_CLOSED, failureOf(message))
             assertEquals(emptyList(), socket.all("message"))
             assertFalse(store.has("hello"))
         }

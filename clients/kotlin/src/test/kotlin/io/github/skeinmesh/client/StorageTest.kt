@@ -1,14 +1,18 @@
 package io.github.skeinmesh.client
 
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.awaitCancellation
+import kotlinx.coroutines.cancel
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.job
+import kotlinx.coroutines.launch
 import kotlinx.coroutines.withContext
 import org.junit.Test
 import java.io.IOException
 import kotlin.test.assertEquals
+import kotlin.test.assertFalse
 import kotlin.test.assertIs
 import kotlin.test.assertTrue
 import kotlin.time.Duration.Companion.minutes
@@ -21,6 +25,16 @@ class StorageTest {
     private fun stored(key: String) = """{"user": "ada", "key": "$key", "event": "message", "payload": {}}"""
 
     private fun Scene.sentKeys() = socket.all("message").map { it.ref?.substringAfter("key=") }
+
+    /** Returns a list that receives "stored", or the kind of the failure. */
+    private fun Scene.outcome(message: Outgoing): List<String> = mutableListOf<String>().also { result ->
+        step {
+            CoroutineScope(time).launch {
+                val error = runCatching { message.stored() }.exceptionOrNull()
+                result += (error as? SendException)?.reason ?: error?.javaClass?.simpleName ?: "stored"
+            }
+        }
+    }
 
     /** A read of a file ignores its cancellation in the same way. */
     private suspend fun hang(): Unit = withContext(NonCancellable) { awaitCancellation() }
@@ -134,5 +148,80 @@ class StorageTest {
         step { client.join("room", onRestore = { if (it.key == "first") error("no such row") else restored += it.key }) }
         assertEquals(listOf("second"), restored)
         assertIs<RestoreException>(errors.single())
+    }
+
+    @Test
+    fun `the next client waits for the last writes of a closed one`() {
+        for (end in listOf<Scene.() -> Unit>({ scope.cancel() }, { client.close() })) {
+            val slow = MemoryStore().apply { beforeWrite = { delay(1.seconds) } }
+            val first = Scene(slow)
+            val room = first.step { first.client.join("room") }
+            repeat(3) { room.enqueue("message", hello, key = "k$it") }
+            first.end()
+            scene(slow) {
+                val restored = mutableListOf<String>()
+                step { client.join("room", onRestore = { restored += it.key }) }
+                first.time.pass(3.seconds)
+                time.pass()
+                assertEquals(listOf("k0", "k1", "k2"), restored)
+            }
+        }
+    }
+
+    @Test
+    fun `a write that outlives its client delays only its own key`() {
+        val recovered = CompletableDeferred<Unit>()
+        store.beforeWrite = { if (it == "skein:unsent:room") withContext(NonCancellable) { recovered.await() } }
+        val first = Scene(store)
+        val late = first.outcome(first.client.join("room").enqueue("message", hello, key = "late"))
+        first.client.close()
+        first.time.pass(10.seconds)
+        assertEquals(listOf("StoreException"), late)
+        scene(store) {
+            val restored = mutableListOf<String>()
+            client.join("room", onRestore = { restored += it.key })
+            assertEquals(listOf("stored"), outcome(client.join("other").enqueue("message", hello)))
+            first.step { recovered.complete(Unit) }
+            time.pass()
+            assertEquals(listOf("late"), restored)
+        }
+    }
+
+    @Test
+    fun `stored and closeAndJoin wait for the write that has the message`() = scene(store) {
+        store.beforeWrite = { delay(1.seconds) }
+        val room = client.join("room")
+        val first = outcome(room.enqueue("message", hello))
+        val second = outcome(room.enqueue("message", hello, key = "second"))
+        val closing = step { scope.launch { client.closeAndJoin() } }
+        assertEquals(emptyList(), first + second)
+        time.pass(1.seconds)
+        assertEquals(listOf("stored") to emptyList(), first to second)
+        assertFalse(closing.isCompleted)
+        time.pass(1.seconds)
+        assertEquals(listOf("stored"), second)
+        assertTrue(closing.isCompleted && store.has("second"))
+    }
+
+    @Test
+    fun `stored fails if a read or a write does`() {
+        val unreadable = MemoryStore().apply { beforeRead = { throw IOException("the device is locked") } }
+        for (broken in listOf(unreadable, MemoryStore().apply { isBroken = true })) {
+            scene(broken) {
+                val room = client.join("room")
+                repeat(2) { assertEquals(listOf("StoreException"), outcome(room.enqueue("message", hello))) }
+            }
+        }
+    }
+
+    @Test
+    fun `without a store, stored follows the reply, and close drops the message`() = scene {
+        val room = room()
+        val sent = outcome(room.enqueue("message", hello))
+        assertEquals(emptyList(), sent)
+        reply(socket.all("message").single())
+        val unsent = outcome(room.enqueue("message", hello))
+        step { client.close() }
+        assertEquals(listOf("stored", SendException.CHANNEL_CLOSED), sent + unsent)
     }
 }
