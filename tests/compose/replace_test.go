@@ -27,7 +27,7 @@ func (s *stack) services(t *testing.T) []string {
 // rejectChange tries settings with which a router exits, and with which it is healthy but alone.
 func rejectChange(t *testing.T, s *stack, c group) {
 	old, lost := s.services(t), c.lost()
-	for setting, want := range map[string]string{"SKEIN_LOG_LEVEL=loud": "log-level", "SKEIN_CLUSTER=another": "the new container is removed"} {
+	for setting, want := range map[string]string{"SKEIN_LOG_LEVEL=loud": `"loud" is not debug`, "SKEIN_CLUSTER=another": "the new container is removed"} {
 		if err := s.replaceAll(t, setting, "SKEIN_REPLACE_TIMEOUT=15"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", setting, err, want)
 		}
