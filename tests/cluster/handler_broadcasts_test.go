@@ -91,7 +91,7 @@ func TestBroadcastOfHandlerSurvivesProcesses(t *testing.T) {
 				runHandled(t, tc.routers, func(c *fleet) {
 					both := c.joined(topic)
 					ref := both[0].send(topic, "4.5s", responseWith(numbered(1), numbered(2)))
-					time.Sleep(100 * time.Millisecond) // virtual time
+					time.Sleep(400 * time.Millisecond) // virtual time: the first call also opens its stream, which can be slow
 					tc.fault(c)
 					time.Sleep(6 * time.Second) // virtual time
 					if got := both[1].numbers(topic, "m"); !slices.Equal(got, []int{1, 2}) {
