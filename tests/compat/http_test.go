@@ -93,6 +93,10 @@ api_keys:
 	}
 }
 
+// corrected is a batch that releases before 0.4.0 reject as a whole, although their OpenAPI document
+// gives each message its own result.
+const corrected = `POST /v1/publish/batch||{"messages":[{"topic":"plain","event":"e","payload":[]}]}`
+
 func TestResponsesOverHTTPStay(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
 		if strings.Contains(released, "5d8c853") {
@@ -100,7 +104,14 @@ func TestResponsesOverHTTPStay(t *testing.T) {
 		}
 		before, now := httpAPI(t, released), httpAPI(t, current(t))
 		for _, request := range httpRequests() {
-			if want, got := before(request), now(request); got != want {
+			want, got := before(request), now(request)
+			if request == corrected {
+				if !strings.HasPrefix(got, "200 ") || !strings.Contains(got, `{"results":[{"error":{"code":400,"status":"INVALID_ARGUMENT"`) {
+					t.Errorf("%s\ngot %s, want an error of the message alone", request, got)
+				}
+				continue
+			}
+			if got != want {
 				t.Errorf("%.200s\ngot  %s\nwant %s", request, got, want)
 			}
 		}

@@ -102,7 +102,7 @@ func options(t *testing.T, programs string) []string {
 // exports many of them only after a fault.
 func instruments(t *testing.T, programs string) []string {
 	t.Helper()
-	name := regexp.MustCompile(`\("(skein\.[a-z_.]+)"`)
+	name := regexp.MustCompile(`(?:\(|attribute\.Key = )"(skein\.[a-z_.]+)"`)
 	var names []string
 	err := filepath.WalkDir(filepath.Dir(programs), func(path string, _ fs.DirEntry, err error) error {
 		if filepath.Base(path) == "node_modules" {
