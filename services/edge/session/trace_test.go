@@ -3,6 +3,7 @@ package session_test
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"testing"
@@ -93,7 +94,12 @@ func TestReplayIsTracedOnEveryPageForItsReceiversOnly(t *testing.T) {
 func TestUnsampledMessagesAllocateNothingForSpans(t *testing.T) {
 	allocations := func(tracer session.Tracer, frame string) float64 {
 		s, data := benched(t, tracer), []byte(frame)
-		return testing.AllocsPerRun(1000, func() { s.Message(wsframe.Text, data) })
+		// The race detector empties pools at random, so the mean would vary.
+		fewest := math.Inf(1)
+		for range 200 {
+			fewest = min(fewest, testing.AllocsPerRun(1, func() { s.Message(wsframe.Text, data) }))
+		}
+		return fewest
 	}
 	for _, frame := range []string{`["1","2","room:lobby","e",{}]`, `["1","2","app:lobby","e",{}]`, `["1","1","room:lobby","phx_join",{}]`} {
 		if with, without := allocations(&recorder{}, frame), allocations(nil, frame); with > without {
