@@ -5,8 +5,8 @@
 // other: if two peers stopped receiving while they send, flow control would block both
 // forever.
 //
-// The sender never waits for more items. It packs all queued items into one message, so
-// messages grow only while the sender is busy, or waits for a core or for the peer.
+// The sender never waits for more items. It lets the goroutines that are ready go first, and then packs
+// all queued items into one message. So messages grow only while the process or the peer is busy.
 //
 // Both ends send a heartbeat every [HeartbeatInterval]. If nothing
 // was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
@@ -18,6 +18,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -159,6 +160,7 @@ func (s Stream[Item, Out, In]) send(ctx context.Context, send func(*Out) error, 
 			continue
 		case <-s.Queue.Ready():
 		}
+		runtime.Gosched() // the producer has put this goroutine before the others, which may have items too
 		items = s.Queue.Take(items)
 		for rest := items; len(rest) > 0; {
 			n := s.chunk(rest)

@@ -2,6 +2,7 @@ package socket
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -85,6 +86,7 @@ func (f *flusher) run() {
 		case <-f.done:
 			return
 		}
+		runtime.Gosched() // goroutines that are ready may have more frames for the same system call
 		for f.take() {
 			f.watch.Begin()
 			f.round()
