@@ -6,14 +6,15 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -39,7 +40,7 @@ type Client struct {
 // NewClient takes over a connection. When ctx ends, all calls fail.
 func NewClient(ctx context.Context, conn *grpc.ClientConn, tel *telemetry.Telemetry) *Client {
 	ctx, cancel := context.WithCancel(ctx)
-	return &Client{ctx: ctx, cancel: cancel, conn: conn, instruments: newInstruments(otelgrpc.NewClientHandler, tel)}
+	return &Client{ctx: ctx, cancel: cancel, conn: conn, instruments: instruments{tracing.Calls(trace.SpanKindClient, tel)}}
 }
 
 // Conn returns the connection, for other calls.

@@ -4,23 +4,14 @@ import (
 	"context"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel/propagation"
 	"google.golang.org/grpc/stats"
 
-	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 // instruments gives each call the span and the metrics of a unary gRPC call.
 type instruments struct{ stats.Handler }
-
-func newInstruments(handler func(...otelgrpc.Option) stats.Handler, tel *telemetry.Telemetry) instruments {
-	return instruments{handler(
-		otelgrpc.WithTracerProvider(tel.TracerProvider()), otelgrpc.WithMeterProvider(tel.MeterProvider()),
-		otelgrpc.WithPropagators(propagation.NewCompositeTextMapPropagator()), // the call has the trace context
-	)}
-}
 
 // begin returns the context with the span of a call.
 func (i instruments) begin(ctx context.Context, method string) context.Context {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
@@ -22,6 +22,7 @@ import (
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -49,7 +50,7 @@ type Server struct {
 
 // NewServer returns the service for a handler.
 func NewServer(handler Handler, tel *telemetry.Telemetry) *Server {
-	return &Server{handler: handler, instruments: newInstruments(otelgrpc.NewServerHandler, tel), log: tel.Log}
+	return &Server{handler: handler, instruments: instruments{tracing.Calls(trace.SpanKindServer, tel)}, log: tel.Log}
 }
 
 // CallHandlers implements skein.mesh.v1. When the router stops, the edge ends the stream after the

@@ -1,5 +1,6 @@
 // Package tracing has the attributes of spans, so that all services name a user, a connection, a
 // key or a cursor in the same way. OpenTelemetry's semantic conventions decide where they have a name.
+// [Calls] gives calls of other transports the spans and metrics of gRPC.
 package tracing
 
 import (

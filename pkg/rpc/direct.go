@@ -2,14 +2,13 @@ package rpc
 
 import (
 	"context"
-	"sync"
 	"time"
 
-	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
 
+	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 )
@@ -18,18 +17,7 @@ import (
 // another protocol that call the service as a function: metrics, the log of errors, and the check
 // of the key. The context needs the incoming metadata and the peer. The caller records the span.
 func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
-	measure := otelgrpc.NewServerHandler(append(instrumentation(tel.WithoutCallSpans()), otelgrpc.WithFilter(func(*stats.RPCTagInfo) bool { return true }))...)
-	var tags sync.Map // by method: the context in which measure finds the attributes of a call
-	tagged := func(ctx context.Context, method string) context.Context {
-		if trace.SpanContextFromContext(ctx).IsSampled() { // the measurement can become an exemplar
-			return measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: method})
-		}
-		known, ok := tags.Load(method)
-		if !ok {
-			known, _ = tags.LoadOrStore(method, measure.TagRPC(context.Background(), &stats.RPCTagInfo{FullMethodName: method})) //nolint:forbidigo // it outlives the call
-		}
-		return known.(context.Context) //nolint:forcetypeassert,errcheck // stored above
-	}
+	measure := tracing.Calls(trace.SpanKindServer, tel.WithoutCallSpans())
 	logged := logUnary(tel.Log)
 	gate := s.keys.Gate(rules, s.tls != nil, s.refusals)
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
@@ -40,7 +28,7 @@ func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.Unar
 			}
 			return gate.Unary(ctx, req, info, handler)
 		})
-		measure.HandleRPC(tagged(ctx, info.FullMethod), &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
+		measure.HandleRPC(measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: info.FullMethod}), &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
 		return resp, err
 	}
 }

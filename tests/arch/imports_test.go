@@ -168,7 +168,7 @@ var heavy = []struct {
 	{"github.com/prometheus/", []string{"docs/reference/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
-	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "internal/callstream/", "services/router/httpapi/"}},
+	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "internal/tracing/", "services/router/httpapi/"}},
 	{"github.com/knadh/", []string{"pkg/conf/"}},
 	{"go.yaml.in/", []string{"pkg/conf/"}},
 	{"github.com/spf13/cobra/", []string{"cmd/skein/"}},
