@@ -16,9 +16,9 @@ func TestReadsOfHistoriesAreNoActivityOfTheConnectHandler(t *testing.T) {
 			t.Fatal(err)
 		}
 		for method, took := range map[string]time.Duration{historyMethod: 5 * time.Second, "connect": 10 * time.Millisecond} {
-			w := m.begin(t.Context(), callSpec{method: method})
+			w := m.begin(callSpec{method: method})
 			time.Sleep(took) // virtual time
-			w.ends(answered)
+			w.ends(t.Context(), answered)
 		}
 		if got := (&Callout{metrics: m}).Activity(); len(got) != 1 || got[0].GetCalls() != 1 || got[0].GetP99Ms() > 20 {
 			t.Errorf("got %v", got)

@@ -309,7 +309,7 @@ func (o callSpec) lasting(timeout time.Duration) callSpec {
 // send queues a call. done receives nil when the call has its response, or one of the errors of
 // [session.Backend].
 func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
-	watch := c.metrics.begin(c.runCtx, o)
+	watch := c.metrics.begin(o)
 	o.pool.submit(&turns.Entry[job]{Class: o.class, Caller: o.caller, Bytes: o.cost, Latest: o.latest, Value: func(err error) {
 		if err != nil {
 			watch.refused(outcomeOf(err))
@@ -319,7 +319,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 		watch.starts()
 		err = c.attempt(o, call)
 		outcome := outcomeOf(err)
-		watch.ends(outcome)
+		watch.ends(c.runCtx, outcome)
 		if outcome == unconfigured {
 			c.warnMisconfigured(c.runCtx, o, err)
 		}

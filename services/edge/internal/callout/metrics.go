@@ -20,75 +20,50 @@ import (
 
 // instruments counts the calls. Its counters are also part of load reports.
 type instruments struct {
-	duration          metric.Float64Histogram
-	waiting, inFlight metric.Int64UpDownCounter
+	duration metric.Float64Histogram
 
-	mu        sync.Mutex // guards the fields below
-	calls     map[kind]uint64
-	durations map[string]*latency.Histogram     // by namespace
-	labels    map[kind]metric.MeasurementOption // without an outcome; building them costs more than a measurement
+	mu        sync.Mutex // guards the fields below, and the tallies
+	kinds     map[kind]*tally
+	durations map[string]*latency.Histogram // by namespace
 }
 
-// kind has the attributes of the metric of completed calls.
-type kind struct {
-	method, namespace string
-	outcome           outcome
+// kind has the attributes of all metrics of calls.
+type kind struct{ method, namespace string }
+
+// tally counts the calls of one kind.
+type tally struct {
+	kind
+
+	labels            []metric.RecordOption // building them costs more than a measurement
+	waiting, inFlight int
+	ended             map[outcome]uint64
 }
 
 func newInstruments(meter metric.Meter) (*instruments, error) {
-	all := metrics.New(meter)
-	calls := all.Counter("skein.edge.handler.calls", "", "calls to handlers, by outcome")
-	duration, err1 := meter.Float64Histogram("skein.edge.handler.duration", metric.WithUnit("s"),
+	calls, err1 := meter.Int64ObservableCounter("skein.edge.handler.calls", metric.WithDescription("calls to handlers, by outcome"))
+	duration, err2 := meter.Float64Histogram("skein.edge.handler.duration", metric.WithUnit("s"),
 		metric.WithDescription("duration of calls to handlers, including the time in the queue"))
-	waiting, err2 := meter.Int64UpDownCounter("skein.edge.handler.waiting",
+	waiting, err3 := meter.Int64ObservableUpDownCounter("skein.edge.handler.waiting",
 		metric.WithDescription("calls to handlers in the queue"))
-	inFlight, err3 := meter.Int64UpDownCounter("skein.edge.handler.in_flight",
+	inFlight, err4 := meter.Int64ObservableUpDownCounter("skein.edge.handler.in_flight",
 		metric.WithDescription("calls to handlers in progress"))
-	m := &instruments{
-		duration: duration, waiting: waiting, inFlight: inFlight, calls: map[kind]uint64{}, durations: map[string]*latency.Histogram{},
-		labels: map[kind]metric.MeasurementOption{},
-	}
-	err4 := all.Observe(func(o metric.Observer) {
+	m := &instruments{duration: duration, kinds: map[kind]*tally{}, durations: map[string]*latency.Histogram{}}
+	_, err5 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		for k, n := range m.calls {
-			metrics.Int(o, calls, n, "method", k.method, "namespace", k.namespace, "outcome", string(k.outcome))
+		for k, t := range m.kinds {
+			metrics.Int(o, waiting, t.waiting, "method", k.method, "namespace", k.namespace)
+			metrics.Int(o, inFlight, t.inFlight, "method", k.method, "namespace", k.namespace)
+			for outcome, n := range t.ended {
+				metrics.Int(o, calls, n, "method", k.method, "namespace", k.namespace, "outcome", string(outcome))
+			}
 		}
-	})
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return nil
+	}, calls, waiting, inFlight)
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
 	return m, nil
-}
-
-func (m *instruments) cached(k kind, build func() metric.MeasurementOption) metric.MeasurementOption {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	known := m.labels[k]
-	if known == nil {
-		known = build()
-		m.labels[k] = known
-	}
-	return known
-}
-
-// count counts a completed or rejected call.
-func (m *instruments) count(k kind) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.calls[k]++
-}
-
-// record records the duration of a call.
-func (m *instruments) record(namespace string, took time.Duration) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	h := m.durations[namespace]
-	if h == nil {
-		h = &latency.Histogram{}
-		m.durations[namespace] = h
-	}
-	h.Record(took)
 }
 
 // Activity returns the calls of handlers for each namespace with calls, sorted by name.
@@ -98,8 +73,8 @@ func (c *Callout) Activity() []*fleetv1.HandlerCalls {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	byName := map[string]*fleetv1.HandlerCalls{}
-	for k, n := range m.calls {
-		if k.method == historyMethod {
+	for k, t := range m.kinds {
+		if k.method == historyMethod || len(t.ended) == 0 {
 			continue
 		}
 		h := byName[k.namespace]
@@ -111,9 +86,11 @@ func (c *Callout) Activity() []*fleetv1.HandlerCalls {
 			}
 			byName[k.namespace] = h
 		}
-		h.Calls += n
-		if k.outcome != answered {
-			h.Failed += n
+		for outcome, n := range t.ended {
+			h.Calls += n
+			if outcome != answered {
+				h.Failed += n
+			}
 		}
 	}
 	return slices.SortedFunc(maps.Values(byName), func(a, b *fleetv1.HandlerCalls) int {
@@ -124,44 +101,54 @@ func (c *Callout) Activity() []*fleetv1.HandlerCalls {
 // watch records the metrics of one call: queued, in progress, and completed.
 type watch struct {
 	*instruments
+	*tally
 
-	kind  kind // without an outcome
-	of    metric.MeasurementOption
 	began time.Time
-	ctx   context.Context
 }
 
-func (m *instruments) begin(ctx context.Context, o callSpec) *watch {
-	k := kind{method: o.method, namespace: o.namespace}
-	w := &watch{instruments: m, kind: k, began: time.Now(), ctx: ctx}
-	w.of = m.cached(k, func() metric.MeasurementOption {
-		return metric.WithAttributes(attribute.String("method", k.method), attribute.String("namespace", k.namespace))
-	})
-	w.waiting.Add(ctx, 1, w.of)
-	return w
+func (m *instruments) begin(o callSpec) watch {
+	k := kind{o.method, o.namespace}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.kinds[k]
+	if t == nil {
+		labels := metric.WithAttributes(attribute.String("method", k.method), attribute.String("namespace", k.namespace))
+		t = &tally{kind: k, labels: []metric.RecordOption{labels}, ended: map[outcome]uint64{}}
+		m.kinds[k] = t
+	}
+	t.waiting++
+	return watch{m, t, time.Now()}
 }
 
 // starts records the end of the wait in the queue.
-func (w *watch) starts() {
-	w.waiting.Add(w.ctx, -1, w.of)
-	w.inFlight.Add(w.ctx, 1, w.of)
+func (w watch) starts() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting--
+	w.inFlight++
 }
 
 // ends records the outcome of a call.
-func (w *watch) ends(o outcome) {
-	w.inFlight.Add(w.ctx, -1, w.of)
+func (w watch) ends(ctx context.Context, o outcome) {
 	took := time.Since(w.began)
-	w.duration.Record(w.ctx, took.Seconds(), w.of)
-	if w.kind.method != historyMethod {
-		w.record(w.kind.namespace, took)
+	w.duration.Record(ctx, took.Seconds(), w.labels...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.inFlight--
+	w.ended[o]++
+	if w.method == historyMethod {
+		return
 	}
-	w.kind.outcome = o
-	w.count(w.kind)
+	if w.durations[w.namespace] == nil {
+		w.durations[w.namespace] = &latency.Histogram{}
+	}
+	w.durations[w.namespace].Record(took)
 }
 
 // refused records the outcome of a call that was never made.
-func (w *watch) refused(o outcome) {
-	w.waiting.Add(w.ctx, -1, w.of)
-	w.kind.outcome = o
-	w.count(w.kind)
+func (w watch) refused(o outcome) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting--
+	w.ended[o]++
 }

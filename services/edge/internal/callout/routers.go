@@ -88,24 +88,23 @@ func (r *routers) await(ctx context.Context, topic string) []cluster.Member {
 // candidates returns the routers for a call about a topic, in the order in which to try
 // them.
 func (r *routers) candidates(topic string) []cluster.Member {
-	all := r.source.Routers()
-	ready := slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool { return m.State != cluster.StateReady })
-	if len(ready) == 0 {
-		ready = all
-	}
-	if len(ready) == 0 {
-		return nil
-	}
-	first := int(r.turn.Add(1) % uint64(len(ready))) //nolint:gosec // less than a length
-	ordered := slices.Concat(ready[first:], ready[:first])
+	all, owner := r.source.Routers(), ""
 	if topic != "" {
-		owner := r.source.Owner(topic)
-		if i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == owner }); i >= 0 {
-			ordered = slices.DeleteFunc(ordered, func(m cluster.Member) bool { return m.ID == owner })
-			ordered = slices.Insert(ordered, 0, all[i])
-		}
+		owner = r.source.Owner(topic)
 	}
-	return ordered[:min(attempts, len(ordered))]
+	isReady := func(m cluster.Member) bool { return m.State == cluster.StateReady }
+	if slices.ContainsFunc(all, isReady) {
+		all = slices.DeleteFunc(all, func(m cluster.Member) bool { return !isReady(m) && m.ID != owner })
+	}
+	first := 0 // of those that take turns
+	if i := slices.IndexFunc(all, func(m cluster.Member) bool { return m.ID == owner }); i >= 0 {
+		all[0], all[i], first = all[i], all[0], 1
+	}
+	if others := all[first:]; len(others) > 1 {
+		turn := int(r.turn.Add(1) % uint64(len(others))) //nolint:gosec // less than a length
+		others[0], others[1] = others[turn], others[(turn+1)%len(others)]
+	}
+	return all[:min(attempts, len(all))]
 }
 
 // take returns the connection to an address for one call. The caller must call release

@@ -9,65 +9,87 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	gauges "github.com/skein-mesh/skein/pkg/metrics"
 )
 
+// metrics counts the calls of backends.
 type metrics struct {
-	calls    metric.Int64Counter
 	duration metric.Float64Histogram
-	inFlight metric.Int64UpDownCounter
 
-	mu     sync.Mutex // guards labels
-	labels map[series]metric.MeasurementOption
+	mu     sync.Mutex // guards series and its values
+	series map[series]*counts
 }
 
-// series has the attributes of a measurement. Only completed calls have an outcome.
-type series struct {
-	method, target string
-	outcome        outcome
+// series has the attributes of all metrics of calls.
+type series struct{ method, target string }
+
+type counts struct {
+	labels   []metric.RecordOption // building them costs more than a measurement; nil before the first call is sent
+	inFlight int
+	ended    map[outcome]uint64
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
-	calls, err1 := meter.Int64Counter("skein.router.handler.calls",
+	calls, err1 := meter.Int64ObservableCounter("skein.router.handler.calls",
 		metric.WithDescription("calls to handlers, by outcome"))
 	duration, err2 := meter.Float64Histogram("skein.router.handler.duration", metric.WithUnit("s"),
 		metric.WithDescription("duration of calls to handlers, including retries"))
-	inFlight, err3 := meter.Int64UpDownCounter("skein.router.handler.in_flight",
+	inFlight, err3 := meter.Int64ObservableUpDownCounter("skein.router.handler.in_flight",
 		metric.WithDescription("calls to handlers in flight"))
-	if err := errors.Join(err1, err2, err3); err != nil {
+	m := &metrics{duration: duration, series: map[series]*counts{}}
+	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for s, t := range m.series {
+			if t.labels != nil {
+				gauges.Int(o, inFlight, t.inFlight, "method", s.method, "target", s.target)
+			}
+			for outcome, n := range t.ended {
+				gauges.Int(o, calls, n, "method", s.method, "target", s.target, "outcome", string(outcome))
+			}
+		}
+		return nil
+	}, calls, inFlight)
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
-	return &metrics{calls: calls, duration: duration, inFlight: inFlight, labels: map[series]metric.MeasurementOption{}}, nil
+	return m, nil
 }
 
-// cached returns the attributes of a series. Building them costs more than a measurement.
-func (m *metrics) cached(s series, build func() metric.MeasurementOption) metric.MeasurementOption {
+// of needs the lock.
+func (m *metrics) of(s series) *counts {
+	t := m.series[s]
+	if t == nil {
+		t = &counts{ended: map[outcome]uint64{}}
+		m.series[s] = t
+	}
+	return t
+}
+
+// count counts a call that was not sent.
+func (m *metrics) count(method, target string, o outcome) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	known := m.labels[s]
-	if known == nil {
-		known = build()
-		m.labels[s] = known
-	}
-	return known
+	m.of(series{method, target}).ended[o]++
 }
 
-func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
-	m.calls.Add(ctx, 1, m.cached(series{method, target, o}, func() metric.MeasurementOption {
-		return metric.WithAttributes(attribute.String("method", method), attribute.String("target", target), attribute.String("outcome", string(o)))
-	}))
+// begin counts a call as in flight until end is called.
+func (m *metrics) begin(method, target string) *counts {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.of(series{method, target})
+	if t.labels == nil {
+		t.labels = []metric.RecordOption{metric.WithAttributes(attribute.String("method", method), attribute.String("target", target))}
+	}
+	t.inFlight++
+	return t
 }
 
-// begin counts a call as in flight until the returned function is called with the
-// outcome.
-func (m *metrics) begin(ctx context.Context, method, target string) func(outcome) {
-	of := m.cached(series{method, target, ""}, func() metric.MeasurementOption {
-		return metric.WithAttributes(attribute.String("method", method), attribute.String("target", target))
-	})
-	began := time.Now()
-	m.inFlight.Add(ctx, 1, of)
-	return func(o outcome) {
-		m.inFlight.Add(ctx, -1, of)
-		m.duration.Record(ctx, time.Since(began).Seconds(), of)
-		m.count(ctx, method, target, o)
-	}
+func (m *metrics) end(ctx context.Context, t *counts, o outcome, took time.Duration) {
+	m.duration.Record(ctx, took.Seconds(), t.labels...)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t.inFlight--
+	t.ended[o]++
 }
