@@ -2,7 +2,7 @@ package handlers
 
 import (
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -33,6 +33,14 @@ type responseError = webhook.InvalidError
 
 func bad(field, format string, args ...any) error {
 	return responseError{Field: field, Problem: fmt.Sprintf(format, args...)}
+}
+
+// within puts the path of an object before the field of its error. Valid responses thus need no paths.
+func within(path string, err error) error {
+	if invalid, ok := errors.AsType[responseError](err); ok {
+		return responseError{Field: path + invalid.Field, Problem: invalid.Problem}
+	}
+	return err
 }
 
 func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) error {
@@ -102,7 +110,7 @@ func checkJSON(field, text string, limit int) error {
 	switch {
 	case len(text) > limit:
 		return checkLen(field, len(text), limit)
-	case !json.Valid([]byte(text)):
+	case !webhook.IsJSON([]byte(text)):
 		return bad(field, "must be JSON text")
 	}
 	return nil
@@ -112,7 +120,7 @@ func checkJSON(field, text string, limit int) error {
 func checkPayload(field, topic string, p *payloadv1.Payload) error {
 	switch kind := p.GetKind().(type) {
 	case *payloadv1.Payload_Json:
-		return checkJSON(field+".json", kind.Json, limits.Payload)
+		return within(field, checkJSON(".json", kind.Json, limits.Payload))
 	case *payloadv1.Payload_Binary:
 		if len(topic) > channel.MaxBinaryTopicLen {
 			return bad(field+".binary", "must be JSON in a topic of more than %d bytes", channel.MaxBinaryTopicLen)
@@ -127,8 +135,8 @@ func checkPushes(topic string, pushes []*handlerv1.Event) error {
 		return bad("pushes", "must be at most %d, got %d", MaxEvents, len(pushes))
 	}
 	for i, e := range pushes {
-		if err := checkEvent(fmt.Sprintf("pushes[%d]", i), topic, e); err != nil {
-			return err
+		if err := checkEvent(topic, e); err != nil {
+			return within(fmt.Sprintf("pushes[%d]", i), err)
 		}
 	}
 	return nil
@@ -139,27 +147,29 @@ func checkBroadcasts(from *handlerv1.Caller, broadcasts []*handlerv1.Broadcast) 
 		return bad("broadcasts", "must be at most %d, got %d", MaxEvents, len(broadcasts))
 	}
 	for i, b := range broadcasts {
-		field, to := fmt.Sprintf("broadcasts[%d]", i), destination(from, b)
-		if err := channel.ValidateTopic(to); err != nil {
-			return bad(field, "%v", err)
-		}
-		err := cmp.Or(
-			checkEvent(field+".event", to, b.GetEvent()),
-			checkLen(field+".idempotency_key", len(b.GetIdempotencyKey()), maxKey),
-			checkLen(field+".latest_key", len(b.GetLatestKey()), maxKey),
-		)
-		if err != nil {
-			return err
+		if err := checkBroadcast(destination(from, b), b); err != nil {
+			return within(fmt.Sprintf("broadcasts[%d]", i), err)
 		}
 	}
 	return nil
 }
 
-func checkEvent(field, topic string, e *handlerv1.Event) error {
-	if err := channel.ValidateEvent(e.GetName()); err != nil {
-		return bad(field+".name", "%v", err)
+func checkBroadcast(topic string, b *handlerv1.Broadcast) error {
+	if err := channel.ValidateTopic(topic); err != nil {
+		return bad("", "%v", err)
 	}
-	return checkPayload(field+".payload", topic, e.GetPayload())
+	return cmp.Or(
+		within(".event", checkEvent(topic, b.GetEvent())),
+		checkLen(".idempotency_key", len(b.GetIdempotencyKey()), maxKey),
+		checkLen(".latest_key", len(b.GetLatestKey()), maxKey),
+	)
+}
+
+func checkEvent(topic string, e *handlerv1.Event) error {
+	if err := channel.ValidateEvent(e.GetName()); err != nil {
+		return bad(".name", "%v", err)
+	}
+	return checkPayload(".payload", topic, e.GetPayload())
 }
 
 func checkPresence(field string, p *handlerv1.Presence) error {

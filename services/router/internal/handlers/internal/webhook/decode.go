@@ -34,9 +34,10 @@ func readMessage(path string, text []byte, m protoreflect.Message) error {
 	if string(text) == emptyArray {
 		return nil
 	}
+	fields := m.Descriptor().Fields()
 	members, complete := membersOf(make([]member, 0, 8), text)
 	if !complete {
-		return InvalidError{cmp.Or(path, "body"), fmt.Sprintf("has more than %d fields; use %s", maxMembers, names(m.Descriptor().Fields()))}
+		return InvalidError{cmp.Or(path, "body"), fmt.Sprintf("has more than %d fields; use %s", maxMembers, names(fields))}
 	}
 	if path == "" { // this covers the inner objects
 		if err := checkSyntax(text); err != nil {
@@ -46,19 +47,20 @@ func readMessage(path string, text []byte, m protoreflect.Message) error {
 	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return InvalidError{cmp.Or(path, "body"), "must be a JSON object"}
 	}
-	for _, member := range members {
-		name, value := member.name, member.value
-		at := strings.TrimPrefix(path+"."+name, ".")
-		f := fieldOf(m.Descriptor().Fields(), name)
+	for i, member := range members {
+		at, f := member.name, fieldOf(fields, member.name)
+		if path != "" {
+			at = path + "." + at
+		}
 		switch {
 		case f == nil:
-			return InvalidError{fmt.Sprintf("%.100q", at), "unknown field; use " + names(m.Descriptor().Fields())}
-		case string(value) == "null":
+			return InvalidError{fmt.Sprintf("%.100q", at), "unknown field; use " + names(fields)}
+		case string(member.value) == "null":
 			continue
-		case m.Has(f) || f.ContainingOneof() != nil && m.WhichOneof(f.ContainingOneof()) != nil:
+		case i > 0 && (m.Has(f) || f.ContainingOneof() != nil && m.WhichOneof(f.ContainingOneof()) != nil):
 			return InvalidError{at, "conflicts with another field; set only one of them"}
 		}
-		if err := readField(at, value, m, f); err != nil {
+		if err := readField(at, member.value, m, f); err != nil {
 			return err
 		}
 	}
@@ -87,8 +89,11 @@ func membersOf(all []member, object []byte) (_ []member, complete bool) {
 	return all, true
 }
 
+// IsJSON is [json.Valid]. It first tries a faster scanner, which accepts less.
+func IsJSON(text []byte) bool { return phx.Valid(text) || json.Valid(text) }
+
 func checkSyntax(body []byte) error {
-	if json.Valid(body) {
+	if IsJSON(body) {
 		return nil
 	}
 	syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(body, new(json.RawMessage)))
@@ -97,8 +102,11 @@ func checkSyntax(body []byte) error {
 
 // fieldOf returns the field for a member in snake case or camel case, or nil.
 func fieldOf(fields protoreflect.FieldDescriptors, name string) protoreflect.FieldDescriptor {
+	if f := fields.ByName(protoreflect.Name(name)); f != nil {
+		return f
+	}
 	for i := range fields.Len() {
-		if f := fields.Get(i); name == string(f.Name()) || name == f.JSONName() || name == binaryMember && isPayload(f) {
+		if f := fields.Get(i); name == f.JSONName() || name == binaryMember && isPayload(f) {
 			return f
 		}
 	}
@@ -114,6 +122,9 @@ func names(fields protoreflect.FieldDescriptors) string {
 }
 
 func readField(path string, text []byte, m protoreflect.Message, f protoreflect.FieldDescriptor) error {
+	if !f.IsList() && f.Kind() == protoreflect.MessageKind {
+		return readNested(path, text, m.Mutable(f).Message())
+	}
 	if !f.IsList() {
 		v, err := readValue(path, text, f, m.NewField(f))
 		if err == nil {

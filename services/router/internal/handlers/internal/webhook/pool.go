@@ -41,25 +41,30 @@ type pool struct {
 
 	reuse reuse
 
-	mu        sync.Mutex // guards the fields below
-	transport *http.Transport
-	expires   time.Time
+	mu      sync.Mutex // guards the fields below
+	latest  transports
+	expires time.Time
 }
 
-// current returns the transport for a call. The connections of earlier ones end after idleTime.
-func (p *pool) current() *http.Transport {
+// transports open the connections of calls.
+type transports struct {
+	shared *http.Transport
+	single *http.Transport // has no MaxConnsPerHost, with which closing an [http.ClientConn] panics in Go 1.26
+}
+
+// current returns the transports for a call. The connections of earlier ones end after idleTime.
+func (p *pool) current() transports {
 	size := p.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now := time.Now(); now.After(p.expires) || p.transport.MaxConnsPerHost != size {
-		p.expires, p.transport = now.Add(renewTime), p.newTransport()
-		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = size, size, idleTime
+	if now := time.Now(); now.After(p.expires) || p.latest.shared.MaxConnsPerHost != size {
+		shared := p.newTransport()
+		shared.MaxConnsPerHost, shared.MaxIdleConnsPerHost, shared.IdleConnTimeout = size, size, idleTime
+		p.expires, p.latest = now.Add(renewTime), transports{shared, p.newTransport()}
 	}
-	return p.transport
+	return p.latest
 }
 
-// newTransport returns a transport without MaxConnsPerHost, with which closing an
-// [http.ClientConn] panics in Go 1.26.
 func (p *pool) newTransport() *http.Transport {
 	return &http.Transport{
 		DialContext: p.connect, TLSHandshakeTimeout: connectTime,
@@ -85,21 +90,18 @@ func (p *pool) tlsConfig() *tls.Config {
 
 // send sends a request at most once, and passes its response to read. Without a response, it
 // returns an error and whether the backend may have the request.
-func (p *pool) send(req *http.Request, read func(*http.Response)) (sent bool, _ error) {
-	// With GetBody, net/http repeats a request without a limit after a reset with PROTOCOL_ERROR,
-	// although the backend may have processed it.
-	req.GetBody = nil
+func (p *pool) send(ctx context.Context, req *http.Request, read func(*http.Response)) (sent bool, _ error) {
 	how := p.reuse.next(time.Now())
 	if how == shared {
-		return p.sendShared(req, read)
+		return p.sendShared(ctx, req, read)
 	}
-	conn, err := p.newTransport().NewClientConn(req.Context(), req.URL.Scheme, address(req.URL))
+	conn, err := p.current().single.NewClientConn(ctx, req.URL.Scheme, address(req.URL))
 	if err != nil {
 		p.reuse.closed(how)
 		return false, err
 	}
 	req.Close = how == single
-	resp, err := conn.RoundTrip(req)
+	resp, err := conn.RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		_ = conn.Close() // it has failed
 		p.reuse.closed(how)
@@ -111,14 +113,14 @@ func (p *pool) send(req *http.Request, read func(*http.Response)) (sent bool, _ 
 	return true, nil
 }
 
-func (p *pool) sendShared(req *http.Request, read func(*http.Response)) (sent bool, _ error) {
+func (p *pool) sendShared(ctx context.Context, req *http.Request, read func(*http.Response)) (sent bool, _ error) {
 	var connected, reused atomic.Bool
-	resp, err := p.current().RoundTrip(req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
+	resp, err := p.current().shared.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { connected.Store(true); reused.Store(info.Reused) },
 	})))
 	if err != nil {
 		sent = connected.Load() && !unprocessed(err)
-		if req.Context().Err() == nil && !atLimit(err) {
+		if ctx.Err() == nil && !atLimit(err) {
 			p.reuse.failed(sent && reused.Load(), time.Now())
 		}
 		return sent, err

@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -71,6 +72,7 @@ var endpoints = map[string]endpoint{ //nolint:gochecknoglobals // a constant tab
 type Conn struct {
 	cfg     Config
 	base    *url.URL
+	urls    map[string]*url.URL // by path, with and without a final slash
 	pool    pool
 	retries retries
 	large   chan struct{} // has an element for each large response that is being read
@@ -80,7 +82,18 @@ type Conn struct {
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.
 func New(base *url.URL, cfg Config) *Conn {
 	size := func() int { return cfg.Settings().Calls }
-	return &Conn{cfg: cfg, base: base, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, large: make(chan struct{}, largeResponses)}
+	urls := map[string]*url.URL{}
+	for _, at := range endpoints {
+		for _, path := range []string{at.path, at.path + "/"} {
+			to := base.JoinPath(path)
+			if !strings.HasPrefix(to.Path, "/") { // the base has no path
+				to.Path = "/" + to.Path
+			}
+			to.Host = strings.TrimSuffix(to.Host, ":")
+			urls[path] = to
+		}
+	}
+	return &Conn{cfg: cfg, base: base, urls: urls, pool: pool{tls: cfg.TLS, dial: cfg.Dial, size: size}, large: make(chan struct{}, largeResponses)}
 }
 
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
@@ -92,8 +105,11 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	if !known || !isRequest || !isResponse {
 		return status.Errorf(codes.Unimplemented, "%s has no HTTP form", method)
 	}
-	ctx, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
-	defer span.End()
+	span := trace.SpanFromContext(ctx)
+	if span.IsRecording() {
+		ctx, span = span.TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
+		defer span.End()
+	}
 	if at.settings = c.cfg.Settings(); at.settings.FinalSlash {
 		at.path += "/"
 	}
@@ -104,14 +120,17 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	return err
 }
 
+var userAgent, jsonType = []string{"skein/" + version.Version}, []string{"application/json"} //nolint:gochecknoglobals // constant values of headers
+
 // header returns the header for all attempts of a call.
 func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body []byte) http.Header {
-	h := http.Header{"User-Agent": {"skein/" + version.Version}}
+	h := make(http.Header, 8)
+	h["User-Agent"] = userAgent
 	if connect, ok := req.(*handlerv1.ConnectRequest); ok {
 		forward(h, connect.GetInfo())
 	}
-	h.Set("Content-Type", "application/json")
-	h.Set("Accept", "application/json") // otherwise Laravel and Rails redirect to their login page
+	h["Content-Type"] = jsonType
+	h["Accept"] = jsonType // otherwise Laravel and Rails redirect to their login page
 	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(h))
 	maps.Copy(h, at.settings.Headers) // after the headers of the client, which must not replace these
 	if user := c.base.User; user != nil {
@@ -146,16 +165,14 @@ func forward(h http.Header, info *handlerv1.ConnectInfo) {
 
 // post makes one attempt. A transport, unlike a client, follows no redirects.
 func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body []byte, into proto.Message) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base.JoinPath(at.path).String(), bytes.NewReader(body))
-	if err != nil {
-		return status.Errorf(codes.Internal, "POST %s: %v", at.path, err)
-	}
-	req.Header = header
+	// With GetBody, net/http would repeat a request without a limit after a reset with PROTOCOL_ERROR,
+	// although the backend may have processed it.
+	req := http.Request{Method: http.MethodPost, URL: c.urls[at.path], Header: header, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body))}
 	if host := at.settings.Headers["Host"]; host != nil {
 		req.Host = host[0]
 	}
 	var result error
-	if sent, err := c.pool.send(req, func(resp *http.Response) { result = c.receive(ctx, at, resp, into) }); err != nil {
+	if sent, err := c.pool.send(ctx, &req, func(resp *http.Response) { result = c.receive(ctx, at, resp, into) }); err != nil {
 		return unanswered(ctx, at.path, sent, err)
 	}
 	return result
@@ -178,6 +195,6 @@ func (c *Conn) Check(ctx context.Context) error {
 // Close closes the connections that have no call.
 func (c *Conn) Close() error {
 	c.pool.reuse.conclude()
-	c.pool.current().CloseIdleConnections()
+	c.pool.current().shared.CloseIdleConnections()
 	return nil
 }
