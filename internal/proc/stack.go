@@ -6,9 +6,14 @@ import "runtime"
 
 // GrowStack gives a new goroutine a stack of 16 KiB, while the stack is almost empty. Otherwise the
 // runtime copies it several times, with all its frames. A handshake and a gRPC call need that size.
+func GrowStack() { reserve(false) }
+
+// reserve has a large frame. It does not use it, because clearing it would displace the caches of the core.
 //
 //go:noinline
-func GrowStack() {
-	var frame [10 << 10]byte
-	runtime.KeepAlive(&frame)
+func reserve(use bool) {
+	if use {
+		var frame [10 << 10]byte
+		runtime.KeepAlive(&frame)
+	}
 }

@@ -30,20 +30,18 @@ type Rule struct {
 // rule requires [Admin], so that a new call is protected until it has a rule.
 type Rules map[string]Rule
 
-// common returns the rules of services that every server has.
-func common() Rules {
-	return Rules{
-		"grpc.health.v1.Health":                    {Scope: Anyone},
-		"/grpc.health.v1.Health/Watch":             {Scope: AnyKey}, // its stream stays open
-		"grpc.reflection.v1.ServerReflection":      {Scope: AnyKey},
-		"grpc.reflection.v1alpha.ServerReflection": {Scope: AnyKey},
-	}
+// common has the rules of services that every server has.
+var common = Rules{ //nolint:gochecknoglobals // a constant table
+	"grpc.health.v1.Health":                    {Scope: Anyone},
+	"/grpc.health.v1.Health/Watch":             {Scope: AnyKey}, // its stream stays open
+	"grpc.reflection.v1.ServerReflection":      {Scope: AnyKey},
+	"grpc.reflection.v1alpha.ServerReflection": {Scope: AnyKey},
 }
 
 // of returns the rule of a method, and whether there is one.
 func (r Rules) of(method string) (Rule, bool) {
 	service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	for _, rules := range []Rules{r, common()} {
+	for _, rules := range [...]Rules{r, common} {
 		if rule, ok := rules[method]; ok {
 			return rule, true
 		}

@@ -62,7 +62,7 @@ type Connection struct {
 // Text returns the id of the connection for clients and backends, such as
 // "edge-1/mjd1q2k8/42".
 func (c Connection) Text() string {
-	return fmt.Sprintf("%s/%s/%d", c.Edge, strconv.FormatUint(c.Incarnation, base), c.ID)
+	return c.Edge + "/" + strconv.FormatUint(c.Incarnation, base) + "/" + strconv.FormatUint(c.ID, 10)
 }
 
 // Errors of [ValidateTopic], [ValidateEvent] and [Broadcast.Validate].
