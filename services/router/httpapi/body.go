@@ -18,6 +18,9 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, within time.D
 	if r.ContentLength == 0 {
 		return nil, nil
 	}
+	if _, received := r.Body.(wholeBody); received { // by a lane
+		return readAll(r.Body)
+	}
 	control := http.NewResponseController(w)
 	// The writers of tests do not support deadlines.
 	_ = control.SetReadDeadline(time.Now().Add(within))

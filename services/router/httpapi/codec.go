@@ -74,7 +74,7 @@ func (c *codec) response(v any) ([]byte, error) {
 			return marshal(map[string]message{"message": newMessage(m)}), nil
 		}
 	case *routerv1.PublishResponse:
-		return marshal(publishResult{Owner: v.GetOwner(), Cursor: v.GetCursor(), Warning: v.GetWarning()}), nil
+		return publishResult{Owner: v.GetOwner(), Cursor: v.GetCursor(), Warning: v.GetWarning()}.text(), nil
 	case *routerv1.HistoryResponse:
 		return marshal(newHistoryResponse(v)), nil
 	case *routerv1.PublishBatchResponse:

@@ -2,7 +2,7 @@
 // languages without gRPC. Each request becomes a call to an in-memory gRPC server with
 // the same interceptors as the public gRPC server. API keys, limits, metrics and traces
 // are therefore the same for both. Publishes can pass these checks without that server: see
-// [Server.PublishDirectly].
+// [Server.PublishDirectly]. A connection that sends only publishes then leaves net/http too, see lanes.go.
 //
 // The paths are generated from the protos. [OpenAPI] describes them; it is written by
 // hand, because payloads and errors differ from the JSON form of the protos.
@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
@@ -79,6 +80,7 @@ type Server struct {
 	tel      *telemetry.Telemetry
 	router   routerv1.RouterServiceServer
 	screen   *screen
+	lanes    *lanes
 	routes   http.Handler // behind the screen
 }
 
@@ -109,6 +111,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 		return nil, err
 	}
 	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)}
+	s.lanes = newLanes(s.screen, listener.Addr())
 	s.http = &http.Server{
 		Handler:           s.screen,
 		ReadHeaderTimeout: headerTime,
@@ -169,19 +172,24 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 func (s *Server) serve(ctx context.Context) error {
-	served := make(chan error, 1)
-	go func() { served <- s.http.Serve(s.listener) }()
-	select {
-	case err := <-served:
-		return fmt.Errorf("HTTP API: %w", err)
-	case <-ctx.Done():
-	}
+	tasks, ctx := errgroup.WithContext(ctx)
+	tasks.Go(func() error { return s.accept(s.listener) })
+	tasks.Go(func() error { return s.accept(s.lanes) })
+	<-ctx.Done()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
 	defer cancel()
+	tasks.Go(func() error {
+		s.lanes.stop(ctx)
+		return nil
+	})
 	if s.http.Shutdown(ctx) != nil {
 		_ = s.http.Close() // requests did not finish in time
 	}
-	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
+	return tasks.Wait()
+}
+
+func (s *Server) accept(listener net.Listener) error {
+	if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("HTTP API: %w", err)
 	}
 	return nil

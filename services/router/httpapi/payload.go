@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
@@ -51,6 +52,19 @@ type publishResult struct {
 	Cursor  string     `json:"cursor,omitempty"`
 	Error   *errorBody `json:"error,omitempty"`
 	Warning string     `json:"warning,omitempty"`
+}
+
+// text is [marshal], without reflection for the usual result.
+func (r publishResult) text() []byte {
+	both := r.Owner + r.Cursor
+	if r.Owner == "" || r.Error != nil || r.Warning != "" || !printableASCII(both) || strings.ContainsAny(both, `"\`) {
+		return marshal(r)
+	}
+	text := append(append(make([]byte, 0, len(both)+32), `{"owner":"`...), r.Owner...)
+	if r.Cursor != "" {
+		text = append(append(text, `","cursor":"`...), r.Cursor...)
+	}
+	return append(text, `"}`...)
 }
 
 func newBatchResponse(resp *routerv1.PublishBatchResponse) batchResponse {

@@ -52,3 +52,17 @@ func FuzzPlainAgreesWithTheTranslation(f *testing.F) {
 		}
 	})
 }
+
+func TestResultsHaveTheTextOfPackageJSON(t *testing.T) {
+	texts := []string{"", "r1", "s:a:1", `a"b`, `a\b`, "<é\u2028>", "a\nb"}
+	for _, owner := range texts {
+		for _, cursor := range texts {
+			for _, warning := range texts[:2] {
+				r := publishResult{Owner: owner, Cursor: cursor, Warning: warning}
+				if got, want := string(r.text()), string(marshal(r)); got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			}
+		}
+	}
+}

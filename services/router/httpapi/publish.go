@@ -22,6 +22,7 @@ import (
 // options of [New]. See [rpc.Security.Direct]. Call it before Run.
 func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
 	s.screen.next = traced(&publishes{others: s.routes, checks: checks, service: s.router, codec: newCodec(lines())}, s.tel)
+	s.http.Handler, s.http.ConnContext = s.lanes, withStreak
 }
 
 // publishes serves the two most frequent routes without the gateway and the gRPC connection, which
@@ -35,16 +36,22 @@ type publishes struct {
 
 // ServeHTTP implements [http.Handler].
 func (p *publishes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	switch key := r.Header["Authorization"]; {
-	case r.Method != http.MethodPost || r.URL.RawPath != "" || r.Header["Grpc-Timeout"] != nil || len(key) > 1 || len(key) == 1 && !printableASCII(key[0]):
-		p.others.ServeHTTP(w, r) // the gateway interprets these
-	case r.URL.Path == "/v1/publish":
+	switch {
+	case !direct(r):
+		p.others.ServeHTTP(w, r)
+	case r.URL.Path == publishPath:
 		call(p, w, r, routerv1.RouterService_Publish_FullMethodName, p.service.Publish)
-	case r.URL.Path == "/v1/publish/batch":
+	case r.URL.Path == batchPath:
 		call(p, w, r, routerv1.RouterService_PublishBatch_FullMethodName, p.service.PublishBatch)
 	default:
 		p.others.ServeHTTP(w, r)
 	}
+}
+
+// direct reports whether a request has nothing that only the gateway interprets.
+func direct(r *http.Request) bool {
+	key := r.Header["Authorization"]
+	return r.Method == http.MethodPost && r.URL.RawPath == "" && r.Header["Grpc-Timeout"] == nil && (key == nil || len(key) == 1 && printableASCII(key[0]))
 }
 
 func printableASCII(text string) bool {

@@ -1,0 +1,211 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	// laneBytes is the size of the largest request in a lane. It is below the limits of headers and
+	// of bodies, so a lane enforces neither.
+	laneBytes = 16 << 10
+	laneBody  = laneBytes - 4<<10 // the rest is for the head
+	// laneTime is the time for a body to follow its head. Then net/http takes over.
+	laneTime = 100 * time.Millisecond
+	// watchTime is the time after which the client of a waiting publish is watched, at the earliest.
+	watchTime = time.Second
+	// firstBytes begin a request. As in net/http, line ends among them still belong to the request before.
+	firstBytes = 4
+)
+
+// lane serves the [usual] requests of one connection, with the same handler as net/http.
+type lane struct {
+	// Static after construction.
+	conn    net.Conn
+	handler http.Handler
+	first   *http.Request      // has the context, the address and the TLS state of all requests
+	cancel  context.CancelFunc // ends that context
+
+	// Owned by the goroutine of the connection.
+	buffer   []byte
+	unread   []byte // part of buffer
+	heads    *heads
+	body     bytes.Buffer
+	response response
+	unusual  bool // the next request is for net/http
+
+	mu       sync.Mutex // guards the fields below
+	phase    phase
+	stopping bool
+	alarm    *time.Timer // calls check; nil while it does not run
+	requests int         // that have reached the handler
+	watched  chan []byte // receives what check has read; nil if it does not read
+}
+
+type phase int
+
+const (
+	idle phase = iota
+	receiving
+	handling
+	responding
+)
+
+// newLane returns the lane of a connection on which first was served.
+func newLane(conn net.Conn, unread []byte, first *http.Request, handler http.Handler) *lane {
+	ctx, cancel := context.WithCancel(first.Context())
+	l := &lane{conn: conn, handler: handler, cancel: cancel, first: first.WithContext(ctx), heads: newHeads(), response: response{header: http.Header{}}}
+	l.buffer = make([]byte, laneBytes)
+	l.unread = append(l.buffer[:0], unread...)
+	return l
+}
+
+// serve returns when the connection has ended, or when its next request is unusual.
+func (l *lane) serve() {
+	for l.await() {
+		r := l.receive()
+		l.unusual = r == nil
+		if l.unusual || !l.handle(r) {
+			return
+		}
+	}
+}
+
+// await reports whether a request has begun.
+func (l *lane) await() bool {
+	_ = l.conn.SetReadDeadline(time.Now().Add(idleTime)) // if the connection is closed, the read fails too
+	if !l.enter(idle) {
+		return false
+	}
+	if l.watched != nil {
+		l.unread, l.watched = append(l.unread, <-l.watched...), nil
+	}
+	if l.fill(firstBytes) != nil {
+		return false
+	}
+	l.unread = l.unread[firstBytes-len(bytes.TrimLeft(l.unread[:firstBytes], "\r\n")):]
+	return l.enter(receiving)
+}
+
+// enter reports whether the server still accepts requests.
+func (l *lane) enter(p phase) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.phase = p
+	return !l.stopping
+}
+
+// fill reads until size bytes are unread.
+func (l *lane) fill(size int) error {
+	if len(l.unread) >= size {
+		return nil
+	}
+	l.unread = append(l.buffer[:0], l.unread...)
+	for n := len(l.unread); n < size; n = len(l.unread) {
+		more, err := l.conn.Read(l.buffer[n:])
+		l.unread = l.buffer[:n+more]
+		if err != nil && n+more < size {
+			return err
+		}
+	}
+	return nil
+}
+
+// receive takes the next request from the unread bytes. It returns nil unless that is usual and arrives quickly.
+func (l *lane) receive() *http.Request {
+	r, start := l.heads.parse(l.unread)
+	if r == nil {
+		return nil
+	}
+	end := start + int(r.ContentLength)
+	if end > laneBytes {
+		return nil
+	}
+	if len(l.unread) < end { // many libraries write the head and the body separately
+		_ = l.conn.SetReadDeadline(time.Now().Add(laneTime))
+		err := l.fill(end)
+		_ = l.conn.SetReadDeadline(time.Time{})
+		if err != nil && !l.enter(receiving) { // net/http would not begin the request any more
+			err = l.fill(end)
+		}
+		if err != nil {
+			return nil
+		}
+	}
+	l.body, l.unread = *bytes.NewBuffer(l.unread[start:end:end]), l.unread[end:]
+	r.Body, r.RemoteAddr, r.TLS = wholeBody{&l.body}, l.first.RemoteAddr, l.first.TLS
+	return r.WithContext(l.first.Context())
+}
+
+// handle responds to a request, and reports whether the connection is still usable.
+func (l *lane) handle(r *http.Request) bool {
+	l.mu.Lock()
+	l.phase = handling
+	l.requests++
+	if l.alarm == nil {
+		l.setAlarm()
+	}
+	l.mu.Unlock()
+	l.handler.ServeHTTP(&l.response, r)
+	last := !l.enter(responding)
+	return l.response.send(l.conn, last) == nil
+}
+
+// setAlarm needs the lock. One timer covers many requests, because a timer for each would wake threads.
+func (l *lane) setAlarm() {
+	request := l.requests
+	l.alarm = time.AfterFunc(watchTime, func() { l.check(request) })
+}
+
+// check ends the context of a request that is still being handled, when its client hangs up.
+func (l *lane) check(request int) {
+	watched := l.watch(request)
+	if watched == nil {
+		return
+	}
+	first := make([]byte, 1) // of the next request
+	n, err := l.conn.Read(first)
+	if err != nil {
+		l.cancel()
+	}
+	watched <- first[:n]
+}
+
+// watch returns nil unless the request is still being handled.
+func (l *lane) watch(request int) chan<- []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.alarm = nil
+	switch {
+	case l.phase != handling:
+		return nil
+	case l.requests != request:
+		l.setAlarm()
+		return nil
+	case len(l.unread) >= firstBytes: // the lane must go on with the next request, without waiting for a read
+		return nil
+	}
+	_ = l.conn.SetReadDeadline(time.Time{})
+	l.watched = make(chan []byte, 1)
+	return l.watched
+}
+
+// stop ends the lane after its current request.
+func (l *lane) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopping = true
+	if l.phase == idle {
+		_ = l.conn.SetReadDeadline(time.Unix(1, 0)) // ends the read
+	}
+}
+
+// abort ends the lane at once.
+func (l *lane) abort() {
+	l.cancel()
+	_ = l.conn.Close() // nobody could act on the error
+}
