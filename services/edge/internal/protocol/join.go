@@ -67,7 +67,7 @@ type join struct {
 	readsLatest   bool // the history does not reach back to the cursor
 	awaitsHistory bool // the client would resume, but the owner of the topic has no history
 	entry         *Presence
-	rejection     rejection
+	rejection     *rejection
 
 	// What has happened in the meantime.
 	kicked  *Kick

@@ -205,7 +205,7 @@ func (j *join) turnDown(s *step, logged string, r rejection, delay time.Duration
 	}
 	s.do(Rejected{j.c.topic, cmp.Or(s.userOf(j.c), grant.UserOf(j.invalid)), logged, detail})
 	s.do(Unsubscribe{j.c})
-	j.stage, j.rejection, j.deadline, j.page = delaying, r, time.Time{}, nil
+	j.stage, j.rejection, j.deadline, j.page = delaying, &r, time.Time{}, nil
 	if delay > 0 {
 		j.deadline = s.after(delay)
 	} else {
@@ -217,7 +217,7 @@ func (j *join) turnDown(s *step, logged string, r rejection, delay time.Duration
 func (j *join) fail(s *step, err error) {
 	s.do(JoinUnserved{j.c.Name(), s.userOf(j.c), Reason(err)})
 	s.do(Unsubscribe{j.c})
-	j.rejection = rejection{j.refusal(err), err, JoinFailed}
+	j.rejection = &rejection{j.refusal(err), err, JoinFailed}
 	j.reply(s)
 }
 
