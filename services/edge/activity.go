@@ -10,7 +10,7 @@ import (
 func (e *Edge) activity() *fleetv1.Activity {
 	delivery := e.uplink.Latency()
 	return &fleetv1.Activity{
-		Closed: e.closed(), RejectedJoins: e.rejectedJoins(),
+		Closed: e.clients.closed(), RejectedJoins: e.clients.rejectedJoins(),
 		RejectedSockets: e.rejections("socket refused"), JoinRejections: e.rejections("join refused"),
 		DeliveryP50Ms: delivery.Quantile(0.5), DeliveryP99Ms: delivery.Quantile(0.99),
 		SlowClients: e.slowest(), Handlers: e.callout.Activity(),
@@ -34,9 +34,9 @@ func (all *reasonCounts) add(reason string, n uint64) {
 }
 
 // closed counts the closed connections of all transports.
-func (e *Edge) closed() (all reasonCounts) {
+func (cs *clients) closed() (all reasonCounts) {
 	for why := range phx.ConnectionEndings {
-		for s := range e.servers {
+		for s := range cs.servers {
 			all.add(why.String(), s.Closed(why))
 		}
 	}
@@ -44,8 +44,8 @@ func (e *Edge) closed() (all reasonCounts) {
 }
 
 // rejectedJoins counts the rejected joins on all mounts.
-func (e *Edge) rejectedJoins() (all reasonCounts) {
-	for _, m := range e.mounts {
+func (cs *clients) rejectedJoins() (all reasonCounts) {
+	for _, m := range cs.mounts {
 		for reason, n := range m.sessions.RejectedJoins {
 			all.add(reason, n)
 		}

@@ -12,7 +12,7 @@ func TestClosedConnectionsByReason(t *testing.T) {
 	e := serving(t)
 	kicked := connect(t, e)
 	connect(t, e)
-	for c := range e.conns {
+	for c := range e.clients.conns {
 		if c.ID() == 1 {
 			c.session().Disconnect("", "", "")
 		}

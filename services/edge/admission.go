@@ -12,7 +12,6 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/session"
-	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
 // waitingBytes returns the memory for the requests that wait for their admission. The messages that
@@ -26,7 +25,7 @@ func (e *Edge) waitingBytes() int {
 // that they never make the edge full.
 func (e *Edge) newLobby() *backoff.Lobby {
 	return &backoff.Lobby{Bytes: e.waitingBytes(), Spare: func() bool {
-		now, limit := e.sockets.Connections()
+		now, limit := e.clients.sockets.Connections()
 		return now < limit-limit/10
 	}}
 }
@@ -98,19 +97,6 @@ func (p *mountServer) recordTooMany(ctx context.Context, user string) {
 	const detail = "the user has reached max-connections-per-user"
 	p.edge.rejected.Add(ctx, "user_limit", "socket refused", "mount", p.path, "user", user, "detail", detail)
 	p.edge.endings.Add(user, session.Ending{Kind: session.ConnectionRejected, Reason: userlimit.ReasonTooMany, Detail: detail})
-}
-
-// connsByUser yields the connections with their users, which may be empty.
-func (e *Edge) connsByUser(yield func(string, transport.Conn) bool) {
-	for c := range e.conns {
-		s := c.session()
-		if s == nil {
-			continue
-		}
-		if !yield(s.Info().User, c.Conn) {
-			return
-		}
-	}
 }
 
 // countedOccupants also reports the end of each socket to the limit of its user.

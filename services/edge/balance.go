@@ -81,7 +81,7 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Version:     version.Version,
 		State:       e.state(),
 		Address:     e.address,
-		Connections: uint64(e.open()), //nolint:gosec // not negative
+		Connections: uint64(e.clients.open()), //nolint:gosec // not negative
 		Channels:    uint64(max(stats.Subscribers, 0)),
 		Topics:      uint64(max(stats.Topics, 0)),
 		Deliveries:  stats.Delivered,
@@ -91,7 +91,7 @@ func (e *Edge) sample() *fleetv1.Edge {
 		Revision:    e.cfg.Revision,
 		Capacity:    uint32(e.current().Capacity), //nolint:gosec // of a valid configuration
 		UptimeMs:    millis(now.Sub(e.startTime)),
-		Opened:      e.opened(),
+		Opened:      e.clients.opened(),
 		Moved:       moved,
 		Weight:      status.weight,
 		Full:        status.full,

@@ -218,7 +218,7 @@ func TestDrainEndsPolls(t *testing.T) {
 		responded <- body
 	}()
 	eventually(t, "the poll is waiting", func() bool {
-		for c := range e.conns {
+		for c := range e.clients.conns {
 			return c.Info().Transport == handshake.LongPoll && c.Info().IdleTime == 0
 		}
 		return false
@@ -229,7 +229,7 @@ func TestDrainEndsPolls(t *testing.T) {
 	if body := <-responded; !strings.Contains(body, `"status":500`) {
 		t.Errorf("the response to the poll is %s", body)
 	}
-	if e.opened() != 1 || e.count() != 0 {
-		t.Errorf("%d of %d connections are left", e.count(), e.opened())
+	if e.clients.opened() != 1 || e.clients.count() != 0 {
+		t.Errorf("%d of %d connections are left", e.clients.count(), e.clients.opened())
 	}
 }

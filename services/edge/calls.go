@@ -11,39 +11,39 @@ import (
 type calls struct{ *Edge }
 
 // Call implements [uplink.Calls].
-func (c calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResponse {
+func (e calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResponse {
 	switch {
 	case call.GetDisconnect() != nil:
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Disconnected{Disconnected: c.disconnect(call.GetDisconnect())}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Disconnected{Disconnected: e.disconnect(call.GetDisconnect())}}
 	case call.GetPoll() != nil:
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Poll{Poll: c.poll(ctx, call.GetPoll())}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Poll{Poll: e.poll(ctx, call.GetPoll())}}
 	case call.GetInspect() != nil:
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Inspected{Inspected: c.inspect(call.GetInspect())}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Inspected{Inspected: e.inspect(call.GetInspect())}}
 	case call.GetDescribe():
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Node{Node: c.node.Describe()}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Node{Node: e.node.Describe()}}
 	case call.GetSetLogLevel() != nil:
-		level, err := c.node.SetLogLevel(ctx, call.GetSetLogLevel().GetRequest(), call.GetSetLogLevel().GetBy())
+		level, err := e.node.SetLogLevel(ctx, call.GetSetLogLevel().GetRequest(), call.GetSetLogLevel().GetBy())
 		if err != nil { // the router allows other values; nothing has changed
-			level = c.node.LogLevel()
+			level = e.node.LogLevel()
 		}
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_LogLevel{LogLevel: level}}
 	case call.GetSetSampling() != nil:
 		set := &meshv1.SamplingSet{}
 		var err error
-		if set.Sampling, err = c.node.SetSampling(ctx, call.GetSetSampling().GetRequest(), call.GetSetSampling().GetBy()); err != nil {
+		if set.Sampling, err = e.node.SetSampling(ctx, call.GetSetSampling().GetRequest(), call.GetSetSampling().GetBy()); err != nil {
 			set.Refused = err.Error()
 		}
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_SamplingSet{SamplingSet: set}}
 	case call.GetReload() != nil:
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Reloaded{Reloaded: c.node.Reload(ctx, call.GetReload().GetBy())}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Reloaded{Reloaded: e.node.Reload(ctx, call.GetReload().GetBy())}}
 	default: // a call of a newer version
 		return nil
 	}
 }
 
 // poll passes a request to the mount of its session.
-func (e *Edge) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollResponse {
-	for _, m := range e.mounts {
+func (e calls) poll(ctx context.Context, req *meshv1.PollRequest) *meshv1.PollResponse {
+	for _, m := range e.clients.mounts {
 		for _, s := range m.transports {
 			if polls, ok := s.(forwardee); ok && m.path == req.GetMount() {
 				return polls.Poll(ctx, req)
@@ -59,7 +59,7 @@ const sessionGone = 410
 // disconnect closes the connections or channels that match all fields of the request. It
 // checks all sessions: an index of users would cost memory for every socket, and
 // disconnects are rare.
-func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
+func (e calls) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	result := &meshv1.Disconnected{Prefixes: true}
 	c := what.GetConnection()
 	switch {
@@ -71,7 +71,7 @@ func (e *Edge) disconnect(what *meshv1.Disconnect) *meshv1.Disconnected {
 	if what.GetTopic() == "" && (c == nil || c.GetId() != 0) {
 		e.disconnects.Add(what.GetUser(), c.GetId(), what.GetReason())
 	}
-	for conn := range e.conns {
+	for conn := range e.clients.conns {
 		s := conn.session()
 		if s == nil || c != nil && c.GetId() != conn.ID() {
 			continue

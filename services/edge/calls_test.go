@@ -124,14 +124,14 @@ func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // the session continues, and its join waits for a router
-	if err := e.mounts[0].sessions.Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
+	if err := e.clients.mounts[0].sessions.Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
 		t.Fatal("the request was handled without a router")
 	}
 	for _, c := range []struct {
 		connection uint64
 		waiting    int
 	}{{8, 1}, {7, 0}} {
-		e.disconnect(&meshv1.Disconnect{Connection: &meshv1.Connection{Edge: "e1", Id: c.connection}})
+		calls{e}.disconnect(&meshv1.Disconnect{Connection: &meshv1.Connection{Edge: "e1", Id: c.connection}})
 		if got := e.finishing()[0].Info().Unanswered; got != c.waiting {
 			t.Errorf("%d pushes wait after the disconnect of connection %d, want %d", got, c.connection, c.waiting)
 		}

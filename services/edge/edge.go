@@ -94,14 +94,13 @@ type Edge struct {
 	tokens      *token.Verifier
 	endings     *endings.List
 	presence    *presence.Tracker
-	mounts      []*mountServer
+	clients     clients
 	occupants   session.Occupants
 	review      *review
-	sockets     *socket.Server
 	reporter    *report.Reporter
 	hints       *hints.Hints
 	drain       *drain.Drain
-	pacer       *pacing.Poller
+	pacer       pacer
 	overload    *overload
 	agent       *Agent // nil if the agent-check is off
 	startTime   time.Time
@@ -152,7 +151,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.sockets = socket.New(socket.Options{
+	e.clients.sockets = socket.New(socket.Options{
 		Listener:  deps.Clients,
 		TLS:       deps.TLS,
 		Balancers: balancers,
@@ -193,7 +192,7 @@ func (e *Edge) newParts() error {
 	e.uplink = uplink.New(uplink.Config{
 		ID: cfg.ID, Incarnation: e.incarnation, Version: version.Version, QueueBytes: int(cfg.UplinkBytes),
 	}, uplink.Deps{
-		Behind: func() bool { return e.sockets.Behind() },
+		Behind: func() bool { return e.clients.sockets.Behind() },
 		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
 	})
 	calling := cfg.callouts()
@@ -224,10 +223,13 @@ func (e *Edge) newParts() error {
 		return err
 	}
 	e.occupants = e.presence.Follow(func() *namespace.BackendEvents { return &e.current().BackendEvents })
-	e.pacer = pacing.NewPoller(pacing.Deps{Edge: cfg.ID, Routers: e.uplink.Routers, Dial: e.deps.Dial, Log: tel.Log})
+	e.pacer = pacer{
+		poller:  pacing.NewPoller(pacing.Deps{Edge: cfg.ID, Routers: e.uplink.Routers, Dial: e.deps.Dial, Log: tel.Log}),
+		clients: &e.clients, names: func() *namespace.Set { return e.current().names },
+	}
 	e.drain, err = drain.New(cfg.draining(), drain.Deps{
-		Conns: e.movable, Open: e.open, Remaining: e.awaited, Refuse: e.refuse, StopListening: e.stopListening,
-		NeedsListener: e.needsListener, Work: e.work, Admit: e.admitMove,
+		Conns: e.clients.movable, Open: e.clients.open, Remaining: e.awaited, Refuse: e.clients.refuse, StopListening: e.clients.stopListening,
+		NeedsListener: e.clients.needsListener, Work: e.work, Admit: e.pacer.admitMove,
 		MoveTarget: e.moveTarget, Changed: e.reporter.Changed, Log: tel.Log, Meter: tel.Meter,
 	})
 	return err
@@ -312,7 +314,7 @@ func (e *Edge) Run(ctx context.Context) error {
 		e.callout,
 		e.presence,
 		e.reporter,
-		e.pacer,
+		e.pacer.poller,
 		e.review,
 		lifecycle.Func(e.serve),
 	)

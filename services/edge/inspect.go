@@ -25,9 +25,9 @@ type inspected struct {
 }
 
 // inspect finds connections. Like disconnect, it checks all of them.
-func (e *Edge) inspect(what *meshv1.Inspect) *meshv1.Inspected {
+func (e calls) inspect(what *meshv1.Inspect) *meshv1.Inspected {
 	var found []inspected
-	for c := range e.conns {
+	for c := range e.clients.conns {
 		if i := (inspected{c.Info(), c.session()}); i.matches(what) {
 			found = append(found, i)
 		}
@@ -47,13 +47,13 @@ func (e *Edge) inspect(what *meshv1.Inspect) *meshv1.Inspected {
 		found = slices.DeleteFunc(found, func(c inspected) bool { return !e.follows(c.ID, after) })
 	}
 	for _, c := range found[:min(len(found), int(what.GetLimit()), maxInspected)] {
-		result.Connections = append(result.Connections, c.describe(e, what.GetTopics()))
+		result.Connections = append(result.Connections, c.describe(e.Edge, what.GetTopics()))
 	}
 	return result
 }
 
 // endingsOf returns the endings of a user. With a topic, it omits those of other topics.
-func (e *Edge) endingsOf(user, topic string) []*adminv1.Ending {
+func (e calls) endingsOf(user, topic string) []*adminv1.Ending {
 	var all []*adminv1.Ending
 	for _, entry := range e.endings.Of(user) {
 		if topic != "" && entry.Topic != "" && entry.Topic != topic {
@@ -73,7 +73,7 @@ func (e *Edge) endingsOf(user, topic string) []*adminv1.Ending {
 
 // follows reports whether a connection of this edge comes after another one in lists. They
 // are sorted by edge, incarnation and id.
-func (e *Edge) follows(id uint64, after *meshv1.Connection) bool {
+func (e calls) follows(id uint64, after *meshv1.Connection) bool {
 	return cmp.Or(cmp.Compare(e.cfg.ID, after.GetEdge()), cmp.Compare(e.incarnation, after.GetIncarnation()), cmp.Compare(id, after.GetId())) > 0
 }
 

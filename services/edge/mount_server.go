@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -38,11 +37,6 @@ type mountServer struct {
 // current returns the settings of the mount.
 func (p *mountServer) current() *mountSettings { return &p.edge.current().mounts[p.index] }
 
-// mountAt returns the mount with a path.
-func (e *Edge) mountAt(path string) *mountServer {
-	return e.mounts[slices.IndexFunc(e.mounts, func(p *mountServer) bool { return p.path == path })]
-}
-
 // newMounts creates the servers of all mounts. It returns the mounts for WebSockets, and the
 // handler of all other requests. newParts must have been called.
 func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
@@ -56,7 +50,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		e.mounts = append(e.mounts, p)
+		e.clients.mounts = append(e.clients.mounts, p)
 		mounts = append(mounts, socket.Mount{Path: m.Path, Admit: p.admit, MountConfig: m.MountConfig})
 	}
 	return mounts, e.pages(), nil
@@ -65,7 +59,7 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 // newMountServer creates the server of a mount.
 func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, error) {
 	tel := e.deps.Telemetry
-	p := &mountServer{path: m.Path, index: len(e.mounts), edge: e, transports: map[string]httpTransport{}}
+	p := &mountServer{path: m.Path, index: len(e.clients.mounts), edge: e, transports: map[string]httpTransport{}}
 	var err error
 	p.authorizer, err = admit.New(m.Config, admit.Deps{
 		Mount: m.Path, Tokens: e.tokens, Backend: connectBackend{e.callout, tel.Tracer, e.uplink.Ready, channel.Connection{Edge: e.cfg.ID, Incarnation: e.incarnation}}, Refusals: e.refusals, Rejected: e.rejected, Endings: e.endings, Log: tel.Log, Meter: tel.Meter,
@@ -153,7 +147,7 @@ func (p *mountServer) closeIfDisconnected(c transport.Conn, client session.Clien
 func (e *Edge) pages() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", telemetry.Readiness(e.Ready))
-	for _, p := range e.mounts {
+	for _, p := range e.clients.mounts {
 		for suffix, s := range p.transports {
 			mux.Handle(pattern(p.path)+suffix, s.Handler(p.path))
 			mux.Handle(pattern(p.path)+suffix+"/{$}", s.Handler(p.path))

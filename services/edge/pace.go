@@ -11,40 +11,47 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
+// pacer lets planned moves wait until the handlers have room for the calls of a client.
+type pacer struct {
+	poller  *pacing.Poller
+	clients *clients
+	names   func() *namespace.Set // returns the current ones
+}
+
 // admitMove reports whether the handlers have room for a client that connects and joins again.
-func (e *Edge) admitMove(movable drain.Conn) (handler string, ok bool) {
+func (p pacer) admitMove(movable drain.Conn) (handler string, ok bool) {
 	c, ok := movable.(conn)
 	if !ok {
 		return "", true
 	}
-	return e.pacer.Admit(e.cost(c, nil))
+	return p.poller.Admit(p.cost(c, nil))
 }
 
 // admitRejoin reports whether the handlers have room for a client that the rules since before have outdated.
-func (e *Edge) admitRejoin(c conn, before *namespace.Set) bool {
+func (p pacer) admitRejoin(c conn, before *namespace.Set) bool {
 	s := c.session()
 	if s == nil {
 		return true
 	}
-	standing, _ := e.mountAt(c.Conn.Info().Mount).authorizer.Review(s)
+	standing, _ := p.clients.mountAt(c.Conn.Info().Mount).authorizer.Review(s)
 	if standing == admit.Undecided {
 		before = nil
 	}
-	_, ok := e.pacer.Admit(e.cost(c, before))
+	_, ok := p.poller.Admit(p.cost(c, before))
 	return ok
 }
 
 // cost returns the calls of a client that reconnects. With before, it returns only those of the
 // channels that must join again because their namespace has changed since then.
-func (e *Edge) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
+func (p pacer) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
 	s, info := c.session(), c.Conn.Info()
 	if s == nil || info.Closing {
 		return cost
 	}
-	if before == nil && e.mountAt(info.Mount).current().CallsHandler() {
+	if before == nil && p.clients.mountAt(info.Mount).current().CallsHandler() {
 		cost = append(cost, pacing.Connect)
 	}
-	names := e.current().names
+	names := p.names()
 	for _, topic := range s.Info().Topics {
 		ns := names.Of(topic)
 		if ns == nil || ns.Join != namespace.JoinHandler {

@@ -24,7 +24,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	defer e.reloading.Unlock()
 	old := e.current()
 	conf.Pin(&cfg, &old.Config)
-	if !slices.EqualFunc(cfg.mounts(), e.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path }) {
+	if !slices.EqualFunc(cfg.mounts(), e.clients.mounts, func(m Mount, p *mountServer) bool { return m.Path == p.path }) {
 		return errors.New("mounts: a change of their paths needs a restart")
 	}
 	next, err := e.newSettings(cfg)
@@ -49,12 +49,12 @@ func (e *Edge) use(s *settings) {
 	e.memory.SetReplayBytes(cmp.Or(int(s.ReplayBytes), session.DefaultReplayBytes))
 	e.presence.Reloaded(s.PresenceInterval)
 	e.addresses.SetLimit(s.SocketsPerIP, func(yield func(netip.Addr) bool) {
-		for c := range e.conns {
+		for c := range e.clients.conns {
 			if info := c.Conn.Info(); !info.Closing && !yield(info.Address) {
 				return
 			}
 		}
 	})
-	e.users.SetLimit(s.MaxConnectionsPerUser, e.connsByUser)
+	e.users.SetLimit(s.MaxConnectionsPerUser, e.clients.connsByUser)
 	e.reporter.Changed()
 }

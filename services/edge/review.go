@@ -47,7 +47,7 @@ func (r *review) replaced(names *namespace.Set) {
 // all reviews every session.
 func (r *review) all(ctx context.Context, change session.Change) {
 	var open []transport.Conn
-	for c := range r.edge.conns {
+	for c := range r.edge.clients.conns {
 		open = append(open, c.Conn)
 	}
 	var outdated []transport.Conn
@@ -80,7 +80,7 @@ func (r *review) one(c transport.Conn, change session.Change) (outdated bool) {
 
 func (r *review) session(c transport.Conn, s *session.Session, change session.Change) (outdated bool) {
 	info := c.Info()
-	mount := r.edge.mountAt(info.Mount)
+	mount := r.edge.clients.mountAt(info.Mount)
 	standing, reason := mount.authorizer.Review(s)
 	switch {
 	case info.Transport == handshake.SSE && !mount.current().SSE:
@@ -129,7 +129,7 @@ func (r *review) step() <-chan time.Time {
 	if c == nil {
 		return nil
 	}
-	if share <= redecideInterval || r.edge.admitRejoin(conn{c}, before) {
+	if share <= redecideInterval || r.edge.pacer.admitRejoin(conn{c}, before) {
 		r.mu.Lock()
 		r.outdated[0], r.outdated = nil, r.outdated[1:]
 		r.mu.Unlock()

@@ -47,7 +47,7 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 	s.callouts.Incarnation = e.incarnation
 	var sockets []socket.MountConfig
 	for i, m := range cfg.mounts() {
-		p, derived := e.mounts[i], mountSettings{Mount: m}
+		p, derived := e.clients.mounts[i], mountSettings{Mount: m}
 		if derived.admission, err = p.authorizer.NewRules(m.Config, cfg.supabaseKeys(m)); err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (e *Edge) newSettings(cfg Config) (*settings, error) {
 		}
 		s.mounts, s.sessions, sockets = append(s.mounts, derived), append(s.sessions, p.sessions), append(sockets, m.MountConfig)
 	}
-	s.sockets = e.sockets.NewSettings(cfg.limits(), sockets)
+	s.sockets = e.clients.sockets.NewSettings(cfg.limits(), sockets)
 	pages := http.NewServeMux() // separate, so that its paths cannot conflict with those of mounts
 	s.pages = pages
 	if e.deps.Page != nil {
@@ -76,8 +76,8 @@ func (e *Edge) followSettings() {
 	e.callout.Follow(func() *callout.Config { return &e.current().callouts })
 	e.drain.Follow(func() *drain.Config { return &e.current().draining })
 	e.refusals.Follow(func() *admit.RefusalThrottle { return &e.current().RefusalThrottle })
-	e.sockets.Follow(func() *socket.Settings { return e.current().sockets })
-	for _, p := range e.mounts {
+	e.clients.sockets.Follow(func() *socket.Settings { return e.current().sockets })
+	for _, p := range e.clients.mounts {
 		p.authorizer.Follow(func() *admit.Rules { return p.current().admission })
 		p.sessions.Follow(func() *session.Rules { return p.current().sessions })
 		if p.longPoll != nil {

@@ -54,7 +54,7 @@ func TestIdleClientsCostReportsNothing(t *testing.T) {
 		connect(t, e)
 	}
 	small := wsframe.New(wsframe.Text, make([]byte, 200))
-	for c := range e.conns {
+	for c := range e.clients.conns {
 		c.Send(small)
 	}
 	if all := e.slow.take(); len(all) != 0 {
@@ -72,7 +72,7 @@ func TestSlowClientsAreReported(t *testing.T) {
 	var got []*fleetv1.SlowClient
 	// The outbox of the socket becomes short again until the buffers of the kernel are full.
 	eventually(t, "both clients are reported", func() bool {
-		for c := range e.conns {
+		for c := range e.clients.conns {
 			if !slices.ContainsFunc(got, func(s *fleetv1.SlowClient) bool { return path.Base(s.GetConnectionId()) == fmt.Sprint(c.ID()) }) {
 				c.Send(large)
 			}

@@ -12,8 +12,8 @@ import (
 // before anything else stops.
 func (e *Edge) serve(ctx context.Context) error {
 	wait.AfterPatience(ctx, func() { close(e.impatient) })
-	components := []lifecycle.Component{e.sockets} // stops last, because it serves the requests of the other transports, too
-	for s := range e.httpServers {
+	components := []lifecycle.Component{e.clients.sockets} // stops last, because it serves the requests of the other transports, too
+	for s := range e.clients.httpServers {
 		components = append(components, s)
 	}
 	err := lifecycle.Run(ctx, append(components, e.drain)...)
@@ -30,7 +30,7 @@ func (e *Edge) awaited() int {
 	case <-e.impatient:
 		return 0
 	default:
-		return e.count()
+		return e.clients.count()
 	}
 }
 

@@ -31,7 +31,7 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 	}
 	needed := slices.ContainsFunc(s.names.All(), func(n *namespace.Namespace) bool { return n.Dialect == namespace.DialectSupabase })
 	served := map[string]bool{} // /app and /app/socket have the same path
-	for i, p := range e.mounts {
+	for i, p := range e.clients.mounts {
 		m, path := &s.mounts[i], supabase.Path(p.path)
 		if served[path] || strings.Contains(p.path, ":") || !needed && p.requests == nil {
 			continue

@@ -66,36 +66,3 @@ func (p *mountServer) newLongPoll(m Mount) httpTransport {
 	})
 	return p.longPoll
 }
-
-// httpServers yields the HTTP transports of all mounts.
-func (e *Edge) httpServers(yield func(httpTransport) bool) {
-	for _, p := range e.mounts {
-		for _, s := range p.transports {
-			if !yield(s) {
-				return
-			}
-		}
-	}
-}
-
-// servers yields what holds connections, over all transports.
-func (e *Edge) servers(yield func(transport.Server) bool) {
-	if !yield(e.sockets) {
-		return
-	}
-	for s := range e.httpServers {
-		if !yield(s) {
-			return
-		}
-	}
-}
-
-// needsListener reports whether clients with a session may open further HTTP connections.
-func (e *Edge) needsListener() bool {
-	for s := range e.httpServers {
-		if s.Count() > 0 {
-			return true
-		}
-	}
-	return false
-}

@@ -1,0 +1,120 @@
+package edge
+
+import (
+	"slices"
+
+	"github.com/skein-mesh/skein/services/edge/internal/drain"
+	"github.com/skein-mesh/skein/services/edge/socket"
+	"github.com/skein-mesh/skein/services/edge/transport"
+)
+
+// clients has the connections of all transports. Its fields are static after [New].
+type clients struct {
+	sockets *socket.Server
+	mounts  []*mountServer
+}
+
+// httpServers yields the HTTP transports of all mounts.
+func (cs *clients) httpServers(yield func(httpTransport) bool) {
+	for _, p := range cs.mounts {
+		for _, s := range p.transports {
+			if !yield(s) {
+				return
+			}
+		}
+	}
+}
+
+// servers yields what holds connections, over all transports.
+func (cs *clients) servers(yield func(transport.Server) bool) {
+	if !yield(cs.sockets) {
+		return
+	}
+	for s := range cs.httpServers {
+		if !yield(s) {
+			return
+		}
+	}
+}
+
+// needsListener reports whether clients with a session may open further HTTP connections.
+func (cs *clients) needsListener() bool {
+	for s := range cs.httpServers {
+		if s.Count() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// mountAt returns the mount with a path.
+func (cs *clients) mountAt(path string) *mountServer {
+	return cs.mounts[slices.IndexFunc(cs.mounts, func(p *mountServer) bool { return p.path == path })]
+}
+
+// conns yields every connection.
+func (cs *clients) conns(yield func(conn) bool) {
+	for s := range cs.servers {
+		for c := range s.All() {
+			if !yield(conn{c}) {
+				return
+			}
+		}
+	}
+}
+
+// connsByUser yields the connections with their users, which may be empty.
+func (cs *clients) connsByUser(yield func(string, transport.Conn) bool) {
+	for c := range cs.conns {
+		s := c.session()
+		if s == nil {
+			continue
+		}
+		if !yield(s.Info().User, c.Conn) {
+			return
+		}
+	}
+}
+
+// movable yields every connection for package drain.
+func (cs *clients) movable(yield func(drain.Conn) bool) {
+	for c := range cs.conns {
+		if !yield(c) {
+			return
+		}
+	}
+}
+
+// refuse rejects new clients, or accepts them again.
+func (cs *clients) refuse(on bool) {
+	for s := range cs.servers {
+		s.Refuse(on)
+	}
+}
+
+// stopListening closes the listener for clients.
+func (cs *clients) stopListening() { cs.sockets.StopListening() }
+
+// count is the number of connections, also of those that are closing.
+func (cs *clients) count() (n int) {
+	for s := range cs.servers {
+		n += s.Count()
+	}
+	return n
+}
+
+// open is the number of connections that are not closing.
+func (cs *clients) open() (n int) {
+	for s := range cs.servers {
+		n += s.Open()
+	}
+	return n
+}
+
+// opened is how many connections were opened so far.
+func (cs *clients) opened() (n uint64) {
+	for s := range cs.servers {
+		n += s.Opened()
+	}
+	return n
+}
