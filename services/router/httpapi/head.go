@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
@@ -24,15 +25,21 @@ func usual(r *http.Request) bool {
 	}
 	h := r.Header
 	connection := h["Connection"]
-	return r.ContentLength > 0 && r.ContentLength <= laneBody && // chunks have no length
-		h["Content-Encoding"] == nil && h["Expect"] == nil &&
+	return usualLength(r.ContentLength) && h["Content-Encoding"] == nil && h["Expect"] == nil &&
 		(connection == nil || len(connection) == 1 && strings.EqualFold(connection[0], "keep-alive"))
 }
 
-// heads reads the request line and the headers of requests with the parser of net/http.
+// usualLength is false for chunks, which have the length -1.
+func usualLength(n int64) bool { return n > 0 && n <= laneBody }
+
+// heads reads the request lines and headers of one connection with the parser of net/http. Most
+// backends repeat their head with another length, so it remembers the latest one.
 type heads struct {
 	source bytes.Reader
 	reader *bufio.Reader
+
+	latest        *http.Request // nil for none
+	before, after []byte        // the head of latest around the digits of its length
 }
 
 func newHeads() *heads {
@@ -42,15 +49,57 @@ func newHeads() *heads {
 }
 
 // parse returns the request at the start of data without its body, and the size of its head. It returns
-// nil unless the head is complete, valid and [usual]. So it never has to explain an error.
+// nil unless the head is complete, valid and [usual]. So it never has to explain an error. The request
+// is valid until the next call.
 func (h *heads) parse(data []byte) (_ *http.Request, size int) {
+	if size = h.repeats(data); size > 0 {
+		return h.latest, size
+	}
 	h.source.Reset(data)
 	h.reader.Reset(&h.source)
 	r, err := http.ReadRequest(h.reader)
 	if err != nil || !usual(r) || !valid(r) {
 		return nil, 0
 	}
-	return r, len(data) - h.source.Len() - h.reader.Buffered()
+	size = len(data) - h.source.Len() - h.reader.Buffered()
+	h.remember(r, data[:size])
+	return r, size
+}
+
+const lengthHeader = "Content-Length"
+
+// remember keeps a head that has its length in exactly one place.
+func (h *heads) remember(r *http.Request, head []byte) {
+	h.latest = nil
+	digits, offset, start, places := []byte(r.Header.Get(lengthHeader)), 0, -1, 0
+	for line := range bytes.Lines(head) {
+		if name, _, _ := bytes.Cut(line, []byte(":")); bytes.EqualFold(name, []byte(lengthHeader)) {
+			places++
+			if i := bytes.Index(line, digits); i >= 0 {
+				start = offset + i
+			}
+		}
+		offset += len(line)
+	}
+	if places == 1 && start >= 0 {
+		h.latest, h.before, h.after = r, append(h.before[:0], head[:start]...), append(h.after[:0], head[start+len(digits):]...)
+	}
+}
+
+// repeats returns the size of the head in data, if that is the latest one with any usual length. Otherwise it returns 0.
+func (h *heads) repeats(data []byte) (size int) {
+	rest, same := bytes.CutPrefix(data, h.before)
+	if h.latest == nil || !same {
+		return 0
+	}
+	behind := bytes.TrimLeft(rest, "0123456789")
+	digits := string(rest[:len(rest)-len(behind)])
+	length, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || !usualLength(length) || !bytes.HasPrefix(behind, h.after) {
+		return 0
+	}
+	h.latest.ContentLength, h.latest.Header[lengthHeader][0] = length, digits
+	return len(h.before) + len(digits) + len(h.after)
 }
 
 // valid has the checks that [http.Server] adds to those of its parser.

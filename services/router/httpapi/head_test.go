@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"reflect"
+	"regexp"
 	"testing"
 	"testing/synctest"
 
@@ -33,17 +34,37 @@ func TestHeadsOfLibrariesAreUsual(t *testing.T) {
 	}
 }
 
-// A head that a lane accepts has the same end and the same meaning for net/http.
+func TestRepeatedHeadsAreNotParsedAgain(t *testing.T) {
+	for name, headers := range usualHeads {
+		h, text := newHeads(), "POST /v1/publish HTTP/1.1\r\n"+headers+"\r\n\r\n"
+		first, _ := h.parse([]byte(text))
+		text = firstLength.ReplaceAllString(text, "${1}1234$2")
+		if second, size := h.parse([]byte(text + "5")); second != first || second.ContentLength != 1234 || size != len(text) {
+			t.Errorf("%s: got %v with %d bytes", name, second, size)
+		}
+	}
+}
+
+var firstLength = regexp.MustCompile(`(?is)^(.*?content-length: *)\d+(.*)$`)
+
+// A head that a lane accepts has the same end and the same meaning for net/http, whichever came before it.
 func FuzzHead(f *testing.F) {
 	for _, headers := range usualHeads {
 		for _, further := range []string{
 			"", "\r\nTransfer-Encoding: chunked", "\r\nContent-Length: 3", "\r\nHost: b", "\r\nA: 1\r\na: 2", "\r\nA: 1\r\n 2", "\r\nA: 1\nB: 2", "\r\nA : 1", "\n\nA: 1",
+			"\r\nCONTENT-LENGTH: 2", "\r\nA: 2\r\n Content-Length: 2", "\r\nPragma: no-cache",
 		} {
-			f.Add([]byte("POST /v1/publish/batch HTTP/1.1\r\n" + headers + further + "\r\n\r\n{}"))
+			text := "POST /v1/publish/batch HTTP/1.1\r\n" + headers + further + "\r\n\r\n{}"
+			f.Add([]byte(nil), []byte(text))
+			for _, length := range []string{"2", "31", "0", "", "+2", "2 2", "99999", "18446744073709551618"} {
+				f.Add([]byte(text), []byte(firstLength.ReplaceAllString(text, "${1}"+length+"$2")))
+			}
 		}
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		got, size := newHeads().parse(data)
+	f.Fuzz(func(t *testing.T, earlier, data []byte) {
+		h := newHeads()
+		h.parse(earlier)
+		got, size := h.parse(data)
 		if got == nil || size > laneBytes {
 			return
 		}
