@@ -2,7 +2,6 @@ package socket
 
 import (
 	"errors"
-	"runtime"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -86,7 +85,6 @@ func (f *flusher) run() {
 		case <-f.done:
 			return
 		}
-		runtime.Gosched() // goroutines that are ready may have more frames for the same system call
 		for f.take() {
 			f.watch.Begin()
 			f.round()
