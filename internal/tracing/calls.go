@@ -87,7 +87,7 @@ type seriesKey struct{}
 func (c *calls) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
 	s := &series{method: strings.TrimPrefix(info.FullMethodName, "/")}
 	ctx, _ = c.tracer.Start(ctx, s.method, c.start...) //nolint:spancheck // HandleRPC ends it
-	return context.WithValue(ctx, seriesKey{}, s)      //nolint:spancheck // likewise
+	return context.WithValue(ctx, seriesKey{}, s)
 }
 
 // HandleRPC implements [stats.Handler].

@@ -60,7 +60,8 @@ func newLane(conn net.Conn, unread []byte, first *http.Request, handler http.Han
 	ctx, cancel := context.WithCancel(first.Context())
 	l := &lane{conn: conn, handler: handler, cancel: cancel, first: first.WithContext(ctx), heads: newHeads(), response: response{header: http.Header{}}}
 	l.buffer = make([]byte, laneBytes)
-	l.unread = append(l.buffer[:0], unread...)
+	l.unread = l.buffer[:0]
+	l.unread = append(l.unread, unread...)
 	return l
 }
 

@@ -41,30 +41,25 @@ type pool struct {
 
 	reuse reuse
 
-	mu      sync.Mutex // guards the fields below
-	latest  transports
-	expires time.Time
+	mu        sync.Mutex // guards the fields below
+	transport *http.Transport
+	expires   time.Time
 }
 
-// transports open the connections of calls.
-type transports struct {
-	shared *http.Transport
-	single *http.Transport // has no MaxConnsPerHost, with which closing an [http.ClientConn] panics in Go 1.26
-}
-
-// current returns the transports for a call. The connections of earlier ones end after idleTime.
-func (p *pool) current() transports {
+// current returns the transport for a call. The connections of earlier ones end after idleTime.
+func (p *pool) current() *http.Transport {
 	size := p.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now := time.Now(); now.After(p.expires) || p.latest.shared.MaxConnsPerHost != size {
-		shared := p.newTransport()
-		shared.MaxConnsPerHost, shared.MaxIdleConnsPerHost, shared.IdleConnTimeout = size, size, idleTime
-		p.expires, p.latest = now.Add(renewTime), transports{shared, p.newTransport()}
+	if now := time.Now(); now.After(p.expires) || p.transport.MaxConnsPerHost != size {
+		p.expires, p.transport = now.Add(renewTime), p.newTransport()
+		p.transport.MaxConnsPerHost, p.transport.MaxIdleConnsPerHost, p.transport.IdleConnTimeout = size, size, idleTime
 	}
-	return p.latest
+	return p.transport
 }
 
+// newTransport returns a transport without MaxConnsPerHost, with which closing an
+// [http.ClientConn] panics in Go 1.26.
 func (p *pool) newTransport() *http.Transport {
 	return &http.Transport{
 		DialContext: p.connect, TLSHandshakeTimeout: connectTime,
@@ -95,7 +90,7 @@ func (p *pool) send(ctx context.Context, req *http.Request, read func(*http.Resp
 	if how == shared {
 		return p.sendShared(ctx, req, read)
 	}
-	conn, err := p.current().single.NewClientConn(ctx, req.URL.Scheme, address(req.URL))
+	conn, err := p.newTransport().NewClientConn(ctx, req.URL.Scheme, address(req.URL))
 	if err != nil {
 		p.reuse.closed(how)
 		return false, err
@@ -115,7 +110,7 @@ func (p *pool) send(ctx context.Context, req *http.Request, read func(*http.Resp
 
 func (p *pool) sendShared(ctx context.Context, req *http.Request, read func(*http.Response)) (sent bool, _ error) {
 	var connected, reused atomic.Bool
-	resp, err := p.current().shared.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+	resp, err := p.current().RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { connected.Store(true); reused.Store(info.Reused) },
 	})))
 	if err != nil {

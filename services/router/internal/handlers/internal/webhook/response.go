@@ -29,7 +29,7 @@ const (
 // receive reads a response into a message, or returns the error that it means.
 func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, into proto.Message) error {
 	success := resp.StatusCode/100 == 2
-	body, err := readSmall(resp)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, smallResponse))
 	if err == nil && success && len(body) == smallResponse {
 		body, err = c.readLarge(ctx, io.MultiReader(bytes.NewReader(body), resp.Body))
 	}
@@ -66,16 +66,6 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 
 // decides reports whether a response has any fields.
 func decides(resp proto.Message) bool { return resp.ProtoReflect().Descriptor().Fields().Len() > 0 }
-
-// readSmall reads up to smallResponse bytes of a body.
-func readSmall(resp *http.Response) ([]byte, error) {
-	if resp.ContentLength < 0 || resp.ContentLength > 4<<10 {
-		return io.ReadAll(io.LimitReader(resp.Body, smallResponse))
-	}
-	body := make([]byte, resp.ContentLength)
-	n, err := io.ReadFull(resp.Body, body)
-	return body[:n], err
-}
 
 // readLarge reads up to one byte more than a response may have.
 func (c *Conn) readLarge(ctx context.Context, body io.Reader) ([]byte, error) {

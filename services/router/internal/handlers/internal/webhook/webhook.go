@@ -195,6 +195,6 @@ func (c *Conn) Check(ctx context.Context) error {
 // Close closes the connections that have no call.
 func (c *Conn) Close() error {
 	c.pool.reuse.conclude()
-	c.pool.current().shared.CloseIdleConnections()
+	c.pool.current().CloseIdleConnections()
 	return nil
 }

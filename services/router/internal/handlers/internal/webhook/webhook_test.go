@@ -3,6 +3,7 @@ package webhook
 import (
 	"encoding/json"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -86,4 +87,23 @@ func FuzzReadMessage(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestURLsOfCalls(t *testing.T) {
+	for base, want := range map[string]string{
+		"http://app":                "app /join",
+		"http://app:/":              "app /join",
+		"http://[::1]:8000?a=b":     "[::1]:8000 /join?a=b",
+		"https://u:p@app/a%2Fb/c/":  "app /a%2Fb/c/join",
+		"http://app/skein/../hooks": "app /hooks/join",
+	} {
+		parsed, err := url.Parse(base)
+		if err != nil {
+			t.Fatal(err)
+		}
+		urls := New(parsed, Config{}).urls
+		if got := urls["/join"].Host + " " + urls["/join"].RequestURI(); got != want || urls["/join/"].Path != urls["/join"].Path+"/" {
+			t.Errorf("%s: got %s and %s, want %s", base, got, urls["/join/"], want)
+		}
+	}
 }
