@@ -3,8 +3,10 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 )
@@ -82,9 +84,6 @@ func (l *lane) await() bool {
 	if !l.enter(idle) {
 		return false
 	}
-	if l.watched != nil {
-		l.unread, l.watched = append(l.unread, <-l.watched...), nil
-	}
 	if l.fill(firstBytes) != nil {
 		return false
 	}
@@ -153,6 +152,7 @@ func (l *lane) handle(r *http.Request) bool {
 	l.mu.Unlock()
 	l.handler.ServeHTTP(&l.response, r)
 	last := !l.enter(responding)
+	l.unwatch()
 	return l.response.send(l.conn, last) == nil
 }
 
@@ -170,7 +170,7 @@ func (l *lane) check(request int) {
 	}
 	first := make([]byte, 1) // of the next request
 	n, err := l.conn.Read(first)
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		l.cancel()
 	}
 	watched <- first[:n]
@@ -187,12 +187,21 @@ func (l *lane) watch(request int) chan<- []byte {
 	case l.requests != request:
 		l.setAlarm()
 		return nil
-	case len(l.unread) >= firstBytes: // the lane must go on with the next request, without waiting for a read
-		return nil
 	}
 	_ = l.conn.SetReadDeadline(time.Time{})
 	l.watched = make(chan []byte, 1)
 	return l.watched
+}
+
+// unwatch ends the read of check, and keeps what it has received.
+func (l *lane) unwatch() {
+	if l.watched == nil {
+		return
+	}
+	if len(l.watched) == 0 {
+		l.interrupt()
+	}
+	l.unread, l.watched = append(l.unread, <-l.watched...), nil
 }
 
 // stop ends the lane after its current request.
@@ -201,9 +210,12 @@ func (l *lane) stop() {
 	defer l.mu.Unlock()
 	l.stopping = true
 	if l.phase == idle {
-		_ = l.conn.SetReadDeadline(time.Unix(1, 0)) // ends the read
+		l.interrupt()
 	}
 }
+
+// interrupt ends a read. If that fails, the connection is closed, which has the same effect.
+func (l *lane) interrupt() { _ = l.conn.SetReadDeadline(time.Unix(1, 0)) }
 
 // abort ends the lane at once.
 func (l *lane) abort() {
