@@ -37,7 +37,7 @@ func forward[Req, Resp any](
 	handle response[Req, Resp],
 ) (*Resp, error) {
 	if r.target == "" {
-		r.metrics.count(r.method, "", unconfigured)
+		r.metrics.count(ctx, r.method, "", unconfigured)
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
@@ -50,7 +50,7 @@ func forward[Req, Resp any](
 	conn, err := b.connection()
 	if err != nil {
 		outcome := outcomeOf(ctx, err)
-		r.metrics.count(r.method, b.target, outcome)
+		r.metrics.count(ctx, r.method, b.target, outcome)
 		b.health.called(ctx, outcome, err)
 		return nil, err
 	}
@@ -144,17 +144,17 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call) (context.
 		if !b.queue.withdraw(c) && <-decided == 0 {
 			b.queue.done(c, schedule.Failed, 0)
 		}
-		r.metrics.count(r.method, b.target, cancelled)
+		r.metrics.count(ctx, r.method, b.target, cancelled)
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	if retryAfter == 0 {
 		return ctx, nil
 	}
 	if c.Class != turns.Background && b.unreachable.Load() { // the calls before it wait for a connection
-		r.metrics.count(r.method, b.target, unavailable)
+		r.metrics.count(ctx, r.method, b.target, unavailable)
 		return nil, status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}
-	r.metrics.count(r.method, b.target, refused)
+	r.metrics.count(ctx, r.method, b.target, refused)
 	return nil, callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
 }
 

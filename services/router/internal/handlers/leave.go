@@ -22,7 +22,7 @@ func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handle
 		b, release := p.backends.hold(to.target)
 		defer release()
 		if b.leaves.skips(to.topics) {
-			p.metrics.count(leaveMethod, b.target, skipped)
+			p.metrics.count(ctx, leaveMethod, b.target, skipped)
 			return &handlerv1.LeaveResponse{}, nil
 		}
 		invoke = func(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {

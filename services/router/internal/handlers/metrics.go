@@ -15,6 +15,7 @@ import (
 
 // metrics counts the calls of backends.
 type metrics struct {
+	calls    metric.Int64Counter
 	duration metric.Float64Histogram
 
 	mu     sync.Mutex // guards series and its values
@@ -24,20 +25,33 @@ type metrics struct {
 // series has the attributes of all metrics of calls.
 type series struct{ method, target string }
 
+// counts has the labels of a series, because building them costs more than a measurement.
 type counts struct {
-	labels   []metric.RecordOption // building them costs more than a measurement; nil before the first call is sent
+	series
+
+	labels   []metric.RecordOption // nil before the first call is sent
+	outcomes map[outcome][]metric.AddOption
 	inFlight int
-	ended    map[outcome]uint64
+}
+
+// ended returns the labels of the calls with an outcome.
+func (c *counts) ended(o outcome) []metric.AddOption {
+	if c.outcomes[o] == nil {
+		c.outcomes[o] = []metric.AddOption{
+			metric.WithAttributes(attribute.String("method", c.method), attribute.String("target", c.target), attribute.String("outcome", string(o))),
+		}
+	}
+	return c.outcomes[o]
 }
 
 func newMetrics(meter metric.Meter) (*metrics, error) {
-	calls, err1 := meter.Int64ObservableCounter("skein.router.handler.calls",
+	calls, err1 := meter.Int64Counter("skein.router.handler.calls",
 		metric.WithDescription("calls to handlers, by outcome"))
 	duration, err2 := meter.Float64Histogram("skein.router.handler.duration", metric.WithUnit("s"),
 		metric.WithDescription("duration of calls to handlers, including retries"))
 	inFlight, err3 := meter.Int64ObservableUpDownCounter("skein.router.handler.in_flight",
 		metric.WithDescription("calls to handlers in flight"))
-	m := &metrics{duration: duration, series: map[series]*counts{}}
+	m := &metrics{calls: calls, duration: duration, series: map[series]*counts{}}
 	_, err4 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -45,12 +59,9 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 			if t.labels != nil {
 				gauges.Int(o, inFlight, t.inFlight, "method", s.method, "target", s.target)
 			}
-			for outcome, n := range t.ended {
-				gauges.Int(o, calls, n, "method", s.method, "target", s.target, "outcome", string(outcome))
-			}
 		}
 		return nil
-	}, calls, inFlight)
+	}, inFlight)
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, fmt.Errorf("handler metrics: %w", err)
 	}
@@ -61,17 +72,18 @@ func newMetrics(meter metric.Meter) (*metrics, error) {
 func (m *metrics) of(s series) *counts {
 	t := m.series[s]
 	if t == nil {
-		t = &counts{ended: map[outcome]uint64{}}
+		t = &counts{series: s, outcomes: map[outcome][]metric.AddOption{}}
 		m.series[s] = t
 	}
 	return t
 }
 
 // count counts a call that was not sent.
-func (m *metrics) count(method, target string, o outcome) {
+func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.of(series{method, target}).ended[o]++
+	labels := m.of(series{method, target}).ended(o)
+	m.mu.Unlock()
+	m.calls.Add(ctx, 1, labels...)
 }
 
 // begin counts a call as in flight until end is called.
@@ -87,9 +99,10 @@ func (m *metrics) begin(method, target string) *counts {
 }
 
 func (m *metrics) end(ctx context.Context, t *counts, o outcome, took time.Duration) {
-	m.duration.Record(ctx, took.Seconds(), t.labels...)
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	t.inFlight--
-	t.ended[o]++
+	labels := t.ended(o)
+	m.mu.Unlock()
+	m.duration.Record(ctx, took.Seconds(), t.labels...)
+	m.calls.Add(ctx, 1, labels...)
 }

@@ -3,6 +3,8 @@ package webhook
 import (
 	"encoding/json"
 	"maps"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"slices"
@@ -104,6 +106,37 @@ func TestURLsOfCalls(t *testing.T) {
 		urls := New(parsed, Config{}).urls
 		if got := urls["/join"].Host + " " + urls["/join"].RequestURI(); got != want || urls["/join/"].Path != urls["/join"].Path+"/" {
 			t.Errorf("%s: got %s and %s, want %s", base, got, urls["/join/"], want)
+		}
+	}
+}
+
+// Node counts resets of streams, and then ends the connection with the calls that it has.
+func TestResponseOverHTTP2IsReadToItsEnd(t *testing.T) {
+	reset := make(chan error, 1)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Length", "2")
+		w.Write([]byte("{}"))
+		http.NewResponseController(w).Flush()
+		select {
+		case <-r.Context().Done():
+		case <-time.After(200 * time.Millisecond):
+		}
+		reset <- r.Context().Err()
+	}))
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	base, _ := url.Parse(server.URL)
+	conn := New(base, Config{
+		TLS: server.Client().Transport.(*http.Transport).TLSClientConfig.Clone, Settings: func() *Settings { return &Settings{Calls: 1} }, MaxResponse: 100,
+	})
+	defer conn.Close()
+	for range 2 { // on a new connection, and on one of the pool
+		if _, err := handlerv1.NewChannelHandlerClient(conn).Push(t.Context(), &handlerv1.PushRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-reset; err != nil {
+			t.Errorf("the stream was reset: %v", err)
 		}
 	}
 }
