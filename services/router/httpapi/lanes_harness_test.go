@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -117,21 +117,24 @@ type addressed struct{ net.Listener }
 
 type addressedConn struct{ net.Conn }
 
+// Accept puts a pipe behind the buffer. A deadline of bufconn that has passed can still end a read after it was
+// removed, and net/http sets and removes one for each request.
 func (l addressed) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	return addressedConn{conn}, err
+	buffered, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	near, far := net.Pipe()
+	pass := func(to, from net.Conn) {
+		io.Copy(to, from)
+		to.Close()
+	}
+	go pass(far, buffered)
+	go pass(buffered, far)
+	return addressedConn{near}, nil
 }
 
 func (addressedConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7} }
-
-// Read reports a timeout as TCP does. After that of bufconn, TLS would give up the connection.
-func (c addressedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if os.IsTimeout(err) {
-		err = os.ErrDeadlineExceeded
-	}
-	return n, err
-}
 
 func serverTLS(t *testing.T, protocols ...string) *tls.Config {
 	t.Helper()

@@ -151,7 +151,7 @@ func TestLanesWaitAndEndLikeNetHTTP(t *testing.T) {
 		"hangs up while idle":       {script{hangUp}, ""},
 		"hangs up in the body":      {script{head, hangUp}, ""},
 		"hangs up at once":          {script{publishTo("hangs"), hangUp}, ""},
-		"hangs up in a pipeline":    {script{publishTo("hangs") + request, hangUp}, ""},
+		"hangs up after more bytes": {script{publishTo("hangs") + "\r\n\r\n", hangUp}, ""},
 		"other request behind slow": {script{publishTo("slower"), 3 * time.Second, raw("PUT /v1/publish HTTP/1.1", "{}"), time.Minute}, "200 405"},
 		"hangs up later":            {script{request, moment, publishTo("hangs"), time.Minute, hangUp}, "200"},
 		"stop while idle":           {script{stopServer, moment, request}, ""},
