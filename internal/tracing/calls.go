@@ -41,15 +41,21 @@ func Calls(kind trace.SpanKind, from Providers) stats.Handler {
 		tracer: from.TracerProvider().Tracer(otelgrpc.ScopeName, trace.WithInstrumentationVersion(otelgrpc.Version)),
 	}
 	meter := from.MeterProvider().Meter(otelgrpc.ScopeName, metric.WithInstrumentationVersion(otelgrpc.Version), metric.WithSchemaURL(semconv.SchemaURL))
-	name, description := rpcconv.ClientCallDuration{}.Name(), rpcconv.ClientCallDuration{}.Description()
-	if kind == trace.SpanKindServer {
-		name, description = rpcconv.ServerCallDuration{}.Name(), rpcconv.ServerCallDuration{}.Description()
-	}
 	var err error
-	if c.duration, err = meter.Float64Histogram(name, metric.WithDescription(description), metric.WithUnit("s")); err != nil {
+	c.duration, err = durationOf(kind, meter)
+	if err != nil {
 		otel.Handle(err)
 	}
 	return c
+}
+
+func durationOf(kind trace.SpanKind, meter metric.Meter) (metric.Float64Histogram, error) {
+	if kind == trace.SpanKindServer {
+		server, err := rpcconv.NewServerCallDuration(meter)
+		return server.Inst(), err
+	}
+	client, err := rpcconv.NewClientCallDuration(meter)
+	return client.Inst(), err
 }
 
 func libraryCalls(kind trace.SpanKind, from Providers) stats.Handler {
