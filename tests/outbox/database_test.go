@@ -114,14 +114,21 @@ func TestSwitchover(t *testing.T) {
 	}
 }
 
+// expel ends the connections of the reader until that has an effect. Once is not enough, because PostgreSQL does
+// not list a connection that has just passed its authentication.
+func (d *database) expel(t *testing.T, text func() string, want string) {
+	t.Helper()
+	eventually(t, want, func() bool {
+		d.exec("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'reader'")
+		return strings.Contains(text(), want)
+	})
+}
+
 func TestReplacedPassword(t *testing.T) {
 	t.Parallel()
 	d, r, file := newDatabase(t), newRouter(t), t.TempDir()+"/secret"
 	s := r.subscribe()
-	replace := func(password string) {
-		d.exec("ALTER USER reader PASSWORD '" + password + "'")
-		d.exec("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'reader'")
-	}
+	replace := func(password string) { d.exec("ALTER USER reader PASSWORD '" + password + "'") }
 	for parameter, content := range map[string]string{
 		"password_file=":           "%s\n",
 		"passfile=":                "*:*:*:reader:%s\n",
@@ -130,8 +137,8 @@ func TestReplacedPassword(t *testing.T) {
 		must(t, os.WriteFile(file, fmt.Appendf(nil, content, password), 0o600))
 		reader := d.reader(r.grpc, "--database", "postgres://reader@"+d.address+"/postgres?"+parameter+file, "--poll", "250ms").ready()
 		replace("second")
+		d.expel(t, func() string { return reader.get("/readyz") }, "password authentication failed")
 		d.insert("plain", 1, 3)
-		eventually(t, "the password is rejected", func() bool { return strings.Contains(reader.get("/readyz"), "password authentication failed") })
 		must(t, os.WriteFile(file, fmt.Appendf(nil, content, "second"), 0o600))
 		d.awaitNone("true")
 		s.expect("plain", numbered(1, 3)...)
@@ -142,7 +149,8 @@ func TestReplacedPassword(t *testing.T) {
 	// Only a new process can have another URL.
 	reader := d.reader(r.grpc, "--poll", "250ms").ready()
 	replace("third")
-	if code := reader.end(0); code != 1 || !strings.Contains(reader.output.String(), "start again with the new password") {
+	d.expel(t, reader.output.String, "start again with the new password")
+	if code := reader.end(0); code != 1 {
 		t.Errorf("exit code %d", code)
 	}
 }
@@ -156,8 +164,8 @@ func TestRetiredUserEndsTheReader(t *testing.T) {
 			reader := d.reader(address(), "--poll", "250ms")
 			reader.awaitOutput("reading the outbox")
 			d.exec(retire)
-			d.exec("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'reader'")
-			if code := reader.end(0); code != 1 || !strings.Contains(reader.output.String(), "start again with the new password") {
+			d.expel(t, reader.output.String, "start again with the new password")
+			if code := reader.end(0); code != 1 {
 				t.Errorf("exit code %d", code)
 			}
 		})
