@@ -34,16 +34,6 @@ type counts struct {
 	inFlight int
 }
 
-// ended returns the labels of the calls with an outcome.
-func (c *counts) ended(o outcome) []metric.AddOption {
-	if c.outcomes[o] == nil {
-		c.outcomes[o] = []metric.AddOption{
-			metric.WithAttributes(attribute.String("method", c.method), attribute.String("target", c.target), attribute.String("outcome", string(o))),
-		}
-	}
-	return c.outcomes[o]
-}
-
 func newMetrics(meter metric.Meter) (*metrics, error) {
 	calls, err1 := meter.Int64Counter("skein.router.handler.calls",
 		metric.WithDescription("calls to handlers, by outcome"))
@@ -78,12 +68,19 @@ func (m *metrics) of(s series) *counts {
 	return t
 }
 
-// count counts a call that was not sent.
+// count counts a call that has ended, whether it was sent or not.
 func (m *metrics) count(ctx context.Context, method, target string, o outcome) {
 	m.mu.Lock()
-	labels := m.of(series{method, target}).ended(o)
+	t := m.of(series{method, target})
+	ended := t.outcomes[o]
+	if ended == nil {
+		ended = []metric.AddOption{
+			metric.WithAttributes(attribute.String("method", method), attribute.String("target", target), attribute.String("outcome", string(o))),
+		}
+		t.outcomes[o] = ended
+	}
 	m.mu.Unlock()
-	m.calls.Add(ctx, 1, labels...)
+	m.calls.Add(ctx, 1, ended...)
 }
 
 // begin counts a call as in flight until end is called.
@@ -101,8 +98,7 @@ func (m *metrics) begin(method, target string) *counts {
 func (m *metrics) end(ctx context.Context, t *counts, o outcome, took time.Duration) {
 	m.mu.Lock()
 	t.inFlight--
-	labels := t.ended(o)
 	m.mu.Unlock()
 	m.duration.Record(ctx, took.Seconds(), t.labels...)
-	m.calls.Add(ctx, 1, labels...)
+	m.count(ctx, t.method, t.target, o)
 }
