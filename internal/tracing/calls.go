@@ -30,8 +30,8 @@ type Providers interface {
 }
 
 // Calls returns the instrumentation for calls that do not travel as unary gRPC calls, but should look
-// like them. kind is client or server. It records what otelgrpc does, which builds and sorts all attributes
-// again for each call, at a higher cost than a publish. The caller passes the trace context on.
+// like them. kind is client or server. It records what otelgrpc does, but does not build and sort the attributes
+// again for each call. The caller passes the trace context on.
 func Calls(kind trace.SpanKind, from Providers) stats.Handler {
 	if strings.Contains(os.Getenv("OTEL_SEMCONV_STABILITY_OPT_IN"), "rpc/") { // asks for the earlier names
 		return libraryCalls(kind, from)
