@@ -16,8 +16,8 @@ dev: ## build, and run a complete fleet in one process on http://127.0.0.1:4000
 test: ## test every service, a fleet in virtual time, and real processes with phoenix.js; needs only Go and Node
 	@.ci/test test
 
-check: ## install missing programs, and run all tests and linters: -race, Redis, a browser, proxies, containers, the manual
-	@.ci/test check
+check: ## install missing programs, and run all tests and linters, or some parts of .ci/test: make check PART='lint race'
+	@.ci/test $(or $(PART),check)
 
 conformance: export DRIVER ?= node tests/clients/drivers/js.mjs
 conformance: build ## test a client against the specification: make conformance DRIVER='COMMAND'; see tests/clients

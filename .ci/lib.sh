@@ -8,8 +8,8 @@ root=$PWD
 # The number of the next release.
 version=$(<pkg/version/VERSION)
 
-# Programs and data of these commits must keep working: 0.1.0, 0.2.0 and 0.3.0.
-releases=(5d8c853 b7450d6 694d36f1)
+# Programs and data of these commits must keep working: 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
+releases=(5d8c853 b7450d6 694d36f1 4bffea57)
 
 # Tools and the builds of the released versions, for all checkouts.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build
@@ -66,11 +66,12 @@ binaries() {
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }
 
-# declared check|PROGRAM: prints all programs of .ci/programs, or one of them, each with its packages.
+# declared check|PART|PROGRAM: prints all programs of .ci/programs, those of a part of .ci/test, or one
+# of them, each with its packages.
 declared() {
-  local program packages
-  while read -r program packages; do
-    if [[ $program != \#* && ($1 = check || $1 = "$program") ]]; then echo "$program $packages"; fi
+  local parts program packages
+  while read -r parts program packages; do
+    if [[ $parts != \#* && ,check,$parts,$program, = *,"$1",* ]]; then echo "$program $packages"; fi
   done <.ci/programs
 }
 

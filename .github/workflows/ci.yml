@@ -33,7 +33,11 @@ jobs:
 
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [lint, race, deploy, cluster, e2e, fleet, manual, clients, compose, cost]
     # The tests use Debian's builds of Chromium, the proxies and PostgreSQL. They create network
     # namespaces and start a container engine, which needs the privileges.
     container:
@@ -52,7 +56,22 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: make check
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/skein-build
+            ~/.cache/go-build
+            /go/pkg/mod
+          key: ${{ matrix.part }}-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
+      # With cgroup v2, only a group without processes can give memory limits to the groups below it.
+      - if: matrix.part == 'compose'
+        working-directory: /sys/fs/cgroup
+        run: |
+          mkdir job
+          processes=$(cat cgroup.procs)
+          for pid in $processes; do [ ! -e "/proc/$pid" ] || echo "$pid" >job/cgroup.procs; done
+          echo "+cpu +memory +pids" >cgroup.subtree_control
+      - run: make check PART=${{ matrix.part }}
 
   vuln:
     runs-on: ubuntu-24.04
