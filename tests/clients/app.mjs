@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { sign } from "../phoenixjs/signed.mjs";
+import { Screen } from "./screen.mjs";
 
 let clients = 0;
 let tokens = 0;
@@ -15,47 +16,82 @@ export function issue(user, seconds = 3600) {
 export class App {
   events = [];
   outcomes = new Map();
-  /** token and load answer the calls of the client. They can throw, or return a promise. */
+  screens = new Map();
+  /** token, load and write answer the calls of the client. They can throw, or return a promise. */
   token = () => issue(this.user);
   load = () => null;
+  write = () => null; // only with ask_store
 
-  constructor(scene, network, { driver = scene.driver, user = "ada", mount = "/socket", transport = "websocket", heartbeat = 30_000, store = null }) {
-    Object.assign(this, { scene, network, driver, user, store, name: `c${++clients}` });
+  /** With named, the app gives the client the name of its user. Further options are fields of the command create. */
+  constructor(scene, network, { driver = scene.driver, user = "ada", named = false, mount = "/socket", transport = "websocket", heartbeat = 30_000, store = null, ...fields }) {
+    Object.assign(this, { scene, network, driver, user, named, store, name: `c${++clients}` });
     driver.listen(this.name, (event) => this.#note(event));
-    this.#do("create", { url: network.url + mount, transport, heartbeat_ms: heartbeat, store });
+    this.do("create", { url: network.url + mount, transport, heartbeat_ms: heartbeat, store, shared: scene.shared, ...fields });
   }
 
-  #do(command, fields) {
+  do(command, fields) {
     this.driver.write({ do: command, client: this.name, ...fields });
   }
 
   #note(event) {
     this.events.push(event);
-    if (event.event === "token" || event.event === "load") this.#answer(event);
     if (event.event === "sent" || event.event === "failed") this.outcomes.set(event.id, event);
-    if (event.event === "store" && event.value === null) delete this.store[event.key];
-    else if (event.event === "store") this.store[event.key] = event.value;
+    else if (event.request !== undefined) this.#answer(event);
+    else if (event.event === "store") this.#keep(event);
   }
 
-  async #answer({ event, request, topic }) {
+  #keep({ key, value }) {
+    if (value === null) delete this.store[key];
+    else this.store[key] = value;
+  }
+
+  async #call(event) {
+    const screen = this.screens.get(event.screen);
+    if (event.event === "message") return screen.handle(event.payload.id);
+    if (event.event !== "store") return (screen ?? this)[event.event](event.topic);
+    await this.write(event);
+    this.#keep(event);
+  }
+
+  async #answer(event) {
+    const { request } = event;
     try {
-      this.#do("answer", { request, value: (await this[event](topic)) ?? null });
+      this.do("answer", { request, value: (await this.#call(event)) ?? null });
     } catch (error) {
-      this.#do("answer", { request, error: error.message });
+      this.do("answer", { request, error: error.message });
     }
   }
 
   connect() {
-    this.#do("connect");
+    this.do("connect", this.named ? { user: this.user } : {});
+  }
+
+  /** logIn disconnects, and connects at once as this user. */
+  logIn(user) {
+    this.disconnect();
+    this.user = user;
+    this.connect();
+  }
+
+  device(state) {
+    this.do("device", { state });
   }
 
   disconnect() {
-    this.#do("disconnect");
+    this.do("disconnect");
   }
 
   /** open begins to join a topic. */
-  open(topic) {
-    this.#do("join", { topic, params: {} });
+  open(topic, fields) {
+    this.do("join", { topic, params: {}, ...fields });
+  }
+
+  /** screen begins to join a topic for a further screen. */
+  screen(topic, fields) {
+    const screen = new Screen(this, topic, `s${this.screens.size + 1}`);
+    this.screens.set(screen.name, screen);
+    this.open(topic, { screen: screen.name, ...fields });
+    return screen;
   }
 
   async join(...topics) {
@@ -64,13 +100,14 @@ export class App {
     return this;
   }
 
+  /** leave also gives up the unsent messages. */
   leave(topic) {
-    this.#do("leave", { topic });
+    this.do("leave", { topic, discard: this.scene.shared });
   }
 
   /** send takes ids, or payloads. */
   send(topic, ...messages) {
-    for (const message of messages) this.#do("send", { topic, payload: typeof message === "string" ? { id: message } : message });
+    for (const message of messages) this.do("send", { topic, payload: typeof message === "string" ? { id: message } : message });
   }
 
   /** caughtUp waits until the client has had all earlier commands. It needs no network. */
@@ -96,6 +133,10 @@ export class App {
 
   reports(kind, topic, count = 1) {
     return this.scene.until(`the client must report "${kind}" ${count} times`, () => this.all(kind, topic).length >= count);
+  }
+
+  complains(text) {
+    return this.scene.until(`onError must receive "${text}"`, () => this.all("error").some((error) => error.text.includes(text)));
   }
 
   /** rejoins runs an interruption, and waits for the next join. */

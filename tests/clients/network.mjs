@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { acceptance, closeFrame, encode, opcodes, reader } from "./websocket.mjs";
 
 export class Network {
-  /** The frames that the client has written, and those that were passed to it. */
+  /** The frames that the client has written, and those that were passed to it. Those of a WebSocket have its token. */
   written = [];
   received = [];
   /** The attempts to connect, each with its time and its token. */
@@ -76,14 +76,19 @@ export class Network {
     for (const socket of this.#sockets) this.#silent.add(socket);
   }
 
+  /** frames returns the frames with this event that the client has written for a topic. */
+  frames(event, topic) {
+    return this.written.filter((frame) => frame.event === event && frame.topic === topic);
+  }
+
   /** pushes returns the attempts of the message with this id. */
   pushes(id) {
     return this.written.filter(({ event, payload }) => event === "message" && payload.id === id);
   }
 
-  #record(list, text) {
+  #record(list, text, token) {
     this.#log(`${list === this.written ? "client ──▶" : "client ◀──"} ${text}`);
-    list.push({ ...decode(text), at: performance.now() });
+    list.push({ ...decode(text), token, at: performance.now() });
   }
 
   #handshake({ url, headers }) {
@@ -109,11 +114,11 @@ export class Network {
     near.setNoDelay().on("end", () => up(0, () => far.end())).on("close", () => far.destroy());
     far.on("error", () => {}).on("close", () => down(0, () => near.end()));
     near.on("data", reader(({ opcode, raw, data }) => {
-      if (opcode === opcodes.text) this.#record(this.written, String(data));
+      if (opcode === opcodes.text) this.#record(this.written, String(data), handshake.token);
       up(raw.length, () => far.write(raw));
     }));
 
-    const frames = reader((frame) => down(frame.raw.length, () => this.#deliver(near, frame)));
+    const frames = reader((frame) => down(frame.raw.length, () => this.#deliver(near, frame, handshake)));
     let head = Buffer.alloc(0);
     let pass = (data) => {
       head = Buffer.concat([head, data]);
@@ -145,7 +150,7 @@ export class Network {
     return Number.isFinite(this.rate) && sleep((1000 * size) / this.rate, null, { ref: false });
   }
 
-  #deliver(near, { opcode, raw, data }) {
+  #deliver(near, { opcode, raw, data }, { token }) {
     if (this.deaf) return;
     if (opcode === opcodes.close && this.lostCloses > 0) {
       this.lostCloses--;
@@ -154,7 +159,7 @@ export class Network {
     if (opcode !== opcodes.text) return void near.write(raw);
     const texts = this.tamper?.(decode(String(data))).map(({ joinRef, ref, topic, event, payload }) => JSON.stringify([joinRef, ref, topic, event, payload]));
     for (const text of texts ?? [String(data)]) {
-      this.#record(this.received, text);
+      this.#record(this.received, text, token);
       near.write(texts ? encode(opcode, Buffer.from(text)) : raw);
     }
   }

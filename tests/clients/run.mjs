@@ -1,14 +1,16 @@
 // The command of the conformance suite; see README.md.
 
 import { parseArgs } from "node:util";
+import { Device, seedsPerDevice } from "./device.mjs";
 import { Driver } from "./driver.mjs";
+import { randomApp } from "./random-app.mjs";
 import { random } from "./random.mjs";
 import { scenarios } from "./scenarios/index.mjs";
-import { Scene } from "./scene.mjs";
+import { featuresOf, Scene } from "./scene.mjs";
 import { Stage } from "./stage.mjs";
 
 function refuse(problem) {
-  console.error(`${problem}\nusage: node run.mjs [--only PATTERN] [--seed N] [--runs N] [--patience SECONDS] [--verbose] 'COMMAND OF THE DRIVER'`);
+  console.error(`${problem}\nusage: node run.mjs [--only PATTERN] [--seed N] [--runs N] [--app-runs N] [--patience SECONDS] [--verbose] 'COMMAND OF THE DRIVER'`);
   process.exit(2);
 }
 
@@ -16,11 +18,11 @@ function readOptions() {
   const text = (value) => ({ type: "string", default: value });
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { only: text(""), seed: text("1"), runs: text("1"), patience: text("120"), verbose: { type: "boolean" } },
+    options: { only: text(""), seed: text("1"), runs: text("1"), "app-runs": text("20"), patience: text("120"), verbose: { type: "boolean" } },
   });
   if (positionals.length !== 1) throw new Error("give the command of the driver as one argument");
   const number = (name) => (/^\d+$/.test(values[name]) ? Number(values[name]) : refuse(`--${name} "${values[name]}" is not a whole number`));
-  return { command: positionals[0], only: new RegExp(values.only), seed: number("seed"), runs: number("runs"), patience: number("patience"), verbose: values.verbose };
+  return { command: positionals[0], only: new RegExp(values.only), seed: number("seed"), runs: number("runs"), appRuns: number("app-runs"), patience: number("patience"), verbose: values.verbose };
 }
 
 let options;
@@ -29,9 +31,10 @@ try {
 } catch (error) {
   refuse(error.message);
 }
+const seedsOf = (kind, length) => Array.from({ length }, (_, n) => options.seed + n).filter((seed) => options.only.test(`${kind}: seed ${seed}`));
 const chosen = [...scenarios].filter(([name]) => options.only.test(name));
-const seeds = Array.from({ length: options.runs }, (_, n) => options.seed + n).filter((seed) => options.only.test(`random: seed ${seed}`));
-if (chosen.length + seeds.length === 0) refuse(`no scenario matches ${options.only}`);
+const [seeds, appSeeds] = [seedsOf("random", options.runs), seedsOf("random app", options.appRuns)];
+if (chosen.length + seeds.length + appSeeds.length === 0) refuse(`no scenario matches ${options.only}`);
 
 const log = options.verbose ? (line) => console.log(line.slice(0, 400)) : () => {};
 const driver = new Driver(options.command, log);
@@ -43,20 +46,38 @@ function report(result, text) {
   console.log(`${result.padEnd(5)} ${text}`);
 }
 
-async function play(stage, name, scenario, ...args) {
-  if (scenario.feature && !driver.features.includes(scenario.feature)) return report("skip", `${name} (needs the feature ${scenario.feature})`);
-  await new Scene({ stage, driver, log, patience: () => 1000 * options.patience }).play(scenario, ...args).then(
+const missingFor = (scenario) => featuresOf(scenario).find((feature) => !driver.features.includes(feature));
+
+async function play(setting, name, scenario, ...args) {
+  if (missingFor(scenario)) return report("skip", `${name} (needs the feature ${missingFor(scenario)})`);
+  await new Scene({ stage: steady, driver, log, patience: () => 1000 * options.patience, ...setting }).play(scenario, ...args).then(
     (counts) => report("ok", `${name} ${counts ?? ""}`.trim()),
     (error) => report("FAIL", `${name}\n      ${error.message.replaceAll("\n", "\n      ")}`),
   );
 }
 
+async function playInEachMode([name, scenario]) {
+  const hasTwo = driver.features.includes("screens") && !featuresOf(scenario).includes("screens") && !missingFor(scenario);
+  await Promise.all([play({}, name, scenario), hasTwo && play({ shared: true }, `${name} (shared)`, scenario)]);
+}
+
+async function playRandomApps() {
+  if (appSeeds.length > 0 && missingFor(randomApp)) return play({}, "random app", randomApp);
+  const deviceOf = (seed) => Math.ceil(seed / seedsPerDevice);
+  for (const number of new Set(appSeeds.map(deviceOf))) {
+    const own = await new Driver(options.command, log).start();
+    const device = new Device(number);
+    await Promise.all(appSeeds.filter((seed) => deviceOf(seed) === number).map((seed) => play({ driver: own }, `random app: seed ${seed}`, randomApp, seed, device)));
+    await own.kill();
+  }
+}
+
 async function playAll() {
   await driver.start();
-  if (chosen.length > 0) await steady.start();
-  const playing = Promise.all(chosen.map(([name, scenario]) => play(steady, name, scenario)));
+  if (chosen.length + appSeeds.length > 0) await steady.start();
+  const playing = Promise.all([...chosen.map(playInEachMode), playRandomApps()]);
   if (seeds.length > 0) await breakable.start({ breakable: true });
-  for (const seed of seeds) await play(breakable, `random: seed ${seed}`, random, seed);
+  for (const seed of seeds) await play({ stage: breakable, shared: driver.features.includes("screens") && seed % 2 === 1 }, `random: seed ${seed}`, random, seed);
   await playing;
   console.log(`${results.ok} passed, ${results.FAIL} failed, ${results.skip} skipped`);
   return results.FAIL > 0 ? 1 : 0;

@@ -2,16 +2,18 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { App } from "./app.mjs";
+import { Driver } from "./driver.mjs";
 import { Network } from "./network.mjs";
 
 let topics = 0;
 
 export class Scene {
   #apps = [];
+  #drivers = [];
 
-  /** patience returns the milliseconds after which a wait with this description fails. */
-  constructor({ stage, driver, patience, log = () => {} }) {
-    Object.assign(this, { stage, driver, patience, log });
+  /** patience returns the milliseconds after which a wait with this description fails. With shared, channels can have several screens. */
+  constructor({ stage, driver, patience, shared = false, log = () => {} }) {
+    Object.assign(this, { stage, driver, patience, shared, log });
   }
 
   /** topic returns a topic of a namespace that no other scene uses. */
@@ -24,6 +26,13 @@ export class Scene {
     const network = await new Network(() => this.stage.edge(), this.log).start();
     this.#apps.push(new App(this, network, options));
     return this.#apps.at(-1);
+  }
+
+  /** onDevice returns an app in a process of its own, because the state of a device can affect a whole process. */
+  async onDevice(options) {
+    const driver = new Driver(this.driver.command, this.log);
+    this.#drivers.push(driver);
+    return this.create({ driver: await driver.start(), ...options });
   }
 
   /** start returns an app that has joined the topics. */
@@ -43,6 +52,7 @@ export class Scene {
   }
 
   async play(scenario, ...args) {
+    this.shared ||= featuresOf(scenario).includes("screens");
     try {
       return await scenario(this, ...args);
     } finally {
@@ -50,6 +60,7 @@ export class Scene {
         app.disconnect();
         app.network.stop();
       }
+      await Promise.all(this.#drivers.map((driver) => driver.kill()));
     }
   }
 }
@@ -60,5 +71,16 @@ export function gate() {
   return Object.assign(new Promise((resolve) => (open = resolve)), { open });
 }
 
+export const featuresOf = (scenario) => scenario.features ?? [];
+
 /** needs marks a scenario for clients with an optional feature. */
-export const needs = (feature, scenario) => Object.assign(scenario, { feature });
+export const needs = (feature, scenario) => Object.assign(scenario, { features: [feature, ...featuresOf(scenario)] });
+
+/** allNeed marks each scenario of a group. */
+export const allNeed = (feature, group) => Object.fromEntries(Object.entries(group).map(([name, scenario]) => [name, needs(feature, scenario)]));
+
+/** failing returns a callback that throws at its first calls, and then does what next does. */
+export const failing = (count, next = () => null) => (...args) => {
+  if (count-- > 0) throw new Error("out of order");
+  return next(...args);
+};

@@ -21,6 +21,7 @@ namespaces:
   - {topics: "room:*", join: token, sender: from, history: {size: 5000, ttl: 1h}}
   - {topics: "short:*", history: {size: 3, ttl: 1h}}
   - {topics: "chat:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 5000, ttl: 1h}}
+  - {topics: "brief:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
   - {topics: "plain:*"}
   - {topics: "who:*", presence: {key: claims.sub}}
 `;

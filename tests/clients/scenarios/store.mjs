@@ -9,6 +9,21 @@ function end(app) {
 
 const stores = (scene, app, text) => scene.until(`the store must contain "${text}"`, () => app.stores(text));
 
+/** endAfterWrites is like end. A message can need several writes, so a further one proves that those have ended. */
+async function endAfterWrites(scene, app, topic) {
+  app.send(topic, "very-last");
+  await stores(scene, app, "very-last");
+  return end(app);
+}
+
+/** offline returns an app with an empty store that tries to connect. */
+async function offline(scene, options) {
+  const app = await scene.create({ store: {}, named: true, ...options });
+  app.network.disconnect();
+  app.connect();
+  return app;
+}
+
 /** settled returns an app with a store that contains its cursor, behind the message "first". */
 async function settled(scene, topic) {
   const app = await scene.start(topic, { store: {} });
@@ -85,7 +100,8 @@ export default {
     await stores(scene, app, "never-sent");
     await scene.stage.publish(room, "missed");
     const next = await scene.start(room, { store: end(app), user: "bob" });
-    await next.fails("never-sent", "user changed");
+    if (scene.driver.features.includes("app")) await next.complains("user changed");
+    else await next.fails("never-sent", "user changed");
     await next.receives(room, []);
     await next.reports("load", room);
   }),
@@ -101,6 +117,39 @@ export default {
     await next.succeeds("in-doubt");
     await next.receives(chat, []);
   }),
+
+  "writes grow linearly with the queue, and a long queue survives the app": needs("app", needs("store", async (scene) => {
+    const [chat, app] = [scene.topic("chat"), await offline(scene)];
+    const ids = Array.from({ length: 150 }, (_, n) => `queued-${n}.`);
+    app.open(chat);
+    for (const id of ids) {
+      app.send(chat, { id, text: "x".repeat(500) });
+      await stores(scene, app, id);
+    }
+    const size = Object.values(app.store).join("").length;
+    const next = await scene.start(chat, { store: await endAfterWrites(scene, app, chat) });
+    await next.succeeds(...ids);
+    const handled = scene.stage.calls.filter(({ topic, id }) => topic === chat && ids.includes(id)).map(({ id }) => id);
+    assert.deepEqual([...new Set(handled)], ids, "the messages must keep their order");
+    await scene.until("the store must lose the messages that have a reply", () => !next.stores("queued-"));
+    for (const writer of [app, next]) {
+      const written = writer.all("store").reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+      assert.ok(written < 30 * size, `the client must write less than 30 times its queue of ${size} bytes, but it wrote ${written}`);
+    }
+  })),
+
+  "a message that does not fit affects no other": needs("app", needs("store", async (scene) => {
+    const [room, app] = [scene.topic("room"), await offline(scene, { ask_store: true })];
+    app.write = ({ value }) => assert.ok((value ?? "").length < 50_000, "the store is full");
+    app.open(room);
+    app.send(room, "earlier", { id: "photo", text: "x".repeat(60_000) }, "later");
+    await stores(scene, app, "later");
+    await app.complains("the store is full");
+    const next = await scene.start(room, { store: await endAfterWrites(scene, app, room) });
+    await next.succeeds("earlier", "later");
+    app.network.restore();
+    await app.succeeds("photo");
+  })),
 
   "a damaged store counts as empty": needs("store", async (scene) => {
     const room = scene.topic("room");

@@ -1,0 +1,197 @@
+// A random run of one app: its users change, its screens open and close, and its callbacks, its store and its network fail.
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { issue } from "./app.mjs";
+import { Device } from "./device.mjs";
+import { generator } from "./generator.mjs";
+import { Ledger } from "./ledger.mjs";
+import { gate, needs } from "./scene.mjs";
+
+const steps = 80;
+
+/** @type {(token: string) => string} */
+const userOf = (token) => JSON.parse(Buffer.from(token.split(".")[1], "base64url")).sub;
+
+class Run {
+  /** @type {import("./app.mjs").App[]} each start of the app */
+  apps = [];
+  /** @type {import("./screen.mjs").Screen[]} those that are open */
+  screens = [];
+  /** @type {{ id: string, user: string, app: object, mayFail?: boolean }[]} */
+  sent = [];
+  /** @type {{ user: string, app: object, from: number, to?: number }[]} the events that certainly went to one user */
+  logins = [];
+  /** @type {Map<string, () => unknown>} what the next call of a callback does */
+  troubles = new Map();
+  published = 0;
+
+  /** @param {import("./scene.mjs").Scene} scene @param {number} seed @param {Device} device */
+  constructor(scene, seed, device) {
+    Object.assign(this, { scene, device, random: generator(seed) });
+    this.users = [scene.topic("ada"), scene.topic("bob")];
+    this.ledgers = new Map([scene.topic("chat"), scene.topic("brief")].map((topic) => [topic, new Ledger(scene.stage, topic)]));
+    this.named = this.random(3) > 0;
+  }
+
+  get app() {
+    return this.apps.at(-1);
+  }
+
+  /** @type {<T>(items: Iterable<T>) => T} */
+  pick([...items]) {
+    return items[this.random(items.length)];
+  }
+
+  /** @param {string} callback */
+  async work(callback) {
+    const trouble = this.troubles.get(callback);
+    this.troubles.delete(callback);
+    await trouble?.();
+  }
+
+  /** @param {string} user @param {Record<string, string> | null} store */
+  async start(user, store) {
+    const app = await this.scene.create({ user, store, named: this.named, ask_store: true, throwing: this.random(2) === 0, heartbeat: 5000 });
+    app.token = () => this.work("token").then(() => issue(app.user));
+    app.write = () => this.work("store");
+    this.apps.push(app);
+    this.logins.push({ app, user, from: 0 });
+    this.device.add(app);
+    app.connect();
+  }
+
+  /** restart keeps the store as a kill leaves it. Users may share a store across starts only if the app names them. */
+  async restart() {
+    if (!this.named) return;
+    const { app } = this;
+    const store = app.store && { ...app.store };
+    app.network.disconnect();
+    app.do("close");
+    this.screens = [];
+    await this.start(this.pick(this.users), store);
+  }
+
+  async logIn() {
+    const [{ app }, user] = [this, this.pick(this.users)];
+    for (const message of this.sent) message.mayFail ||= message.user !== user || !this.named;
+    this.logins.at(-1).to = app.events.length;
+    app.logIn(user);
+    await app.caughtUp();
+    this.logins.push({ app, user, from: app.events.length });
+  }
+
+  open(ledger = this.pick(this.ledgers.values())) {
+    const screen = this.app.screen(ledger.topic, { ask: true });
+    ledger.serve(screen, (callback) => this.work(callback));
+    this.screens.push(screen);
+    return screen;
+  }
+
+  close() {
+    this.screens.splice(this.random(this.screens.length), 1)[0]?.leave();
+  }
+
+  send(screen = this.pick(this.screens) ?? this.open()) {
+    const { app } = this;
+    const id = `sent-${this.sent.length}.`;
+    this.sent.push({ id, app, user: app.user });
+    screen.send(id);
+  }
+
+  publish(ledger = this.pick(this.ledgers.values())) {
+    return ledger.add(`published-${this.published++}.`);
+  }
+
+  trouble() {
+    const [callback, time] = [this.pick(["token", "load", "listener", "store"]), this.random(2000)];
+    const [fail, wait] = [() => assert.fail("out of order"), () => sleep(time)];
+    const hang = callback === "token" || callback === "load" ? gate : wait; // the client cannot repeat the other calls
+    this.troubles.set(callback, this.pick([fail, fail, fail, wait, wait, hang]));
+  }
+
+  disturb() {
+    const { network, user } = this.app;
+    const kick = () => this.scene.stage.call("disconnect", { user });
+    return this.pick([() => network.disconnect(), () => (network.deaf = true), () => network.silence(), () => network.cut(), kick])();
+  }
+
+  repair() {
+    const { network } = this.app;
+    if (network.offline || network.deaf) network.restore();
+  }
+
+  /** @returns {Record<string, string[]>} the messages that are still due */
+  pending() {
+    return {
+      lost: this.screens.flatMap((screen) => this.ledgers.get(screen.topic).missingIn(screen).map((id) => `${id} in ${screen.name}`)),
+      unsettled: this.sent.filter(({ app, id }) => app === this.app && !app.outcomes.has(id)).map(({ id }) => id),
+    };
+  }
+
+  /** @returns {Record<string, string[]>} what no wait can correct */
+  faults() {
+    const ledgers = [...this.ledgers.values()];
+    // A store that has failed to remove a message can bring a second result.
+    const result = ({ app, id }) => app.events.find((event) => event.id === id && event.event !== "restored");
+    const where = (condition) => this.sent.filter(condition).map(({ id }) => id);
+    const keys = (id) => new Set(this.apps.flatMap(({ network }) => network.pushes(id)).map(({ ref }) => ref.split(";key=")[1]));
+    const confirmed = where((message) => result(message)?.event === "sent");
+    const isExcused = (message) => message.app !== this.app || (message.mayFail && result(message).reason === "user changed");
+    return {
+      failed: where((message) => result(message)?.event === "failed" && !isExcused(message)),
+      dropped: confirmed.filter((id) => !ledgers.some(({ ids }) => ids.includes(id))),
+      twice: [...where(({ id }) => keys(id).size > 1), ...ledgers.flatMap((ledger) => ledger.disordered())],
+      swapped: ledgers.flatMap(({ ids }) => ids.filter((id) => confirmed.includes(id)).filter((id, n, all) => confirmed.indexOf(id) < confirmed.indexOf(all[n - 1]))),
+      foreign: [...this.foreignMessages(), ...this.foreignCursors()],
+    };
+  }
+
+  /** @returns {string[]} the messages that another user has sent or seen */
+  foreignMessages() {
+    const calls = this.scene.stage.calls.filter(({ topic }) => this.ledgers.has(topic));
+    const shown = this.logins.flatMap(({ app, user, from, to }) => app.events.slice(from, to).filter(({ event }) => event === "restored").map(({ id }) => ({ id, user })));
+    return [...calls, ...shown].filter(({ id, user }) => this.sent.some((message) => message.id === id && message.user !== user)).map(({ id }) => id);
+  }
+
+  /** @returns {string[]} the cursors of joins that only another user has received */
+  foreignCursors() {
+    const received = this.apps.flatMap(({ network }) => network.received);
+    const joins = this.apps.flatMap(({ network }) => network.written).filter(({ payload }) => payload._skein?.since);
+    return joins.filter((join) => {
+      const sources = received.filter(({ at, ref, payload }) => at < join.at && [ref, payload.response?._skein?.cursor].includes(join.payload._skein.since));
+      return sources.length > 0 && sources.every(({ token }) => userOf(token) !== userOf(join.token));
+    }).map(({ payload }) => payload._skein.since);
+  }
+
+  /** settle ends all faults. The client then has to connect and catch up without a call of the app. */
+  async settle() {
+    await this.device.settled;
+    this.troubles.clear();
+    this.repair();
+    const { app } = this;
+    const before = app.network.received.length;
+    await this.scene.until("the client must be connected, or connect by itself", () => app.network.received.length > before);
+    for (const ledger of this.ledgers.values()) this.send(this.screens.find(({ topic }) => topic === ledger.topic) ?? this.open(ledger));
+    await this.scene.until("all messages must arrive", () => Object.values(this.pending()).flat().length === 0);
+  }
+
+  async play() {
+    const weights = { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1 };
+    const actions = Object.entries(weights).flatMap(([action, weight]) => Array(weight).fill(action));
+    await this.start(this.users[0], this.random(4) > 0 && this.scene.driver.features.includes("store") ? {} : null);
+    for (let step = 0; step < steps; step++) {
+      await this[this.pick(actions)]();
+      if (this.random(2) === 0) await sleep(this.random(1000));
+    }
+    const error = await this.settle().catch((cause) => cause);
+    const found = Object.entries({ ...this.pending(), ...this.faults() }).filter(([, ids]) => ids.length > 0).map(([name, ids]) => `${name}: ${ids.join(", ")}`);
+    if (error) found.unshift(error.message);
+    if (found.length > 0) throw new Error(found.join("\n"));
+    const count = (kind) => this.apps.flatMap((app) => app.all(kind)).length;
+    return JSON.stringify({ sent: this.sent.length, received: count("message"), loads: count("load"), restored: count("restored"), logins: this.logins.length });
+  }
+}
+
+/** randomApp plays one run, and returns what it has done as text. */
+export const randomApp = needs("app", needs("screens", (scene, seed, device = new Device(seed)) => new Run(scene, seed, device).play()));

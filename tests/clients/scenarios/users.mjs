@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { allNeed, gate, needs } from "../scene.mjs";
+
+const hidesStoredMessages = (named) => needs("store", async (scene) => {
+  const room = scene.topic("room");
+  const app = await scene.start(room, { store: {}, named });
+  app.network.disconnect();
+  app.send(room, "secret", "very-last");
+  await scene.until("the store must contain the messages", () => app.stores("very-last"));
+
+  const next = await scene.create({ store: { ...app.store }, user: "bob", named });
+  next.open(room);
+  await next.caughtUp(); // the store is read before the user is known
+  next.connect();
+  await next.reports("joined", room);
+  await next.receives(room, []);
+  const seen = next.events.filter((event) => event.event !== "store" && JSON.stringify(event).includes("secret"));
+  assert.deepEqual(seen, [], "the next user must not see the message");
+  await scene.until("the store must lose the message", () => !next.stores("secret"));
+});
+
+export default allNeed("app", {
+  "a named user does not see the stored messages of another": hidesStoredMessages(true),
+  "the user of a token does not see the stored messages of another": hidesStoredMessages(false),
+
+  async "the next user loads, and does not continue at the cursor"(scene) {
+    const room = scene.topic("room");
+    const app = await scene.start(room);
+    await app.receives(room, []);
+    app.network.disconnect();
+    await scene.stage.publish(room, "for-ada");
+    app.logIn("bob");
+    await app.caughtUp();
+    await app.rejoins(room, () => app.network.restore());
+    await app.receives(room, []);
+    await app.reports("load", room, 2);
+  },
+
+  "the next user does not get the messages that waited for a load": needs("screens", async (scene) => {
+    const [room, app, loaded] = [scene.topic("room"), await scene.start([], { named: true }), gate()];
+    const [slow, quick] = [app.screen(room), app.screen(room)];
+    slow.load = () => loaded;
+    await slow.reports("load");
+    await scene.stage.publish(room, "for-ada");
+    await quick.receives(["for-ada"]);
+    app.logIn("bob");
+    await quick.reports("load", 2);
+    const earlier = slow.ids(); // on a slow machine, the load has run out of time
+    loaded.open();
+    await scene.stage.publish(room, "for-bob");
+    await slow.receives([...earlier, "for-bob"]);
+  }),
+
+  async "after a disconnect by the backend, only a new token connects"(scene) {
+    const room = scene.topic("room");
+    const app = await scene.start(room, { user: scene.topic("user") });
+    const { token, network: { handshakes } } = app;
+    const [connections, requests] = [handshakes.length, app.all("token").length];
+    app.token = () => assert.fail("logged out");
+    await scene.stage.call("disconnect", { user: app.user });
+    await scene.until("the client must keep asking for a token", () => app.all("token").length > requests + 2 || handshakes.length > connections);
+    assert.equal(handshakes.length, connections, "the client must not connect with its old token");
+    app.send(room, "a");
+    app.token = token;
+    await app.succeeds("a");
+  },
+});
