@@ -1,6 +1,7 @@
 package io.github.skeinmesh.driver
 
 import io.github.skeinmesh.client.ChannelState
+import io.github.skeinmesh.client.GapException
 import io.github.skeinmesh.client.Outgoing
 import io.github.skeinmesh.client.SendException
 import io.github.skeinmesh.client.SkeinChannel
@@ -9,12 +10,19 @@ import io.github.skeinmesh.client.Store
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.flow.filter
+import kotlinx.coroutines.flow.launchIn
+import kotlinx.coroutines.flow.map
+import kotlinx.coroutines.flow.onEach
+import kotlinx.coroutines.flow.retry
 import kotlinx.coroutines.launch
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonArray
+import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.JsonObjectBuilder
 import kotlinx.serialization.json.JsonPrimitive
+import kotlinx.serialization.json.booleanOrNull
 import kotlinx.serialization.json.buildJsonObject
 import kotlinx.serialization.json.contentOrNull
 import kotlinx.serialization.json.int
@@ -27,10 +35,13 @@ import java.io.IOException
 import java.io.PrintStream
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.atomic.AtomicInteger
+import java.util.logging.LogManager
 import kotlin.system.exitProcess
 import kotlin.time.Duration.Companion.milliseconds
 
 // The driver of clients/kotlin; see ../README.md. Run it with .ci/kotlin driver.
+
+private typealias Fields = Map<String, JsonElement>
 
 private val output = PrintStream(System.out, true, "UTF-8")
 private val requests = ConcurrentHashMap<Int, CompletableDeferred<String>>()
@@ -44,9 +55,14 @@ private val scope = CoroutineScope(Dispatchers.Unconfined)
 
 private fun JsonObject.string(name: String) = getValue(name).jsonPrimitive.content
 
-private class App(options: JsonObject) {
+private fun JsonObject.flag(name: String) = get(name)?.jsonPrimitive?.booleanOrNull
+
+/** Returns the fields of a command that identify a channel. Its events repeat them. */
+private fun JsonObject.screen(): Fields = filterKeys { it == "topic" || it == "screen" }
+
+private class App(private val options: JsonObject) {
     private val name = options.string("client")
-    private val channels = HashMap<String, SkeinChannel>()
+    private val channels = HashMap<Fields, SkeinChannel>()
     private val client = SkeinClient(
         url = options.string("url"),
         scope = scope,
@@ -54,43 +70,74 @@ private class App(options: JsonObject) {
         store = (options["store"] as? JsonObject)?.let(::PrintingStore),
         httpClient = httpClient,
         heartbeatInterval = options.getValue("heartbeat_ms").jsonPrimitive.int.milliseconds,
-        onError = {}, // The suite causes these errors.
+        sharedChannels = options.flag("shared") == true,
+        onError = {
+            printError(it)
+            throwIfAsked()
+        },
     )
 
     fun perform(command: JsonObject) {
+        val channel by lazy { channels.getValue(command.screen()) }
         when (command.string("do")) {
-            "connect" -> client.connect()
+            "connect" -> client.connect(command["user"]?.jsonPrimitive?.contentOrNull)
             "disconnect" -> client.disconnect()
-            "join" -> join(command.string("topic"), command.getValue("params").jsonObject)
-            "leave" -> channels.getValue(command.string("topic")).leave()
-            "send" -> send(command.string("topic"), command.getValue("payload").jsonObject)
+            "close" -> client.close()
+            "device" -> if (command.string("state") == "active") client.networkAvailable()
+            "join" -> join(command)
+            "leave" -> if (command.flag("discard") == true) channel.leave(discard = true) else channel.leave()
+            "send" -> send(channel, command.getValue("payload").jsonObject)
             "answer" -> answer(command)
         }
     }
 
-    private fun join(topic: String, params: JsonObject) {
-        val channel = client.join(topic, params, onRestore = ::report) { ask("load", topic) }
-        channels[topic] = channel
+    private fun join(command: JsonObject) {
+        val screen = command.screen()
+        val load: suspend () -> Unit = { ask("load", screen) }
+        val channel = client.join(
+            command.string("topic"),
+            command.getValue("params").jsonObject,
+            onRestore = { message ->
+                print("restored", screen) { put("id", message.payload.string("id")) }
+                report(message)
+                throwIfAsked()
+            },
+            onLoad = load.takeIf { command.flag("load") != false },
+        )
+        channels[screen] = channel
         scope.launch {
             channel.state.collect { state ->
-                if (state is ChannelState.Joined) print("joined", topic)
-                if (state is ChannelState.Closed) print("closed", topic)
+                if (state is ChannelState.Joined) print("joined", screen)
+                if (state is ChannelState.Closed) print("closed", screen)
             }
         }
         scope.launch {
-            channel.presence.collect { list -> print("presence", topic) { put("keys", JsonArray(list.keys.map(::JsonPrimitive))) } }
+            channel.presence.collect { list -> print("presence", screen) { put("keys", JsonArray(list.keys.map(::JsonPrimitive))) } }
         }
-        scope.launch {
-            channel.messages.collect { if (it.event == "message") print("message", topic) { put("payload", it.payload) } }
-        }
+        channel.messages
+            .filter { it.event == "message" }
+            .map { screen + ("payload" to it.payload) }
+            .onEach { if (command.flag("ask") == true) ask("message", it) else print("message", it) }
+            .retry { error ->
+                printError(error)
+                true
+            }
+            .launchIn(scope)
     }
 
-    private fun send(topic: String, payload: JsonObject) {
+    private fun send(channel: SkeinChannel, payload: JsonObject) {
         try {
-            report(channels.getValue(topic).enqueue("message", payload))
+            report(channel.enqueue("message", payload))
         } catch (error: IllegalArgumentException) {
             printFailure(payload, error.message)
         }
+    }
+
+    private fun throwIfAsked() = check(options.flag("throwing") != true) { "a callback of the app throws" }
+
+    private fun printError(error: Throwable) = print("error") {
+        put("text", error.message)
+        if (error is GapException) put("gap", error.topic)
     }
 
     private fun report(message: Outgoing) {
@@ -107,22 +154,20 @@ private class App(options: JsonObject) {
         }
     }
 
-    private suspend fun ask(event: String, topic: String? = null): String {
+    private suspend fun ask(event: String, about: Fields = emptyMap()): String {
         val request = lastRequest.incrementAndGet()
         val answer = CompletableDeferred<String>()
         requests[request] = answer
-        print(event, topic) { put("request", request) }
+        print(event, about) { put("request", request) }
         return answer.await()
     }
 
     private fun answer(command: JsonObject) {
         val answer = checkNotNull(requests.remove(command.getValue("request").jsonPrimitive.int))
-        if ("error" in
-            command
-        ) {
+        if ("error" in command) {
             answer.completeExceptionally(IOException(command.string("error")))
         } else {
-            answer.complete(command.string("value"))
+            answer.complete(command["value"]?.jsonPrimitive?.content.orEmpty())
         }
     }
 
@@ -131,11 +176,11 @@ private class App(options: JsonObject) {
         put("reason", reason)
     }
 
-    private fun print(event: String, topic: String? = null, fields: JsonObjectBuilder.() -> Unit = {}) = output.println(
+    private fun print(event: String, about: Fields = emptyMap(), fields: JsonObjectBuilder.() -> Unit = {}) = output.println(
         buildJsonObject {
             put("event", event)
             put("client", name)
-            if (topic != null) put("topic", topic)
+            about.forEach { (field, value) -> put(field, value) }
             fields()
         },
     )
@@ -146,18 +191,17 @@ private class App(options: JsonObject) {
         override suspend fun read(key: String) = values[key]
 
         override suspend fun write(key: String, value: String?) {
+            val entry = mapOf("key" to JsonPrimitive(key), "value" to JsonPrimitive(value))
+            if (options.flag("ask_store") == true) ask("store", entry) else print("store", entry)
             values[key] = value
-            print("store") {
-                put("key", key)
-                put("value", value)
-            }
         }
     }
 }
 
 fun main() {
+    LogManager.getLogManager().reset() // The client logs each exception of onError, and the suite causes them.
     val apps = HashMap<String, App>()
-    output.println("""{"event": "ready", "features": ["store", "presence"]}""")
+    output.println("""{"event": "ready", "features": ["store", "presence", "app", "screens"]}""")
     System.`in`.bufferedReader().forEachLine { line ->
         val command = Json.parseToJsonElement(line).jsonObject
         val name = command.string("client")

@@ -14,7 +14,9 @@ import okhttp3.WebSocket
 import okhttp3.WebSocketListener
 import okio.ByteString
 import java.net.ProtocolException
+import java.net.SocketTimeoutException
 import java.net.URLEncoder
+import java.util.concurrent.TimeoutException
 import java.util.concurrent.atomic.AtomicInteger
 import java.util.concurrent.atomic.AtomicReference
 import kotlin.time.Duration
@@ -22,17 +24,21 @@ import kotlin.time.Duration.Companion.seconds
 
 internal const val HEARTBEAT_TOPIC = "phoenix"
 
-/** The time for a handshake, a join, a request for a token, or a heartbeat after a change of the network. */
+/** The time for a handshake, a join, a call of the app, or a heartbeat after a change of the network. */
 internal val timeout = 10.seconds
 
+internal fun silence(time: Duration = timeout) = TimeoutException("no response in $time")
+
 private const val NORMAL_CLOSURE = 1000
+private const val DISCONNECTED = 1001
 private const val TOO_LARGE = 1009
 private const val PLANNED_MOVE = 1012
 private const val READ_AHEAD = 64 // frames
-private val needToken = setOf(401, 403, 1001, 1008)
+private val needToken = setOf(401, 403, 1008)
 
 /** Where and how a client connects. */
-internal class Endpoint(mount: String, params: Map<String, String>, private val sockets: WebSocket.Factory, val heartbeat: Duration) {
+internal class Endpoint(mount: String, params: Map<String, String>, sockets: WebSocket.Factory, val heartbeat: Duration) {
+    val dialer = Dialer(sockets)
     private val request: Request
 
     init {
@@ -47,7 +53,7 @@ internal class Endpoint(mount: String, params: Map<String, String>, private val 
     fun dial(token: Token?, listener: WebSocketListener): WebSocket {
         val builder = request.newBuilder()
         if (token != null) builder.header("Sec-WebSocket-Protocol", "phoenix, base64url.bearer.phx.${token.encoded}")
-        return sockets.newWebSocket(builder.build(), listener)
+        return dialer.dial(builder.build(), listener)
     }
 
     private fun escape(text: String) = URLEncoder.encode(text, "UTF-8")
@@ -56,6 +62,7 @@ internal class Endpoint(mount: String, params: Map<String, String>, private val 
 /** Why a connection has ended. [error] is null if that was planned. */
 internal class Ending(val error: ConnectionException? = null, val retryTime: Duration = Duration.ZERO) {
     val needsToken get() = error?.code in needToken
+    val revokesToken get() = error?.code == DISCONNECTED
     val tooLarge get() = error?.code == TOO_LARGE
 }
 
@@ -89,6 +96,7 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     suspend fun open(): Boolean {
         val result = withTimeoutOrNull(timeout) { opened.await() }
         if (result == null) end(Ending(ConnectionException("the connection did not open in $timeout")))
+        if (result == null || ending.error?.cause is SocketTimeoutException) endpoint.dialer.skipAddress()
         wasOpen = result == true
         return wasOpen
     }
@@ -159,7 +167,7 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
             // OkHttp 3 does not know this close code, and names it only in the text of an error.
             if (t is ProtocolException && t.message.orEmpty().startsWith("Code $PLANNED_MOVE ")) return end(Ending())
             val seconds = response?.header("Retry-After")?.toLongOrNull() ?: 0
-            end(Ending(ConnectionException("the connection failed", response?.let(Responses::status), t), retryTime(seconds.seconds)))
+            end(Ending(ConnectionException("the connection failed", response?.let(OkHttpVersions::status), t), retryTime(seconds.seconds)))
         }
 
         // Blocking the thread of OkHttp slows down the server. JSON that is nested too deeply throws an Error, so all are caught.

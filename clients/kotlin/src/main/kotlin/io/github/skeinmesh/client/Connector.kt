@@ -40,6 +40,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
 
     fun disconnect() {
         session?.cancel()
+        core.login.isOver = session != null
         tokens = null
         core.detach()
         core.state.value = ConnectionState.Closed
@@ -79,14 +80,18 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
                 pause(backoff.next(), Duration.ZERO)
                 continue
             }
-            val ending = serve(Connection(endpoint, tokens), backoff)
+            val ending = serve(tokens, backoff)
+            if (ending.revokesToken) tokens?.forget()
             if (ending.needsToken) tokens?.current?.refused = true
             ending.error?.let(host::report)
             pause(backoff.next(least = 0.0), ending.retryTime)
         }
     }
 
-    private suspend fun serve(connection: Connection, backoff: Backoff): Ending {
+    private suspend fun serve(tokens: Tokens?, backoff: Backoff): Ending {
+        val connection = attempt { Connection(endpoint, tokens) }.getOrElse {
+            return Ending(ConnectionException("httpClient cannot open a WebSocket", cause = it))
+        }
         val login = core.login
         try {
             // An edge can admit a client without a user if its token has expired during the handshake.

@@ -14,16 +14,19 @@ import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentMap
 
 /** The time from a connect of the app to its disconnect, or to a change of the user. [user] is null until it is known. */
-internal class Login(var user: String? = null)
+internal class Login(var user: String? = null) {
+    /** The app has disconnected, so another user may have the device by now. */
+    var isOver = false
+}
 
 /** What the channels of a client share: the open connection, the user, and the store. */
-internal class Core(val host: Host, store: Store?) {
+internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) {
     val storage = store?.let { Storage(host, it) }
     val state = MutableStateFlow(ConnectionState.Closed)
     val finished = Job()
 
-    /** Other threads use this, so that a second join of a topic can fail at once. */
-    val topics: ConcurrentMap<String, Subscription> = ConcurrentHashMap()
+    /** Without shared channels, other threads use this, so that a second join of a topic can fail at once. */
+    val topics: ConcurrentMap<String, Screen> = ConcurrentHashMap()
 
     private val channels = LinkedHashMap<String, Subscription>()
 
@@ -34,6 +37,7 @@ internal class Core(val host: Host, store: Store?) {
     var connection: Connection? = null
         private set
     var login = Login()
+    private var identified: Login? = null // the latest one whose user became known
     var closed = false
         private set
 
@@ -47,13 +51,13 @@ internal class Core(val host: Host, store: Store?) {
         }
     }
 
-    fun add(channel: Subscription) {
-        channels[channel.topic] = channel
-        if (closed) channel.abandon() else starts.launch { channel.start() }
+    fun open(screen: Screen) {
+        if (closed) return screen.close(null)
+        val channel = channels.getOrPut(screen.topic) { Subscription(this, screen.topic).also { starts.launch { it.start() } } }
+        channel.open(screen)
     }
 
     fun remove(channel: Subscription) {
-        topics.remove(channel.topic, channel)
         if (channels[channel.topic] === channel) channels.remove(channel.topic)
     }
 
@@ -80,7 +84,16 @@ internal class Core(val host: Host, store: Store?) {
     fun identify(user: String) {
         login.user = user
         storage?.rememberUser(user)
-        eachChannel { it.outbox.checkUsers() }
+        val isAnother = identified?.let { it.user != user } == true
+        identified = login
+        eachChannel { it.userKnown(isAnother) }
+    }
+
+    /** Returns whether the app may see a message of [author]. */
+    fun mayShow(author: Login): Boolean {
+        // As in 0.4.0, an app can read a store without connecting, but only one on which nobody has logged in.
+        val isUnclaimed = storage != null && storage.lastUser == null && state.value == ConnectionState.Closed
+        return !login.isOver && (author === login || (isUnclaimed && !sharesChannels))
     }
 
     /** Sends what may be sent. A message that may be too large travels alone, so that the next close can only be its own. */

@@ -1,8 +1,5 @@
 package io.github.skeinmesh.client
 
-import kotlinx.coroutines.Job
-import kotlinx.coroutines.delay
-import kotlinx.coroutines.launch
 import kotlinx.serialization.json.JsonArray
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
@@ -26,28 +23,38 @@ internal class Position private constructor(val history: String, val offset: Lon
     }
 }
 
-/** Follows the position of a channel in the history of its topic, and lets the app load what the history cannot bring. */
-internal class Cursor(
-    private val core: Core,
-    private val topic: String,
-    private var storage: Storage?,
-    private val inbox: Inbox,
-    private val onLoad: (suspend () -> Unit)?,
-) {
+/** Follows the position of a channel in the history of its topic, and passes each message to its [screens], of which [first] opened it. */
+internal class Cursor(private val core: Core, topic: String, private val first: Screen, private val screens: List<Screen>) {
+    private var storage = core.storage
     private val key = "skein:cursor:$topic"
     private var stored: JsonElement? = null // until the first join, because the user is known only then
     private var written: JsonElement? = null
-    private var login = Login() // of the latest join
+    private var login: Login? = null // of the latest successful join
     private var connections = emptyList<String>()
     private var position: String? = null // of the latest message
     private var storable: String? = null // The app has everything up to this position.
-    private var loading: Job? = null // until the latest call of onLoad has succeeded
     private var everyPosition = true // Old edges skip those of binary and own messages.
-    private var closed = false
+    var isRestored = false
+        private set
 
     suspend fun restore() {
-        stored = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
-        if (stored == null) storage = null
+        if (first.storeCursor) {
+            stored = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
+            if (stored == null) storage = null
+        }
+        isRestored = true
+    }
+
+    fun forgetUser() {
+        login = null
+        position = null
+        storable = null
+        connections = emptyList()
+    }
+
+    /** The next join continues behind [earlier]. */
+    fun rewind(earlier: String) {
+        position = earlier
     }
 
     fun forJoin(): JsonObject {
@@ -55,11 +62,9 @@ internal class Cursor(
             position = stored["cursor"].text
             storable = position
             connections = (stored["connections"] as? JsonArray).orEmpty().mapNotNull { it.text }
-        } else if (login.user != core.login.user) {
-            connections = emptyList()
+            first.hasBegun = position != null
         }
         stored = null
-        login = core.login
         return buildJsonObject {
             put("since", position)
             put("connections", connections.toJson())
@@ -73,14 +78,13 @@ internal class Cursor(
         everyPosition = connection != null
         connections = (listOfNotNull(connection) + connections).distinct().take(MAX_CONNECTIONS)
         while (connections.toJson().toString().utf8Size() > MAX_CONNECTIONS_BYTES) connections = connections.dropLast(1)
-        inbox.joined()
-        if (isGap && onLoad != null) load(onLoad)
+        login = core.login
+        screens.forEach { it.joined(isGap) }
         save()
     }
 
     /** Passes a message to the app, unless it is a repetition. Returns false if earlier ones are missing. */
     fun accept(frame: Frame): Boolean {
-        if (inbox.overflowed) return true
         val next = Position.parse(frame.ref)
         if (next != null) {
             val last = Position.parse(position)
@@ -91,45 +95,31 @@ internal class Cursor(
             if (next.offset <= last.offset) return true
             if (next.offset > last.offset + 1 && everyPosition) return false
         }
-        val passed = frame.event == CURSOR_EVENT || inbox.offer(frame, after = position)
-        if (passed && next != null) {
+        if (frame.event != CURSOR_EVENT) screens.forEach { it.inbox.offer(frame, after = position) }
+        if (next != null) {
             position = frame.ref
             save()
         }
         return true
     }
 
+    /** Stores the position of the slowest screen. */
     fun save() {
-        if (storage == null || closed) return
-        if (loading == null) storable = inbox.handledUpTo(position)
+        val user = login?.user
+        if (storage == null || user == null) return
+        val storing = screens.filter { it.storeCursor }.ifEmpty { return }
+        if (storing.none { it.isLoading }) storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
         val entry = buildJsonObject {
-            put("user", login.user)
+            put("user", user)
             put("cursor", storable)
             put("connections", connections.toJson())
         }
-        if (entry != written) storage?.write(key) { entry }
+        if (entry != written) storage?.write(key, entry)
         written = entry
     }
 
-    fun close() {
-        closed = true
-        loading?.cancel()
-    }
-
-    private fun load(onLoad: suspend () -> Unit) {
-        inbox.clear() // These messages are older than the state that the app will load, and must not overwrite it.
-        loading?.cancel()
-        loading = core.host.scope.launch {
-            val backoff = Backoff()
-            while (true) {
-                val error = attempt { core.host.callApp(onLoad) }.exceptionOrNull() ?: break
-                core.host.report(LoadException(topic, error))
-                delay(backoff.next())
-            }
-            loading = null
-            save()
-        }
-    }
+    // A position of an earlier history comes before all of the current one.
+    private fun progress(of: String?): Long = Position.parse(of)?.takeIf { it.history == Position.parse(position)?.history }?.offset ?: -1
 
     private fun List<String>.toJson() = JsonArray(map(::JsonPrimitive))
 }

@@ -16,10 +16,14 @@ import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.isActive
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
+import java.util.logging.Level
+import java.util.logging.Logger
 import kotlin.coroutines.AbstractCoroutineContextElement
 import kotlin.coroutines.ContinuationInterceptor
 import kotlin.coroutines.CoroutineContext
 import kotlin.time.Duration
+
+internal val logger: Logger = Logger.getLogger("Skein")
 
 /**
  * Runs a client inside the scope of its app.
@@ -32,6 +36,10 @@ internal class Host(parent: CoroutineScope, private val onError: (SkeinException
 
     @OptIn(ExperimentalCoroutinesApi::class)
     val dispatcher = (parent.coroutineContext[Engine]?.dispatcher ?: Dispatchers.Default.limitedParallelism(1))
+
+    /** A store that blocks its thread must not stop the connection. */
+    @OptIn(ExperimentalCoroutinesApi::class)
+    val storeDispatcher = (parent.coroutineContext[Engine]?.dispatcher ?: Dispatchers.IO.limitedParallelism(1))
     val scope = parent + SupervisorJob(parent.coroutineContext[Job]) + dispatcher
 
     /** The thread that closes the client sets this, because the next client can begin before [dispatcher] runs again. */
@@ -55,7 +63,9 @@ internal class Host(parent: CoroutineScope, private val onError: (SkeinException
 
     fun notifyApp(callback: () -> Unit) = launchAlways(callbacks) { callback() }
 
-    fun report(error: SkeinException) = notifyApp { onError(error) }
+    fun report(error: SkeinException) = notifyApp {
+        runCatching { onError(error) }.onFailure { logger.log(Level.WARNING, "onError has failed for: ${error.message}", it) }
+    }
 
     /** Unlike `withContext`, this does not let a callback that blocks delay the cancellation of its caller. */
     suspend fun <T> callApp(callback: suspend () -> T): T {

@@ -1,7 +1,6 @@
 package io.github.skeinmesh.client
 
 import kotlinx.coroutines.CancellationException
-import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.currentCoroutineContext
@@ -16,22 +15,30 @@ import kotlinx.coroutines.sync.Mutex
 import kotlinx.coroutines.sync.withLock
 import kotlinx.coroutines.withContext
 
-private const val MAX_WAITING = 1000
+private const val MAX_WAITING = 10_000
+private const val MAX_UNCOLLECTED = 1000 // An app that only sends never collects.
 private const val MAX_WAITING_SIZE = 4 shl 20
 
 /**
  * The messages that the app has not handled yet.
  *
  * A full inbox cannot stop reading, because the other channels share the connection. It refuses all further messages instead, and
- * calls [onRoom] when it is empty again, so that a new join fetches them.
+ * calls [onRoom] when it is empty again, with the position before the first refused message.
  */
-internal class Inbox(private val dispatcher: CoroutineDispatcher, private val onProgress: () -> Unit, private val onRoom: () -> Unit) {
+internal class Inbox(
+    private val host: Host,
+    private val topic: String,
+    private val onProgress: () -> Unit,
+    private val onRoom: (position: String?) -> Unit,
+) {
     private class Item(val message: Message, val size: Int, val after: String?) {
-        @Volatile var isHandled = false
+        /** The app has handled it, or must not receive it any more. */
+        @Volatile var isDone = false
     }
 
     private val items = ArrayDeque<Item>()
     private val changed = Channel<Unit>(Channel.CONFLATED)
+    private var firstRefused: Item? = null
     private var size = 0
     private var closed = false
 
@@ -39,27 +46,36 @@ internal class Inbox(private val dispatcher: CoroutineDispatcher, private val on
 
     @Volatile private var collecting: Job? = null
 
-    var overflowed = false
-        private set
+    /** While this is set, the collector receives nothing. */
+    var isHeld = false
+        set(value) {
+            field = value
+            changed.trySend(Unit)
+        }
 
-    /** [after] is the position before the message. Returns false if there is no room. */
-    fun offer(frame: Frame, after: String?): Boolean {
-        overflowed = items.size >= MAX_WAITING || size >= MAX_WAITING_SIZE
-        if (overflowed) return false
-        items += Item(Message(frame.event, frame.payload, frame.bytes), frame.size, after)
-        size += frame.size
+    /** [after] is the position before the message. */
+    fun offer(frame: Frame, after: String?) {
+        if (firstRefused != null) return
+        val item = Item(Message(frame.event, frame.payload, frame.bytes), frame.size, after)
+        val limit = if (collecting == null) MAX_UNCOLLECTED else MAX_WAITING
+        if (items.size >= limit || size >= MAX_WAITING_SIZE) {
+            firstRefused = item
+            return
+        }
+        items += item
+        size += item.size
         changed.trySend(Unit)
-        return true
     }
 
     /** Returns the position up to which the app has handled all messages, if [latest] is that of the last one that has arrived. */
-    fun handledUpTo(latest: String?): String? = if (items.isEmpty()) latest else items.first().after
-
-    fun joined() {
-        overflowed = false
+    fun handledUpTo(latest: String?): String? {
+        val oldest = items.find { !it.isDone } ?: firstRefused ?: return latest
+        return oldest.after
     }
 
     fun clear() {
+        items.firstOrNull()?.isDone = true // It may be on its way to the thread of the collector.
+        firstRefused = null
         items.clear()
         size = 0
     }
@@ -74,7 +90,7 @@ internal class Inbox(private val dispatcher: CoroutineDispatcher, private val on
         turn.withLock {
             collecting = currentCoroutineContext()[Job]
             try {
-                while (true) deliver(withContext(dispatcher) { next() } ?: break)
+                while (true) deliver(withContext(host.dispatcher) { next() } ?: break)
             } finally {
                 collecting = null
             }
@@ -82,12 +98,16 @@ internal class Inbox(private val dispatcher: CoroutineDispatcher, private val on
     }
 
     private suspend fun FlowCollector<Message>.deliver(item: Item) {
+        if (item.isDone) return
+        val alarm = host.after(timeout) { host.report(SlowCollectorException(topic)) }
         try {
             emit(item.message)
-            item.isHandled = true
+            item.isDone = true
         } catch (end: CancellationException) {
-            item.isHandled = currentCoroutineContext().isActive && end.meansEnough()
+            item.isDone = currentCoroutineContext().isActive && end.meansEnough()
             throw end
+        } finally {
+            alarm.cancel()
         }
     }
 
@@ -100,14 +120,16 @@ internal class Inbox(private val dispatcher: CoroutineDispatcher, private val on
     }
 
     private suspend fun next(): Item? {
-        if (items.firstOrNull()?.isHandled == true) {
+        if (items.firstOrNull()?.isDone == true) {
             size -= items.removeAt(0).size
             onProgress()
         }
-        while (items.isEmpty() && !closed) {
-            if (overflowed) onRoom()
-            changed.receive()
+        val refused = firstRefused
+        if (items.isEmpty() && refused != null) {
+            firstRefused = null
+            onRoom(refused.after)
         }
+        while ((items.isEmpty() || isHeld) && !closed) changed.receive()
         return items.firstOrNull()
     }
 }

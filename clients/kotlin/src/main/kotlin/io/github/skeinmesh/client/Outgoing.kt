@@ -29,8 +29,10 @@ public class Outgoing internal constructor(topic: String, public val event: Stri
 
     internal val size = Frame(null, key, topic, event, payload).encode().utf8Size() + REF_BYTES
     internal val result = CompletableDeferred<JsonElement>()
-    internal val waiters = AtomicInteger()
+    internal var isHidden = false // It comes from the store, and the app has not seen it.
+    private val waiters = AtomicInteger()
     private val safe = CompletableDeferred<Unit>()
+    internal val awaitsStore get() = !safe.isCompleted
 
     init {
         result.invokeOnCompletion { error ->
@@ -58,6 +60,14 @@ public class Outgoing internal constructor(topic: String, public val event: Stri
     /** Withdraws the message, which then fails with `cancelled`. If it is already on its way, it may still arrive. */
     public fun cancel() {
         result.completeExceptionally(SendException(event, SendException.CANCELLED))
+    }
+
+    internal fun fail(host: Host, reason: String, response: JsonElement? = null) {
+        val error = SendException(event, reason, response)
+        val isAwaited = waiters.get() > 0
+        if (!result.completeExceptionally(error) || isAwaited) return
+        // The next user learns nothing about the message.
+        host.report(if (reason == SendException.USER_CHANGED && isHidden) SendException("", reason) else error)
     }
 
     /** Ends the wait of [stored]. Only the first call counts. */

@@ -1,15 +1,20 @@
 package io.github.skeinmesh.client
 
-import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.serialization.json.JsonArray
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
 
 private const val MAX_EARLY = 256 // A topic without a presence list never gets a state.
 
+internal typealias PresenceList = Map<String, List<JsonObject>>
+
 /** The presence list of a channel, as Phoenix defines it. */
-internal class Presence {
-    val list = MutableStateFlow<Map<String, List<JsonObject>>>(emptyMap())
+internal class Presence(private val onChange: (PresenceList) -> Unit) {
+    var list: PresenceList = emptyMap()
+        set(value) {
+            field = value
+            onChange(value)
+        }
     private var early: MutableList<JsonElement>? = mutableListOf() // the diffs before the state of this join
 
     fun expectState() {
@@ -21,26 +26,26 @@ internal class Presence {
         val diffs = early
         when (frame.event) {
             "presence_state" -> {
-                list.value = diffs.orEmpty().fold(entries(frame.payload), ::apply)
+                list = diffs.orEmpty().fold(entries(frame.payload), ::apply)
                 early = null
             }
 
             "presence_diff" -> if (diffs == null) {
-                list.value = apply(list.value, frame.payload)
+                list = apply(list, frame.payload)
             } else {
                 if (diffs.size == MAX_EARLY) diffs.removeAt(0)
                 diffs += frame.payload
             }
 
             else -> {
-                if (frame.event == "presence_count") list.value = emptyMap() // The list has become too large, and gets no more diffs.
+                if (frame.event == "presence_count") list = emptyMap() // The list has become too large, and gets no more diffs.
                 return false
             }
         }
         return true
     }
 
-    private fun apply(old: Map<String, List<JsonObject>>, diff: JsonElement) = buildMap {
+    private fun apply(old: PresenceList, diff: JsonElement) = buildMap {
         putAll(old)
         for ((key, metas) in entries(diff["joins"])) this[key] = this[key].orEmpty().without(metas) + metas
         for ((key, metas) in entries(diff["leaves"])) {
@@ -49,7 +54,7 @@ internal class Presence {
         }
     }
 
-    private fun entries(json: JsonElement?): Map<String, List<JsonObject>> =
+    private fun entries(json: JsonElement?): PresenceList =
         (json as? JsonObject).orEmpty().mapValues { (_, entry) -> (entry["metas"] as? JsonArray).orEmpty().filterIsInstance<JsonObject>() }
 
     private fun List<JsonObject>.without(others: List<JsonObject>) = filter { meta -> others.none { it["phx_ref"] == meta["phx_ref"] } }

@@ -32,28 +32,28 @@ public sealed interface ChannelState {
     public data class Closed(val reason: String? = null) : ChannelState
 }
 
-/** The channel of one topic, from [SkeinClient.join]. You can use it on any thread. */
-public class SkeinChannel internal constructor(private val core: Core, private val subscription: Subscription) {
+/** Your hold on one topic, from [SkeinClient.join]. You can use it on any thread. */
+public class SkeinChannel internal constructor(private val core: Core, private val screen: Screen) {
     /** The topic of the channel. */
-    public val topic: String = subscription.topic
+    public val topic: String = screen.topic
 
     /** The state of the channel. */
-    public val state: StateFlow<ChannelState> = subscription.state.asStateFlow()
+    public val state: StateFlow<ChannelState> = screen.state.asStateFlow()
 
     /**
      * The messages of the topic, once and in order. The flow completes after the last message of a closed channel.
      *
      * It has one collector at a time, and throws [IllegalStateException] for a second one. Messages wait for a collector that is slow or
-     * absent. Above 1,000 messages or 4 MiB, the channel fetches the rest from the history later, or calls `onLoad`.
-     * Each call of `onLoad` replaces the messages that still wait.
+     * absent. Above 4 MiB or 10,000 messages (1,000 without a collector), the channel fetches the rest from the history later,
+     * or has a gap. The `onLoad` of a gap replaces the messages that still wait.
      *
      * A message is handled when the collector returns from it, and only then does the stored cursor pass it. If the collector throws or is
      * cancelled before that, the next one receives the message again. So save messages in the collector, with no buffer before it.
      */
-    public val messages: Flow<Message> = subscription.inbox.messages
+    public val messages: Flow<Message> = screen.inbox.messages
 
     /** The presence list, with one object of metadata for each connection of a user. It keeps its value while the client is offline. */
-    public val presence: StateFlow<Map<String, List<JsonObject>>> = subscription.presence.list.asStateFlow()
+    public val presence: StateFlow<Map<String, List<JsonObject>>> = screen.presence.asStateFlow()
 
     /**
      * Sends a message, and returns the response of its reply. It waits through outages for as long as they last.
@@ -79,16 +79,26 @@ public class SkeinChannel internal constructor(private val core: Core, private v
      */
     public fun push(event: String, payload: JsonObject): Boolean {
         val copy = checkedCopy(event, payload)
-        if (!subscription.isJoined) return false
-        core.host.post { subscription.push(event, copy) }
+        if (screen.hasLeft || state.value !is ChannelState.Joined) return false
+        core.host.post { screen.channel?.push(event, copy) }
         return true
     }
 
-    /** Leaves the topic. Unsent messages fail with `channel closed`, and are removed from the store. */
-    public fun leave() {
-        core.topics.remove(topic, subscription)
-        core.host.post(subscription::leave)
+    /** Closes this channel. With `sharedChannels` the client still sends the unsent messages, and otherwise it discards them. */
+    public fun leave(): Unit = leave(discard = !core.sharesChannels)
+
+    /**
+     * Closes this channel. The client leaves the topic when it has neither an open channel nor an unsent message for it.
+     *
+     * @param discard fails all unsent messages of the topic with `channel closed`, and removes them from the store.
+     */
+    public fun leave(discard: Boolean) {
+        screen.hasLeft = true
+        core.topics.remove(topic, screen)
+        core.host.post { screen.channel?.leave(screen, discard) }
     }
 
-    private fun add(message: Outgoing) = core.host.post { subscription.outbox.add(message) }
+    private fun add(message: Outgoing) = core.host.post {
+        screen.channel?.outbox?.add(message) ?: message.fail(core.host, SendException.CHANNEL_CLOSED)
+    }
 }

@@ -9,7 +9,6 @@ import okhttp3.OkHttpClient
 import okhttp3.WebSocket
 import java.io.Closeable
 import java.util.concurrent.Executors
-import java.util.logging.Logger
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.seconds
 
@@ -40,6 +39,8 @@ public enum class ConnectionState {
  * @param params are added to the URL, for the connect handler.
  * @param httpClient opens the WebSockets. Pass the [OkHttpClient] of your app to share its threads and its settings for TLS.
  * @param heartbeatInterval is the time between two heartbeats. A connection that stays silent for this long after one is replaced.
+ * @param sharedChannels lets several screens join one topic, keeps unsent messages after [SkeinChannel.leave], and lets messages wait for
+ * `onLoad`. Set it in new apps.
  * @param onError receives the errors that no caller waits for. The client continues after each. By default, they are logged.
  * @throws IllegalArgumentException if [url] is not valid, or [heartbeatInterval] is not positive.
  */
@@ -51,10 +52,23 @@ public class SkeinClient(
     params: Map<String, String> = emptyMap(),
     httpClient: WebSocket.Factory = defaultHttpClient(),
     heartbeatInterval: Duration = 30.seconds,
-    onError: (SkeinException) -> Unit = { Logger.getLogger("Skein").warning(it.message) },
+    sharedChannels: Boolean,
+    onError: (SkeinException) -> Unit = ::log,
 ) : Closeable {
+    /** Creates a client without `sharedChannels`. */
+    public constructor(
+        url: String,
+        scope: CoroutineScope,
+        getToken: (suspend () -> String)? = null,
+        store: Store? = null,
+        params: Map<String, String> = emptyMap(),
+        httpClient: WebSocket.Factory = defaultHttpClient(),
+        heartbeatInterval: Duration = 30.seconds,
+        onError: (SkeinException) -> Unit = ::log,
+    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, false, onError)
+
     private val endpoint = Endpoint(url, params, httpClient, heartbeatInterval)
-    private val core = Core(Host(scope, onError), store)
+    private val core = Core(Host(scope, onError), store, sharedChannels)
     private val connector = Connector(core, endpoint, getToken)
 
     /** The state of the connection, for example for a sign that the app is offline. */
@@ -63,7 +77,7 @@ public class SkeinClient(
     /**
      * Connects, and stays connected until [disconnect]. A further call does nothing, unless it names another user.
      *
-     * @param user names the user, so that unsent messages never go out under another one. The default is the claim `sub` of the tokens.
+     * @param user names the user, to whom messages, cursors and loads belong. The default is the claim `sub` of the tokens.
      * Name the user if the tokens have no such claim, or if cookies identify the user.
      */
     public fun connect(user: String? = null): Unit = core.host.post { connector.connect(user) }
@@ -80,13 +94,14 @@ public class SkeinClient(
     /**
      * Joins a topic, and stays joined until [SkeinChannel.leave]. It needs no connection yet.
      *
-     * @param params go to the join handler.
+     * @param params go to the join handler. Channels that share a topic use those of the first one.
      * @param storeCursor lets the channel continue at the next start behind the last message, without a call of [onLoad].
      * Set it to false if the app keeps the state of this topic only in memory. It has no effect without a store.
-     * @param onRestore receives each message that an earlier run of the app has left unsent. The client sends these messages first.
+     * @param onRestore receives each message that an earlier run or channel has left unsent, once it is known to be the current user's.
      * @param onLoad loads the state of the topic from your backend. It runs after the first join, and whenever messages are missing.
-     * If it throws, the client calls it again later. Messages continue meanwhile, so ignore the ids that you already have.
-     * @throws IllegalStateException if the client already has a channel for [topic].
+     * If it throws, the client calls it again later. It can bring the same data as a message, so merge both by their ids.
+     * Without it, `onError` receives a [GapException] whenever messages are missing.
+     * @throws IllegalStateException if the client already has a channel for [topic], unless it has `sharedChannels`.
      */
     public fun join(
         topic: String,
@@ -97,10 +112,12 @@ public class SkeinClient(
     ): SkeinChannel {
         require(topic.isNotEmpty() && topic != HEARTBEAT_TOPIC) { "\"$topic\" cannot be the name of a topic" }
         requireAcceptable(params, "the parameters of the join")
-        val subscription = Subscription(core, topic, params, storeCursor, onRestore, onLoad)
-        check(core.topics.putIfAbsent(topic, subscription) == null) { "$topic is already joined; use that channel, or leave it first" }
-        core.host.post { core.add(subscription) }
-        return SkeinChannel(core, subscription)
+        val screen = Screen(core, topic, params, storeCursor, onRestore, onLoad)
+        check(core.sharesChannels || core.topics.putIfAbsent(topic, screen) == null) {
+            "$topic is already joined; use that channel, or leave it first, or create the client with sharedChannels = true"
+        }
+        core.host.post { core.open(screen) }
+        return SkeinChannel(core, screen)
     }
 
     /**
@@ -118,6 +135,8 @@ public class SkeinClient(
         core.finished.join()
     }
 }
+
+private fun log(error: SkeinException) = logger.warning(error.message)
 
 // The idle threads of OkHttp's own pool would keep a JVM alive for a minute after its last client has closed.
 private fun defaultHttpClient(): OkHttpClient {

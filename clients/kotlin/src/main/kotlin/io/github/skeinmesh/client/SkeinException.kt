@@ -9,12 +9,12 @@ public sealed class SkeinException(message: String, cause: Throwable? = null) :
 /**
  * A message has failed for good.
  *
- * @property event of the message.
+ * @property event of the message. It is empty for a stored message of another user.
  * @property reason one of the constants of this class, or the `reason` of the reply, or else its status.
  * @property response of the reply, if there was one.
  */
 public class SendException(public val event: String, public val reason: String, public val response: JsonElement? = null) :
-    SkeinException("cannot send \"$event\": $reason") {
+    SkeinException(if (event.isEmpty()) "cannot send a stored message: $reason" else "cannot send \"$event\": $reason") {
     /** The reasons that come from the client. */
     public companion object {
         /** The channel has 5,000 unsent messages, or would have more than 16 MiB. */
@@ -42,6 +42,7 @@ public class SendException(public val event: String, public val reason: String, 
  *
  * @property topic of the channel.
  * @property reason the `reason` of the reply, or else its status. It is `timeout` if there was no reply.
+ * `joined with other params` means that a shared channel continues with the parameters of its first join.
  * @property response of the reply, if there was one.
  */
 public class JoinException(public val topic: String, public val reason: String, public val response: JsonElement? = null) :
@@ -58,8 +59,21 @@ public class ConnectionException(message: String, public val code: Int? = null, 
 /** `getToken` has failed. The client calls it again. */
 public class TokenException(cause: Throwable) : SkeinException("cannot get a token", cause)
 
-/** `onLoad` of [topic] has failed. The client calls it again. */
-public class LoadException(public val topic: String, cause: Throwable) : SkeinException("cannot load $topic", cause)
+/** The app's state of [topic] is not up to date. Unless this is a subclass, `onLoad` is slow, or has failed and is called again. */
+public open class LoadException internal constructor(public val topic: String, message: String, cause: Throwable?) :
+    SkeinException(message, cause) {
+    public constructor(topic: String, cause: Throwable) : this(topic, "cannot load $topic", cause)
+}
+
+// The next two are no direct subclasses of the sealed class, so that an exhaustive `when` of an app keeps compiling.
+
+/** Messages of [topic] may be missing, and no `onLoad` can replace them. Later messages continue. */
+public class GapException(topic: String) :
+    LoadException(topic, "messages of $topic may be missing; pass onLoad to join, to load the state after such a gap", null)
+
+/** The collector of [topic] has spent 10 s on one message. Its later messages and the stored cursor wait. */
+public class SlowCollectorException(topic: String) :
+    LoadException(topic, "the collector of $topic has not returned from a message in $timeout", null)
 
 /** `onRestore` of [topic] has failed. The client still sends the message. */
 public class RestoreException(public val topic: String, cause: Throwable) : SkeinException("onRestore of $topic has failed", cause)

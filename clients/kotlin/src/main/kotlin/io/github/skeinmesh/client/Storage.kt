@@ -9,6 +9,7 @@ import kotlinx.coroutines.job
 import kotlinx.coroutines.joinAll
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.plus
+import kotlinx.coroutines.withContext
 import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonElement
@@ -16,7 +17,6 @@ import kotlinx.serialization.json.JsonNull
 import kotlinx.serialization.json.JsonPrimitive
 import kotlinx.serialization.json.jsonPrimitive
 import java.util.concurrent.CopyOnWriteArrayList
-import java.util.concurrent.TimeoutException
 
 private const val USER_KEY = "skein:user"
 
@@ -25,7 +25,7 @@ private val storages = CopyOnWriteArrayList<Storage>()
 
 /** Keeps JSON in the app's store. The writes to a key that wait become one, and a call that hangs delays no other key. */
 internal class Storage(private val host: Host, private val store: Store) {
-    private class Write(val onEnd: (StoreException?) -> Unit, val value: () -> JsonElement?)
+    private class Write(val onAbort: (StoreException) -> Unit, val action: suspend () -> Unit)
 
     // The calls are no children of the client. Writes must outlive it, and a call that ignores its cancellation must not keep it alive.
     private val calls = host.scope + SupervisorJob()
@@ -51,7 +51,7 @@ internal class Storage(private val host: Host, private val store: Store) {
     suspend fun awaitLastUser() = userRead.join()
 
     fun rememberUser(user: String) {
-        if (user != lastUser) write(USER_KEY) { JsonPrimitive(user) }
+        if (user != lastUser) write(USER_KEY, JsonPrimitive(user))
         lastUser = user
     }
 
@@ -63,7 +63,7 @@ internal class Storage(private val host: Host, private val store: Store) {
         val call = calls.async {
             awaitEarlierClients(key)
             writers[key]?.join()
-            val text = attempt { store.read(key) }.getOrElse { return@async Result.failure<T>(report(key, it)) }
+            val text = callStore { read(key) }.getOrElse { return@async Result.failure<T>(report(key, it)) }
             Result.success(guarded(key) { text?.let(Json::parseToJsonElement)?.let(decode) } ?: missing)
         }
         withTimeoutOrNull(timeout) { call.join() }
@@ -72,10 +72,20 @@ internal class Storage(private val host: Host, private val store: Store) {
         return Result.failure(reportSilence(key))
     }
 
-    /** [value] is called when the key is free, and returns null to remove the key. This replaces a write that waits, with its [onEnd]. */
-    fun write(key: String, onEnd: (StoreException?) -> Unit = {}, value: () -> JsonElement?) {
-        pending[key] = Write(onEnd, value)
+    fun write(key: String, value: JsonElement) = schedule(key, onAbort = {}) { put(key, value)?.let(host::report) }
+
+    /** Runs [action] when [key] is free, instead of an action that still waits. [onAbort] is called if the client ends first. */
+    fun schedule(key: String, onAbort: (StoreException) -> Unit, action: suspend () -> Unit) {
+        pending[key] = Write(onAbort, action)
         if (key !in writers) writers[key] = calls.launch { drain(key) }
+    }
+
+    /** Writes from within an action of [schedule]. A slow write continues, so a store that recovers gets the latest value. */
+    suspend fun put(key: String, value: JsonElement?): StoreException? {
+        val alarm = host.after(timeout) { reportSilence(key) }
+        val error = callStore { write(key, value?.toString()) }.exceptionOrNull()
+        alarm.cancel()
+        return error?.let { StoreException(key, it) }
     }
 
     /** Waits for the last writes. It cancels those that hang, because they could overwrite the entries of the next client. */
@@ -83,7 +93,7 @@ internal class Storage(private val host: Host, private val store: Store) {
         withTimeoutOrNull(timeout) { writers.values.toList().joinAll() }
         for (key in writers.keys) {
             val error = reportSilence(key)
-            listOfNotNull(begun[key], pending.remove(key)).forEach { it.onEnd(error) }
+            listOfNotNull(begun[key], pending.remove(key)).forEach { it.onAbort(error) }
         }
         calls.cancel()
         lateWriters.complete(writers.toMap())
@@ -98,16 +108,14 @@ internal class Storage(private val host: Host, private val store: Store) {
         }
     }
 
-    // A slow write continues, so a store that recovers gets the latest value.
+    private suspend fun <T> callStore(call: suspend Store.() -> T) = attempt { withContext(host.storeDispatcher) { store.call() } }
+
     private suspend fun drain(key: String) {
         awaitEarlierClients(key)
         while (true) {
             val write = pending.remove(key) ?: break
             begun[key] = write
-            val alarm = host.after(timeout) { reportSilence(key) }
-            val error = attempt { store.write(key, write.value()?.toString()) }.exceptionOrNull()
-            alarm.cancel()
-            write.onEnd(error?.let { report(key, it) })
+            write.action()
         }
         begun -= key
         writers -= key
@@ -115,5 +123,5 @@ internal class Storage(private val host: Host, private val store: Store) {
 
     private fun report(key: String, cause: Throwable) = StoreException(key, cause).also(host::report)
 
-    private fun reportSilence(key: String) = report(key, TimeoutException("no response in $timeout"))
+    private fun reportSilence(key: String) = report(key, silence())
 }

@@ -9,7 +9,7 @@ import java.security.MessageDigest
 /**
  * Keeps strings across the end of the app.
  *
- * Its functions must not block their thread. Calls for different keys can overlap, but the writes to one key never do.
+ * Calls for different keys can overlap while they suspend, but the writes to one key never do. A call that blocks delays the others.
  * A client waits for the last writes of closed clients whose store equals its own.
  */
 public interface Store {

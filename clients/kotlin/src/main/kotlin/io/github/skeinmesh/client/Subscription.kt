@@ -1,28 +1,20 @@
 package io.github.skeinmesh.client
 
 import kotlinx.coroutines.Job
-import kotlinx.coroutines.coroutineScope
-import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.launch
 import kotlinx.serialization.json.JsonElement
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.buildJsonObject
 import kotlinx.serialization.json.put
 
-/** The state machine behind a [SkeinChannel]. It joins, and passes each frame to the part that has the job. */
-internal class Subscription(
-    private val core: Core,
-    val topic: String,
-    private val params: JsonObject,
-    storeCursor: Boolean,
-    private val onRestore: (Outgoing) -> Unit,
-    onLoad: (suspend () -> Unit)?,
-) {
-    val state = MutableStateFlow<ChannelState>(ChannelState.Waiting())
-    val presence = Presence()
+/** The channel of one topic. It stays joined while it has screens or unsent messages, and passes each frame to the right part. */
+internal class Subscription(private val core: Core, val topic: String) {
     val outbox = Outbox(core, this)
-    val inbox: Inbox = Inbox(core.host.dispatcher, onProgress = { cursor.save() }, onRoom = { joinAgain() })
-    private val cursor: Cursor = Cursor(core, topic, core.storage.takeIf { storeCursor }, inbox, onLoad)
+    private val screens = mutableListOf<Screen>()
+    private val presence = Presence { list -> screens.forEach { it.presence.value = list } }
+    private var state: ChannelState = ChannelState.Waiting()
+    private var params = emptyObject
+    private lateinit var cursor: Cursor // Each first screen brings a new one.
     private val renewal = Renewal(core, this)
     private val backoff = Backoff()
     private var restored = false
@@ -31,24 +23,71 @@ internal class Subscription(
     private var retryTime: Job? = null
     private var latestPush: Frame? = null // Pushes without a key need not get a reply, so only this one is kept.
 
-    val isJoined get() = state.value is ChannelState.Joined
-    val isClosed get() = state.value is ChannelState.Closed
+    val isJoined get() = state is ChannelState.Joined
 
     fun frame(ref: String?, event: String, payload: JsonElement = emptyObject) = Frame(joinRef, ref, topic, event, payload)
 
     suspend fun start() {
-        coroutineScope {
-            launch { cursor.restore() }
-            val messages = outbox.restore()
-            if (messages.isNotEmpty()) core.host.notifyApp { messages.forEach(::announce) }
-        }
+        val stored = outbox.restore()
+        screens.forEach { it.announce(stored) }
         restored = true
+        closeIfUnused()
         joinIfDue()
+    }
+
+    fun open(screen: Screen) {
+        if (screens.isEmpty()) beginWith(screen)
+        if (screen.params.isNotEmpty() && screen.params != params) core.host.report(JoinException(topic, "joined with other params"))
+        screens += screen
+        screen.channel = this
+        screen.presence.value = presence.list
+        screen.state.value = state
+        screen.announce(outbox.entries.toList())
+        if (isJoined) screen.joined(isGap = false)
+    }
+
+    fun leave(screen: Screen, discard: Boolean) {
+        cursor.save()
+        screens -= screen
+        screen.close(null)
+        cursor.save() // The remaining screens may be further.
+        if (discard) outbox.discard()
+        closeIfUnused()
+        core.flush()
+    }
+
+    fun closeIfUnused() {
+        if (!restored || screens.isNotEmpty() || outbox.entries.isNotEmpty() || state is ChannelState.Closed) return
+        sendLeave()
+        close(null)
+    }
+
+    fun userKnown(isAnother: Boolean) {
+        if (isAnother) {
+            cursor.forgetUser()
+            presence.list = emptyMap()
+            screens.forEach { it.forgetUser() }
+            enter(ChannelState.Waiting())
+        }
+        outbox.checkUsers()
+        screens.forEach { it.announce() }
+    }
+
+    fun saveCursor() = cursor.save()
+
+    /** Fetches the messages behind [position] again. Returns false if other screens are open, because a new join could cost them a gap. */
+    fun rewind(position: String): Boolean {
+        if (screens.size > 1) return false
+        cursor.rewind(position)
+        if (state !is ChannelState.Waiting) enter(ChannelState.Waiting())
+        joinIfDue()
+        return true
     }
 
     fun joinIfDue() {
         val connection = core.connection ?: return
-        if (!restored || state.value !is ChannelState.Waiting || timer?.isActive == true || retryTime?.isActive == true) return
+        if (!restored || !cursor.isRestored) return
+        if (state !is ChannelState.Waiting || timer?.isActive == true || retryTime?.isActive == true) return
         val payload = buildJsonObject {
             renewal.tokenForJoin(connection)?.let { put("token", it) }
             params.forEach { (name, value) -> put(name, value) }
@@ -66,11 +105,11 @@ internal class Subscription(
     fun connectionEnded() {
         joinRef = null
         renewal.stop()
-        enter(state.value as? ChannelState.Waiting ?: ChannelState.Waiting())
+        enter(state as? ChannelState.Waiting ?: ChannelState.Waiting())
     }
 
     fun useNewToken() {
-        if (state.value is ChannelState.Waiting) timer?.cancel()
+        if (state is ChannelState.Waiting) timer?.cancel()
         renewal.offer()
         joinIfDue()
     }
@@ -80,7 +119,7 @@ internal class Subscription(
         when {
             frame.event == "phx_close" -> close(frame.payload["reason"].text)
 
-            state.value is ChannelState.Waiting -> Unit
+            state is ChannelState.Waiting -> Unit
 
             frame.event == "phx_error" -> {
                 pause()
@@ -98,21 +137,21 @@ internal class Subscription(
         latestPush = frame(connection.nextRef(), event, payload).also { connection.write(it) }
     }
 
-    fun leave() {
-        if (isClosed) return
-        sendLeave()
-        close(null)
-    }
-
     /** Closes the channel with its client, and leaves its messages in the store. */
     fun abandon() {
         outbox.abandon()
         close(null)
     }
 
-    // The message stays in the store, so an error that ended the app would do that at each start.
-    private fun announce(message: Outgoing) {
-        runCatching { onRestore(message) }.onFailure { core.host.report(RestoreException(topic, it)) }
+    private fun beginWith(screen: Screen) {
+        val fresh = Cursor(core, topic, screen, screens)
+        cursor = fresh
+        params = screen.params
+        enter(ChannelState.Waiting())
+        core.host.scope.launch {
+            fresh.restore()
+            joinIfDue()
+        }
     }
 
     private fun joinReplied(reply: Frame) {
@@ -148,12 +187,6 @@ internal class Subscription(
         }
     }
 
-    private fun joinAgain() {
-        if (!isJoined) return
-        enter(ChannelState.Waiting())
-        joinIfDue()
-    }
-
     private fun reject(error: JoinException) {
         pause(error)
         core.host.report(error)
@@ -178,15 +211,17 @@ internal class Subscription(
         core.remove(this)
         retryTime?.cancel()
         renewal.stop()
-        cursor.close()
-        inbox.close()
+        cursor.save()
+        screens.forEach { it.close(reason) }
+        screens.clear()
         enter(ChannelState.Closed(reason))
         outbox.close()
     }
 
     private fun enter(next: ChannelState) {
         timer?.cancel()
-        state.value = next
+        state = next
+        screens.forEach { it.state.value = next }
         outbox.endJoin()
         core.flush()
     }

@@ -64,6 +64,13 @@ internal class Tokens(
         if (!isBetter) renew()
     }
 
+    /** The backend may have ended the login, so only a request that begins from now on counts. */
+    fun forget() {
+        current = null
+        request?.cancel()
+        renewal?.cancel()
+    }
+
     fun skipPause() {
         renewal?.cancel() // Its callers begin another one.
     }

@@ -111,7 +111,7 @@ internal class MemoryStore : Store {
 }
 
 /** A client in virtual time. Each step runs until nothing more happens without a pause. */
-internal class Scene(store: Store? = null) {
+internal class Scene(store: Store? = null, sharedChannels: Boolean = false) {
     val time = VirtualTime()
     val scope = CoroutineScope(time + Engine(time))
     val sockets = mutableListOf<FakeSocket>()
@@ -129,6 +129,7 @@ internal class Scene(store: Store? = null) {
         store = store,
         httpClient = { request, listener -> FakeSocket(request, listener).also(sockets::add) },
         heartbeatInterval = 60.minutes,
+        sharedChannels = sharedChannels,
         onError = { errors += it },
     )
 

@@ -1,0 +1,83 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.withTimeoutOrNull
+import kotlin.time.Duration
+
+/** Calls `onLoad` of one screen until it succeeds. */
+internal class Loader(
+    private val core: Core,
+    private val topic: String,
+    private val inbox: Inbox,
+    private val onLoad: suspend () -> Unit,
+    private val onLoaded: () -> Unit,
+) {
+    private val host = core.host
+    private var job: Job? = null
+    private var calls = 0
+
+    /** The app lacks a part of the state, so the stored cursor must not move. */
+    var isDue = false
+        private set
+
+    /** Replaces a load that is under way. */
+    fun start() {
+        stop()
+        inbox.isHeld = core.sharesChannels
+        job = host.scope.launch {
+            loadUntilSuccess()
+            isDue = false
+            onLoaded()
+        }
+    }
+
+    fun stop() {
+        job?.cancel()
+        isDue = true
+        inbox.isHeld = false
+    }
+
+    // Messages flow in the pauses, because the next call brings a newer state than they do.
+    private suspend fun loadUntilSuccess() {
+        val backoff = Backoff()
+        var patience = timeout
+        while (true) {
+            val result = if (core.sharesChannels) callAlone(patience) else callBesideMessages()
+            if (result?.isSuccess == true) return
+            host.report(LoadException(topic, result?.exceptionOrNull() ?: silence(patience)))
+            if (result == null) patience *= 2 // A slow backend must succeed in the end.
+            delay(backoff.next())
+        }
+    }
+
+    /** Messages wait for this call, so it has a limit. Returns null after that. */
+    private suspend fun callAlone(limit: Duration): Result<Unit>? {
+        inbox.isHeld = true
+        val result = withTimeoutOrNull(limit) { call() }
+        inbox.isHeld = false
+        return result
+    }
+
+    private suspend fun callBesideMessages(): Result<Unit> = coroutineScope {
+        val alarm = launch {
+            delay(timeout)
+            host.report(LoadException(topic, silence()))
+        }
+        call().also { alarm.cancel() }
+    }
+
+    private suspend fun call(): Result<Unit> = attempt {
+        val number = ++calls
+        host.callApp {
+            try {
+                onLoad()
+            } finally {
+                // A call that blocks ignores its cancellation. If it has outlasted a newer one, it may have overwritten that state.
+                host.post { if (number != calls && !isDue) start() }
+            }
+        }
+    }
+}

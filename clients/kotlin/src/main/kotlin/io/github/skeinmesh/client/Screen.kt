@@ -1,0 +1,84 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.flow.MutableStateFlow
+import kotlinx.serialization.json.JsonObject
+
+/** The state behind one [SkeinChannel]. The screens of a topic share a [Subscription], but each receives and loads at its own pace. */
+internal class Screen(
+    private val core: Core,
+    val topic: String,
+    val params: JsonObject,
+    val storeCursor: Boolean,
+    private val onRestore: (Outgoing) -> Unit,
+    onLoad: (suspend () -> Unit)?,
+) {
+    val state = MutableStateFlow<ChannelState>(ChannelState.Waiting())
+    val presence = MutableStateFlow<PresenceList>(emptyMap())
+    val inbox: Inbox = Inbox(core.host, topic, onProgress = ::saveCursor, onRoom = ::catchUp)
+    private val loader: Loader? = onLoad?.let { Loader(core, topic, inbox, it, onLoaded = ::saveCursor) }
+    private var unannounced = emptyList<Unsent>()
+
+    /** It is null while the screen is not open. */
+    var channel: Subscription? = null
+
+    /** The screen has been joined, or continues at a stored cursor, so it can miss messages. */
+    var hasBegun = false
+
+    /** The thread that leaves sets this, because a callback may already be on its way. */
+    @Volatile
+    var hasLeft = false
+
+    val isLoading get() = loader?.isDue == true
+
+    fun joined(isGap: Boolean) {
+        when {
+            !hasBegun -> loader?.start()
+            isGap -> skipGap()
+        }
+        hasBegun = true
+    }
+
+    /** Passes messages from before this screen to `onRestore`, as soon as they are known to be those of the current user. */
+    fun announce(older: List<Unsent> = emptyList()) {
+        val waiting = (older + unannounced).filterNot { it.message.result.isCompleted }
+        val ready = waiting.takeWhile { core.mayShow(it.login) }
+        unannounced = waiting.drop(ready.size)
+        ready.forEach { it.message.isHidden = false }
+        if (ready.isNotEmpty()) core.host.notifyApp { ready.forEach { restore(it.message) } }
+    }
+
+    fun forgetUser() {
+        inbox.clear()
+        loader?.stop()
+    }
+
+    fun close(reason: String?) {
+        core.topics.remove(topic, this)
+        channel = null
+        if (hasLeft && core.sharesChannels) inbox.clear()
+        loader?.stop()
+        inbox.close()
+        state.value = ChannelState.Closed(reason)
+    }
+
+    // The message stays in the store, so an error that ended the app would do that at each start.
+    private fun restore(message: Outgoing) {
+        if (!hasLeft) runCatching { onRestore(message) }.onFailure { core.host.report(RestoreException(topic, it)) }
+    }
+
+    private fun catchUp(position: String?) {
+        if (position != null && channel?.rewind(position) == true) return
+        skipGap()
+        saveCursor()
+    }
+
+    private fun skipGap() {
+        if (loader == null || channel == null) return core.host.report(GapException(topic))
+        inbox.clear() // These messages are older than the state that the app will load, and must not overwrite it.
+        loader.start()
+    }
+
+    private fun saveCursor() {
+        channel?.saveCursor()
+    }
+}

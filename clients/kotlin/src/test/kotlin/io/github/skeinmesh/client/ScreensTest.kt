@@ -1,0 +1,122 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.launchIn
+import kotlinx.coroutines.flow.onEach
+import kotlinx.coroutines.withContext
+import org.junit.Test
+import kotlin.test.assertEquals
+import kotlin.test.assertFalse
+import kotlin.test.assertIs
+import kotlin.test.assertTrue
+import kotlin.time.Duration.Companion.minutes
+import kotlin.time.Duration.Companion.seconds
+
+class ScreensTest {
+    private val store = MemoryStore()
+
+    private fun shared(test: Scene.() -> Unit) = Scene(store, sharedChannels = true).test()
+
+    @Test
+    fun `two screens share a join, each loads once, and the last one leaves`() = shared {
+        val loads = mutableListOf<String>()
+        val list = room { loads += "list" }
+        val badge = step { client.join("room") { loads += "badge" } }
+        val received = listOf(collect(list), collect(badge))
+        broadcast(1)
+        step { repeat(2) { list.leave() } }
+        broadcast(2)
+        assertEquals(SendException.CHANNEL_CLOSED, failureOf(list.enqueue("message", emptyObject)))
+        step { badge.leave() }
+        assertEquals(listOf(listOf(1), listOf(1, 2)), received)
+        assertEquals(listOf("list", "badge"), loads)
+        assertEquals(listOf("phx_join", "phx_leave"), socket.written.map { it.event })
+    }
+
+    @Test
+    fun `a message outlives its screens, and the topic is left after its reply`() = shared {
+        val restored = mutableListOf<String>()
+        step { client.join("room").apply { enqueue("message", emptyObject, key = "typed") }.leave() }
+        step { client.join("room", onRestore = { restored += it.key }) }.leave()
+        connect()
+        accept()
+        reply(socket.all("message").single())
+        assertEquals(listOf("typed"), restored)
+        assertEquals(listOf("phx_join", "message", "phx_leave"), socket.written.map { it.event })
+        assertEquals(setOf("skein:user"), store.values.keys)
+    }
+
+    @Test
+    fun `a discard also removes the messages that the store has not returned yet`() {
+        shared { step { client.join("room").enqueue("message", emptyObject) } }
+        shared { step { client.join("room").leave(discard = true) } }
+        assertEquals(emptyMap(), store.values)
+    }
+
+    @Test
+    fun `a screen that falls behind holds the stored cursor, and has a gap alone`() = shared {
+        val fast = collect(room())
+        val slow = step { client.join("room") }
+        (1..1500).forEach(::broadcast)
+        assertTrue(store.has("s:h:0"))
+        val late = collect(slow)
+        broadcast(1501)
+        assertEquals((1..1501).toList(), fast)
+        assertEquals((1..1000) + 1501, late)
+        assertIs<GapException>(errors.single())
+    }
+
+    @Test
+    fun `messages wait for a load, but not for one that hangs, and a slow load succeeds`() = shared {
+        val numbers = collect(room { delay(15.seconds) })
+        broadcast(1)
+        assertEquals(emptyList(), numbers)
+        time.pass(11.seconds)
+        broadcast(2)
+        assertEquals(listOf(1), numbers)
+        assertFalse(store.has("s:h:"))
+        time.pass(15.seconds)
+        assertEquals(listOf(1, 2), numbers)
+        assertTrue(store.has("s:h:2"))
+        assertIs<LoadException>(errors.single())
+    }
+
+    @Test
+    fun `a load that ignores its cancellation does not have the last word`() = shared {
+        var calls = 0
+        var shown = 0
+        room {
+            val call = ++calls
+            if (call == 1) withContext(NonCancellable) { delay(30.seconds) }
+            shown = call
+        }
+        time.pass(5.minutes)
+        assertEquals(3, shown)
+    }
+
+    @Test
+    fun `a slow collector receives a whole burst, and one that hangs is reported once`() = scene {
+        val room = room()
+        val numbers = mutableListOf<Int>()
+        room.messages.onEach { delay(if (it.number == 1) 60_000 else 3) }.onEach { numbers += it.number }.launchIn(scope)
+        (1..3000).forEach(::broadcast)
+        time.pass(2.minutes)
+        assertEquals((1..3000).toList(), numbers)
+        assertIs<SlowCollectorException>(errors.single())
+    }
+
+    @Test
+    fun `an overflow that the history cannot repair is reported, also after the close of the channel`() {
+        for (isClosed in listOf(false, true)) {
+            scene {
+                val room = room()
+                (1..1001).forEach(::broadcast)
+                if (isClosed) receive(Frame(join.joinRef, null, "room", "phx_close"))
+                collect(room)
+                accept("s:h:zz", recovered = false)
+                assertIs<GapException>(errors.single())
+            }
+        }
+    }
+}

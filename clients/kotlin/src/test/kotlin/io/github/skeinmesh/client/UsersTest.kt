@@ -1,0 +1,67 @@
+package io.github.skeinmesh.client
+
+import kotlinx.coroutines.delay
+import org.junit.Test
+import java.io.IOException
+import kotlin.test.assertEquals
+import kotlin.test.assertFalse
+import kotlin.time.Duration.Companion.minutes
+import kotlin.time.Duration.Companion.seconds
+
+class UsersTest {
+    @Test
+    fun `the next user gets a load, and nothing that waited for the earlier one`() = scene {
+        var loads = 0
+        val room = room { loads++ }
+        broadcast(1)
+        receive(Frame(null, null, "room", "presence_state", json("""{"eve": {"metas": [{}]}}""")))
+        connect("bob")
+        assertEquals(emptyList(), collect(room))
+        assertEquals(emptyMap(), room.presence.value)
+        assertEquals(json("""{"since": null, "connections": []}"""), join.payload["_skein"])
+        accept()
+        assertEquals(2, loads)
+    }
+
+    @Test
+    fun `a stored message is shown only to its user, also if the join comes first`() {
+        for (user in listOf("ada", "bob")) {
+            val store = MemoryStore()
+            scene(store) { step { room().enqueue("secret", emptyObject) } }
+            scene(store) {
+                val restored = mutableListOf<String>()
+                token = { jwt("""{"sub": "$user"}""") }
+                step { client.join("room", onRestore = { restored += it.event }) }
+                connect()
+                assertEquals(if (user == "ada") listOf("secret") else emptyList(), restored)
+                assertEquals(user == "ada", store.has("secret"))
+                assertFalse("secret" in errors.toString())
+            }
+        }
+    }
+
+    @Test
+    fun `a screen that opens between a logout and a login shows nothing of the earlier user`() = scene {
+        val restored = mutableListOf<Outgoing>()
+        room().apply { enqueue("secret", emptyObject) }.leave(discard = false)
+        client.disconnect()
+        step { client.join("room", onRestore = { restored += it }) }
+        connect("bob")
+        assertEquals(emptyList(), restored)
+    }
+
+    @Test
+    fun `after a disconnect by the backend, only the token of a later request connects`() = scene {
+        connect()
+        val valid = token
+        token = { valid().also { delay(5.seconds) } }
+        step { client.refreshToken() }
+        token = { throw IOException("status 401") }
+        step { socket.listener.onClosing(socket, 1001, "logout") }
+        time.pass(5.minutes)
+        assertEquals(1, sockets.size)
+        token = valid
+        step { client.networkAvailable() }
+        assertEquals(2, sockets.size)
+    }
+}
