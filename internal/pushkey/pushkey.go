@@ -83,12 +83,13 @@ func Nth(scoped string, n int) string {
 // prefix does not occur in UTF-8, so no key of a backend begins with it.
 const prefix = "\xff"
 
+const digestLen = 16
+
 func digest(parts ...[]byte) string {
-	const size = 16
 	h := sha256.New()
 	for _, part := range parts {
 		h.Write(binary.AppendUvarint(nil, uint64(len(part))))
 		h.Write(part)
 	}
-	return prefix + string(h.Sum(nil)[:size])
+	return prefix + string(h.Sum(nil)[:digestLen])
 }

@@ -1,6 +1,7 @@
 package pushkey_test
 
 import (
+	"strings"
 	"testing"
 	"unicode/utf8"
 
@@ -75,5 +76,23 @@ func TestOnlyRepetitionsHaveTheSameKey(t *testing.T) {
 		if seen[key] = i; utf8.ValidString(key) {
 			t.Errorf("a backend can use key %d", i)
 		}
+	}
+}
+
+func TestContentIgnoresOnlyOrderAndSpaces(t *testing.T) {
+	if pushkey.Content("e", []byte(`{"a":1,"b":[{"c":2,"d":3}]}`), false) != pushkey.Content("e", []byte(` {"b": [{"d": 3, "c": 2}], "a": 1}`), false) {
+		t.Error("the order of members changes the content")
+	}
+	seen := map[string]string{pushkey.Content("f", []byte("1"), false): "another event", pushkey.Content("e", []byte("1"), true): "binary data"}
+	long := strings.Repeat("x", 100_000)
+	for _, payload := range []string{
+		`1`, `"1"`, `{}`, `[]`, `[[]]`, `[1,2]`, `[2,1]`, `[12]`, `{"a":1,"b":2}`, `{"a":2,"b":1}`, `{"a":1,"a":2}`, `{"a":2,"a":1}`,
+		`{"a":{"b":1}}`, `{"a":{},"b":1}`, `[[[[[[[[[[1]]]]]]]]]]`, `[[[[[[[[[[2]]]]]]]]]]`, `["` + long + `",1]`, `["` + long + `",2]`,
+	} {
+		content := pushkey.Content("e", []byte(payload), false)
+		if other, twice := seen[content]; twice {
+			t.Errorf("%.40s has the content of %.40s", payload, other)
+		}
+		seen[content] = payload
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/internal/retention"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
@@ -16,7 +17,8 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 	p := &meshv1.Publish{Broadcast: b}
 	hasHistory := s.classify(b, retention.Request{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
 	if hasHistory && !b.GetSkipHistory() {
-		p.Key = []byte(keys.Idempotency)
+		key, content := pushkey.Cut(keys.Idempotency)
+		p.Key, p.Content = []byte(key), []byte(content)
 		if keys.Idempotency == "" {
 			p.Key = newKey()
 		}

@@ -63,7 +63,7 @@ type repetitionWatcher interface {
 
 func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	if x.opts.Bridge != nil && r.GetSite() == "" {
-		x.opts.Bridge.Send(r.Group, &meshv1.Publish{Broadcast: b, Key: r.GetKey()})
+		x.opts.Bridge.Send(r.Group, &meshv1.Publish{Broadcast: b, Key: r.GetKey(), Content: r.GetContent()})
 	}
 	var traced func(Fanout)
 	if len(b.GetTrace()) > 0 && x.opts.Trace != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/follow"
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -33,7 +34,7 @@ type Log struct {
 	head     int
 	first    int
 	bytes    int               // of the broadcasts
-	keys     map[string]uint64 // offsets by key
+	keys     map[string]uint64 // offsets by key, see find
 	keyBytes int               // memory of keys
 	used     time.Time         // time of the last broadcast, or of the creation
 }
@@ -68,12 +69,26 @@ const keyOverhead = 96
 func (l *Log) Memory() int { return l.bytes + l.keyBytes }
 
 // Has reports whether the log knows the key of a publish.
-func (l *Log) Has(key string) bool { return l.keys[key] != 0 }
+func (l *Log) Has(key string) bool { return l.find(key) != 0 }
+
+// find returns the offset of the publish that one with this key repeats, or 0. The first push with
+// a key is listed without its content, and an unknown content matches every other.
+func (l *Log) find(key string) uint64 {
+	bare, content := pushkey.Cut(key)
+	if offset := l.keys[key]; offset != 0 || content == "" {
+		return offset
+	}
+	offset := l.keys[bare]
+	if i := offset - l.offset(0); i < uint64(len(l.entries)) && (l.entries[i].key == key || l.entries[i].key == bare) {
+		return offset
+	}
+	return 0
+}
 
 // Append adds a broadcast and returns a copy of it with its position. If the log has a
 // broadcast with this key, Append returns nil and the position of that one.
 func (l *Log) Append(b *meshv1.Broadcast, key string, now time.Time) (*meshv1.Broadcast, channel.Position) {
-	if offset, ok := l.keys[key]; ok && key != "" {
+	if offset := l.find(key); offset != 0 {
 		return nil, channel.Position{Epoch: l.last.Epoch, Offset: offset}
 	}
 	l.last.Offset++
@@ -99,7 +114,11 @@ func (l *Log) add(e entry) {
 		if l.keys == nil {
 			l.keys = map[string]uint64{}
 		}
-		l.keys[e.key] = l.last.Offset
+		listed, _ := pushkey.Cut(e.key)
+		if l.keys[listed] != 0 {
+			listed = e.key
+		}
+		l.keys[listed] = l.last.Offset
 		l.keyBytes += keyOverhead + len(e.key)
 	}
 	l.bytes += Size(e.broadcast)
@@ -127,8 +146,11 @@ func (l *Log) Trim(now time.Time) bool {
 	}
 	for l.head < l.first && (l.entries[l.head].key == "" || now.Sub(l.entries[l.head].at) >= KeyTime) {
 		if key := l.entries[l.head].key; key != "" {
-			delete(l.keys, key)
 			l.keyBytes -= keyOverhead + len(key)
+			if l.keys[key] == 0 {
+				key, _ = pushkey.Cut(key)
+			}
+			delete(l.keys, key)
 		}
 		l.entries[l.head] = entry{}
 		l.head++

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -140,4 +141,33 @@ func TestLogIsAList(t *testing.T) {
 			},
 		})
 	})
+}
+
+func TestAKeyHidesNoOtherPush(t *testing.T) {
+	bare, old := pushkey.Nth("new", 0), pushkey.Nth("old", 0)
+	one, two := pushkey.Content("one", nil, false), pushkey.Content("two", nil, false)
+	l := history.NewLog(limits, start)
+	expect := func(key string, want uint64) {
+		t.Helper()
+		if _, at := l.Append(message("e"), key, start); at.Offset != want {
+			t.Errorf("got offset %d, want %d", at.Offset, want)
+		}
+	}
+	for range 2 {
+		expect(bare+one, 1)
+		expect(bare+two, 2)
+		expect(bare, 1) // repeated at an edge of 0.4.0
+		expect(old, 3)
+		expect(old+one, 3) // first pushed at such an edge
+		l = history.Receive(nil, l.Parts("t", start)[0], limits, start)
+	}
+	l.Evict(1, start)
+	l.Trim(start.Add(history.KeyTime))
+	expect(bare+two, 2)
+	expect(bare+one, 4)
+	l.Trim(start.Add(time.Hour))
+	l.Trim(start.Add(2 * time.Hour))
+	if l.Memory() != 0 || l.Has(bare) || l.Has(bare+two) {
+		t.Errorf("keys are left, with %d bytes", l.Memory())
+	}
 }

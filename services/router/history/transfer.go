@@ -3,6 +3,7 @@ package history
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -27,8 +28,10 @@ func (l *Log) Parts(topic string, now time.Time) []*meshv1.HistoryPart {
 			parts = append(parts, p)
 		}
 		bytes += Size(e.broadcast)
+		key, content := pushkey.Cut(e.key)
 		p.Entries = append(p.Entries, &meshv1.HistoryEntry{
-			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(e.key), AgeMs: uint64(max(now.Sub(e.at), 0).Milliseconds()), //nolint:gosec // not negative
+			Broadcast: e.broadcast, Offset: l.offset(i), Key: []byte(key), Content: []byte(content),
+			AgeMs: uint64(max(now.Sub(e.at), 0).Milliseconds()), //nolint:gosec // not negative
 		})
 	}
 	parts[len(parts)-1].Last = true
@@ -45,7 +48,7 @@ func Receive(l *Log, p *meshv1.HistoryPart, limits namespace.History, now time.T
 		if e.GetBroadcast() == nil {
 			l.first++
 		}
-		l.add(entry{e.GetBroadcast(), string(e.GetKey()), now.Add(-time.Duration(e.GetAgeMs()) * time.Millisecond)}) //nolint:gosec // a router sends it
+		l.add(entry{e.GetBroadcast(), pushkey.Whole(e), now.Add(-time.Duration(e.GetAgeMs()) * time.Millisecond)}) //nolint:gosec // a router sends it
 	}
 	l.last.Offset = p.GetOffset()
 	return l

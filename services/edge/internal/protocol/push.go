@@ -147,6 +147,9 @@ func (p *Push) track(s *step, change presenceChange, err error) {
 func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 	c := p.c
 	b.Key, b.Trace = p.scoped(s, b, a.key), s.who().trace
+	if p.keyed {
+		b.Key += pushkey.Content(b.Event, b.Payload, b.Binary)
+	}
 	classify(s, c.ns, &b, "")
 	if c.ns.Sender == "" {
 		b.Payload = bytes.Clone(b.Payload)

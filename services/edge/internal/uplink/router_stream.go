@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -171,7 +172,8 @@ func newPublish(b channel.Broadcast, done func(error), at time.Time) *publish {
 	switch {
 	case !b.Durable: // no history would recognize a repetition
 	case b.Key != "":
-		p.message.Key = []byte(b.Key)
+		key, content := pushkey.Cut(b.Key)
+		p.message.Key, p.message.Content = []byte(key), []byte(content)
 	default:
 		p.message.Key = newKey()
 	}

@@ -172,11 +172,15 @@ func (q *appendQueue) send(calls []*call) (stalled error) {
 // appendCall returns a call of append.lua.
 func appendCall(root string, k known, limits namespace.History, publishes []*meshv1.Publish) *scriptCall {
 	c := &scriptCall{script: appendScript, root: root, known: k, ttl: limits.TTL}
-	c.args = append(make([]string, 0, 3+3*len(publishes)), strconv.Itoa(limits.Size), strconv.Itoa(int(limits.Bytes)), milliseconds(history.KeyTime))
+	c.args = append(make([]string, 0, 3+4*len(publishes)), strconv.Itoa(limits.Size), strconv.Itoa(int(limits.Bytes)), milliseconds(history.KeyTime))
 	for _, p := range publishes {
 		b, key, origin := p.GetBroadcast(), string(p.GetKey()), ""
 		if key != "" {
 			c.keys = append(c.keys, key)
+		}
+		content := string(p.GetContent())
+		if content != "" {
+			c.keys = append(c.keys, key+content)
 		}
 		if p.GetSite() != "" {
 			origin = fmt.Sprintf("%d %d %d %s", b.GetEpoch(), b.GetOffset(), p.GetSiteOrder(), p.GetSite())
@@ -187,7 +191,7 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 		if err != nil {
 			c.err = refusedError{fmt.Errorf("encode a message: %w", err)}
 		}
-		c.args = append(c.args, key, rueidis.BinaryString(body), origin)
+		c.args = append(c.args, key, rueidis.BinaryString(body), origin, content)
 	}
 	return c
 }

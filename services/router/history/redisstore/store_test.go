@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -191,4 +192,26 @@ func TestCallsKeepTheirOrder(t *testing.T) {
 			t.Fatalf("call %d: offset %d, then the last one is %d", i, own, at)
 		}
 	}
+}
+
+func TestReusedKeysActAsInMemory(t *testing.T) {
+	s := redistest.Start(t)
+	store := open(t, redisstore.Options{Address: s.Address()})
+	contents := rapid.SampledFrom([]string{"", pushkey.Content("e", nil, false), "1 \x00\n 23456789%.\xff"})
+	rapid.Check(t, func(r *rapid.T) {
+		s.Do(t, "FLUSHALL")
+		log := history.NewLog(limits, time.Now())
+		publishes := make([]*meshv1.Publish, 10)
+		for i := range publishes {
+			publishes[i] = publish("e", pushkey.Nth("k", rapid.IntRange(0, 2).Draw(r, "key")))
+			publishes[i].Content = []byte(contents.Draw(r, "content"))
+		}
+		got := tryAppend(store, limits, publishes...)
+		for i, p := range publishes {
+			b, at := log.Append(p.GetBroadcast(), pushkey.Whole(p), time.Now())
+			if got.err != nil || got.list[i].Position.Offset != at.Offset || got.list[i].Repeated != (b == nil) {
+				r.Fatalf("got %+v, want offset %d for publish %d", got, at.Offset, i)
+			}
+		}
+	})
 }

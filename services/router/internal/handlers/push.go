@@ -47,7 +47,7 @@ func (p *Proxy) push(
 	if len(resp.GetBroadcasts()) == 0 || !terms.Publish && ctx.Err() == nil { // an edge of an earlier version publishes them
 		return resp, receipt, err
 	}
-	receipt = awaitOutcomes(p.publishAll(ctx, origin{req.GetCaller(), sender, terms.Key}, resp.GetBroadcasts()), publishing)
+	receipt = awaitOutcomes(p.publishAll(ctx, originOf(req, sender, terms.Key), resp.GetBroadcasts()), publishing)
 	resp.Broadcasts = nil
 	if len(receipt.Owners) > 0 && p.delivery != nil {
 		receipt.Delivery = p.delivery(sender.Edge)
@@ -75,6 +75,19 @@ type origin struct {
 	caller    *handlerv1.Caller
 	sender    cluster.ConnectionID
 	scopedKey string // empty if the push has no key
+	content   string // distinguishes different pushes with that key
+}
+
+func originOf(req *handlerv1.PushRequest, sender cluster.ConnectionID, scopedKey string) origin {
+	o := origin{caller: req.GetCaller(), sender: sender, scopedKey: scopedKey}
+	switch payload := req.GetPayload(); {
+	case scopedKey == "":
+	case isBinary(payload):
+		o.content = pushkey.Content(req.GetEvent(), payload.GetBinary(), true)
+	default:
+		o.content = pushkey.Content(req.GetEvent(), []byte(payload.GetJson()), false)
+	}
+	return o
 }
 
 // published is the outcome of one publish.
@@ -90,7 +103,7 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 	for _, b := range all {
 		m, key := from.broadcast(b), b.GetIdempotencyKey()
 		if key == "" && from.scopedKey != "" {
-			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()])
+			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
 		earlier[m.GetTopic()]++
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}

@@ -95,9 +95,10 @@ func routerPublishesBroadcasts(t *testing.T, streams bool) {
 		if err != nil || len(resp.GetBroadcasts()) > 0 {
 			t.Fatalf("got %v, %v", resp, err)
 		}
+		key := func(n int) string { return pushkey.Nth("\xffk", n) + pushkey.Content("e", nil, false) }
 		want := []string{
-			fmt.Sprintf("room:1@private [1] 0 %x", pushkey.Nth("\xffk", 0)), fmt.Sprintf("room:2 {} 7 %x", pushkey.Nth("\xffk", 0)),
-			fmt.Sprintf("room:1@private {} 0 %x", pushkey.Nth("\xffk", 1)), fmt.Sprintf("room:full {} 0 %x", "own"),
+			fmt.Sprintf("room:1@private [1] 0 %x", key(0)), fmt.Sprintf("room:2 {} 7 %x", key(0)),
+			fmt.Sprintf("room:1@private {} 0 %x", key(1)), fmt.Sprintf("room:full {} 0 %x", "own"),
 		}
 		if got := taken(publishes); !slices.Equal(got, want) {
 			t.Errorf("published %q, want %q", got, want)

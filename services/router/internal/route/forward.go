@@ -50,7 +50,7 @@ func (l *link) send(f *Forward, b *meshv1.Broadcast) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seq++
-	if !l.Forward(&meshv1.Publish{Seq: l.seq, Broadcast: b, Key: f.GetKey(), Site: f.GetSite(), SiteOrder: f.GetSiteOrder(), Chain: f.GetChain()}) {
+	if !l.Forward(&meshv1.Publish{Seq: l.seq, Broadcast: b, Key: f.GetKey(), Content: f.GetContent(), Site: f.GetSite(), SiteOrder: f.GetSiteOrder(), Chain: f.GetChain()}) {
 		return false
 	}
 	l.pending[l.seq] = f

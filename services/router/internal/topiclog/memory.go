@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -153,18 +154,18 @@ func (m *memory) Append(r publish.Request, limits namespace.History) {
 		m.c.Deliver(r, r.GetBroadcast())
 		return
 	}
-	k := m.open(r.Topic(), limits)
-	if r.GetSite() != "" && !k.Has(string(r.GetKey())) && !k.sites.advance(r.Publish) {
+	k, key := m.open(r.Topic(), limits), pushkey.Whole(r.Publish)
+	if r.GetSite() != "" && !k.Has(key) && !k.sites.advance(r.Publish) {
 		m.c.Done(r, overtaken())
 		return
 	}
 	// The sender of a chain keeps its messages and repeats them, so it can wait.
-	if r.GetChain() != 0 && r.GetSite() == "" && m.congested(k) && !k.Has(string(r.GetKey())) {
+	if r.GetChain() != 0 && r.GetSite() == "" && m.congested(k) && !k.Has(key) {
 		m.c.Done(r, publish.Outcome{Error: publish.Overloaded, Reason: "the idempotency keys of the last 30 s fill history_memory; raise it to publish faster"})
 		return
 	}
 	m.groups[r.Group].touch(k, m.c.Now())
-	b, at := k.Append(r.GetBroadcast(), string(r.GetKey()), k.written)
+	b, at := k.Append(r.GetBroadcast(), key, k.written)
 	m.count(k)
 	if b == nil {
 		m.c.Done(r, publish.Outcome{Owner: m.c.Owners.Self, Position: at, Repeated: true})

@@ -3,6 +3,7 @@ package topiclog
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
@@ -29,7 +30,7 @@ func (s *siteKeys) expire(now time.Time) {
 
 // repeated records the key of r, and reports whether it was known.
 func (s *siteKeys) repeated(r publish.Request) bool {
-	key := siteKey{r.Topic(), string(r.GetKey())}
+	key := siteKey{r.Topic(), pushkey.Whole(r.Publish)}
 	known := s.recent[r.Group][key] || s.earlier[r.Group][key]
 	if s.recent[r.Group] == nil {
 		s.recent[r.Group] = map[siteKey]bool{}

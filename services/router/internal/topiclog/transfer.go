@@ -3,6 +3,7 @@ package topiclog
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
@@ -127,7 +128,7 @@ func (t *Transfer) adopt(topic string, log *history.Log) {
 		return
 	}
 	next := len(recent)
-	for next > 0 && !log.Has(string(recent[next-1].GetKey())) {
+	for next > 0 && !log.Has(pushkey.Whole(recent[next-1])) {
 		next--
 	}
 	for _, p := range recent[:next] {

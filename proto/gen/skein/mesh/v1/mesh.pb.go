@@ -532,7 +532,10 @@ type Publish struct {
 	Chain uint64 `protobuf:"fixed64,5,opt,name=chain,proto3" json:"chain,omitempty"`
 	// SiteOrder is set with site, by the router that receives the publish from the bridge. It is
 	// a time in microseconds, which rises with each publish of that site to the topic.
-	SiteOrder     uint64 `protobuf:"varint,6,opt,name=site_order,json=siteOrder,proto3" json:"site_order,omitempty"`
+	SiteOrder uint64 `protobuf:"varint,6,opt,name=site_order,json=siteOrder,proto3" json:"site_order,omitempty"`
+	// Content is a digest of the push whose client chose the key; empty if it is unknown. A
+	// publish with a known key but another content is no repetition.
+	Content       []byte `protobuf:"bytes,7,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -607,6 +610,13 @@ func (x *Publish) GetSiteOrder() uint64 {
 		return x.SiteOrder
 	}
 	return 0
+}
+
+func (x *Publish) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
 }
 
 // PublishAck is the result of one publish.
@@ -1312,7 +1322,9 @@ type HistoryEntry struct {
 	// Key of the publish.
 	Key []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	// AgeMs is the time since the broadcast was ordered, in milliseconds.
-	AgeMs         uint64 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	AgeMs uint64 `protobuf:"varint,4,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// Content of the publish.
+	Content       []byte `protobuf:"bytes,5,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1373,6 +1385,13 @@ func (x *HistoryEntry) GetAgeMs() uint64 {
 		return x.AgeMs
 	}
 	return 0
+}
+
+func (x *HistoryEntry) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
 }
 
 // HistoryResponse is the response to the last part of a history.
@@ -2720,7 +2739,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12\x10\n" +
 	"\x03add\x18\x05 \x03(\tR\x03add\x12\x16\n" +
 	"\x06remove\x18\x06 \x03(\tR\x06remove\x12\x18\n" +
-	"\arouters\x18\a \x03(\tR\arouters\"\xae\x01\n" +
+	"\arouters\x18\a \x03(\tR\arouters\"\xc8\x01\n" +
 	"\aPublish\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
@@ -2728,7 +2747,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04site\x18\x04 \x01(\tR\x04site\x12\x14\n" +
 	"\x05chain\x18\x05 \x01(\x06R\x05chain\x12\x1d\n" +
 	"\n" +
-	"site_order\x18\x06 \x01(\x04R\tsiteOrder\"\xd1\x01\n" +
+	"site_order\x18\x06 \x01(\x04R\tsiteOrder\x12\x18\n" +
+	"\acontent\x18\a \x01(\fR\acontent\"\xd1\x01\n" +
 	"\n" +
 	"PublishAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x121\n" +
@@ -2785,12 +2805,13 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x125\n" +
 	"\aentries\x18\x04 \x03(\v2\x1b.skein.mesh.v1.HistoryEntryR\aentries\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"\x87\x01\n" +
+	"\x04last\x18\x05 \x01(\bR\x04last\"\xa1\x01\n" +
 	"\fHistoryEntry\x126\n" +
 	"\tbroadcast\x18\x01 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x15\n" +
-	"\x06age_ms\x18\x04 \x01(\x04R\x05ageMs\"C\n" +
+	"\x06age_ms\x18\x04 \x01(\x04R\x05ageMs\x12\x18\n" +
+	"\acontent\x18\x05 \x01(\fR\acontent\"C\n" +
 	"\x0fHistoryResponse\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\"8\n" +
