@@ -250,6 +250,10 @@ func TestHandlerRepliesWithCursor(t *testing.T) {
 	for reply, want := range map[string]string{
 		`{"a":{"b":"}"}} `: `{"a":{"b":"}"},"_skein":{"cursor":"s:1:3","recovered":true}}`,
 		` { } `:            ` { "_skein":{"cursor":"s:1:3","recovered":true}}`,
+		`[]`:               `{"_skein":{"cursor":"s:1:3","recovered":true}}`,
+		` [ ] `:            `{"_skein":{"cursor":"s:1:3","recovered":true}}`,
+		`null`:             `{"_skein":{"cursor":"s:1:3","recovered":true}}`,
+		`[[]]`:             "",
 		`[{}]`:             "",
 		`"}"`:              "",
 	} {

@@ -110,10 +110,11 @@ func (Supabase) JoinToken(params []byte) string {
 // JoinReply implements [protocol.Dialect]. The list of table changes is always empty, but the Swift
 // and Kotlin clients recognize a successful join by it.
 func (Supabase) JoinReply(p protocol.Payload) (protocol.Payload, error) {
-	if p.Binary || p.Data != nil && !rights.IsObject(p.Data) {
+	object, ok := rights.AsObject(p.Data)
+	if p.Binary || !ok {
 		return p, rights.Error("the reply of the handler must be a JSON object")
 	}
-	return protocol.Payload{Data: phx.WithMember(p.Data, "postgres_changes", []byte("[]"))}, nil
+	return protocol.Payload{Data: phx.WithMember(object, "postgres_changes", []byte("[]"))}, nil
 }
 
 // Push implements [protocol.Dialect]. A broadcast without the option ack gets no reply, because the

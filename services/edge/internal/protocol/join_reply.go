@@ -34,6 +34,8 @@ func (j *join) accept(s *step) {
 	switch live.Frames, err = j.encode(s, live.Start); {
 	case errors.As(err, new(rights.Error)):
 		j.refuse(s, JoinRefused, err)
+	case errors.Is(err, errNoObject): // the router saw a valid response, so only this log has the cause
+		j.reject(s, errNoObject.Error(), rejection{j.refusal(errJoinCrashed), errJoinCrashed, JoinRefused})
 	case err != nil:
 		j.refuse(s, JoinRefused, errJoinCrashed)
 	case j.kicked != nil:

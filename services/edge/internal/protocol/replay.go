@@ -83,15 +83,12 @@ var errNoObject = errors.New("the reply to a join with _skein must be a JSON obj
 
 // withCursor adds the position before the first broadcast to the response to the join.
 func (j *join) withCursor(s *step, response Payload, start channel.Position) (Payload, error) {
-	if response.Data == nil {
-		response.Data = []byte("{}")
-	}
-	end := bytes.LastIndexByte(response.Data, '}')
-	if response.Binary || end < 0 || !rights.IsObject(response.Data) {
+	object, ok := rights.AsObject(response.Data)
+	if response.Binary || !ok {
 		return response, errNoObject
 	}
-	data := bytes.Clone(response.Data[:end])
-	for range phx.Each(response.Data) {
+	data := bytes.Clone(object[:bytes.LastIndexByte(object, '}')])
+	for range phx.Each(object) {
 		data = append(data, ',')
 		break
 	}

@@ -50,6 +50,17 @@ func fits(meta []byte) bool {
 	return len(meta) <= MaxPresenceMeta || len(meta) <= maxText && json.Compact(&compact, meta) == nil && compact.Len() <= MaxPresenceMeta
 }
 
+// AsObject returns valid JSON text as an object, to which the edge can add members. No text, null,
+// and [] as PHP writes it are empty objects.
+func AsObject(text []byte) (object []byte, ok bool) {
+	rest := bytes.TrimSpace(text)
+	inner, list := bytes.CutPrefix(rest, []byte("["))
+	if len(rest) == 0 || string(rest) == "null" || list && string(bytes.TrimSpace(inner)) == "]" {
+		return []byte("{}"), true
+	}
+	return text, IsObject(text)
+}
+
 // IsObject reports whether valid JSON text is an object.
 func IsObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
 
