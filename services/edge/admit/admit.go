@@ -275,9 +275,6 @@ func (g judge) connect(ctx context.Context, r *handshake.Request, client session
 		if status < http.StatusBadRequest || status > 599 {
 			status = http.StatusForbidden
 		}
-		if status == http.StatusServiceUnavailable { // see unanswered
-			status = http.StatusBadGateway
-		}
 		return client, decision{handlerRefused, handshake.Refusal{Status: status, Body: a.Reason}, fmt.Errorf("reason %.200q", a.Reason)}
 	}
 	client.User, client.Assigns = a.User, a.Assigns
