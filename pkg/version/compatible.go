@@ -6,9 +6,9 @@ import (
 )
 
 // Compatible returns an error if processes with these versions must not run in the same
-// fleet. Only neighbouring minor versions are tested together. The first version of a new
-// major version is the neighbour of the last one before it. Versions that are not
-// releases, such as commits, have no order, so they are always compatible.
+// fleet. Neighbouring minor versions are tested together, and so are those that tests/compat runs.
+// The first version of a new major version is the neighbour of the last one before it. Versions
+// that are not releases, such as commits, have no order, so they are always compatible.
 func Compatible(a, b string) error {
 	older, newer := parse(a), parse(b)
 	if newer.major < older.major || newer.major == older.major && newer.minor < older.minor {
@@ -17,12 +17,16 @@ func Compatible(a, b string) error {
 	switch {
 	case older == release{}: // not a release
 	case newer.major == older.major && newer.minor <= older.minor+1:
+	case newer.major == 0 && older.minor >= firstNumbered && newer.minor <= parse(number).minor:
 	case newer.major == older.major+1 && newer.minor == 0:
 	default:
 		return fmt.Errorf("versions %s and %s do not work together: upgrade or downgrade the fleet by one minor version at a time", a, b)
 	}
 	return nil
 }
+
+// firstNumbered is the minor version of the first release that reports its number.
+const firstNumbered = 3
 
 type release struct{ major, minor int }
 

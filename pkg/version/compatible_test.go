@@ -15,6 +15,8 @@ func TestOnlyNeighbouringVersionsAreCompatible(t *testing.T) {
 		{"1.9.0", "2.1.0", false},
 		{"1.9.0", "3.0.0", false},
 		{"0.1.0", "0.3.0", false},
+		{"0.3.0+694d36f1", Version, true},
+		{"0.3.0", "0.99.0", false},
 		{"0.9.0", "1.0.0", true},
 		{"1.4.0", "dev-0123456789ab", true},
 		{"1.4.0", "0123abc", true},
