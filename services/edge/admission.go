@@ -52,17 +52,21 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param)
 	r.Params.Del(backoff.Param)
 	ctx = e.within(ctx, r)
+	level := e.current().Compatibility
 	if p.current().CallsHandler() || e.current().MaxConnectionsPerUser > 0 { // nothing else makes a request wait
 		cost := e.costOf(r)
 		if !e.lobby.Enter(cost) {
 			e.rejected.Add(ctx, "handshakes_waiting", "socket refused", "mount", p.path, "detail", "too many clients wait for the connect handler")
 			return session.Client{}, handshake.Refusal{
-				Status: http.StatusTooManyRequests, Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
+				Status: level.Unanswered(http.StatusTooManyRequests), Body: channel.ErrOverloaded.Error(), RetryAfter: backoff.Soon(), Follows: follows,
 			}
 		}
 		defer e.lobby.Leave(cost)
 	}
 	client, refusal := p.authorizer.Admit(ctx, r)
+	if refusal.RetryAfter > 0 { // the handler has not decided
+		refusal.Status = level.Unanswered(refusal.Status)
+	}
 	r.AllHeaders = nil
 	client.Trace = telemetry.Bytes(ctx)
 	if r.Transport == handshake.SSE && client.Grant != nil { // the other parameters become those of its joins

@@ -263,6 +263,9 @@ func (c Config) limits() socket.Limits {
 // draining returns the configuration of package drain.
 func (c Config) draining() drain.Config {
 	d := drain.Configure(c.Draining)
+	if c.Compatibility.SpreadIsMaximum() {
+		d.Even, d.Deadline = false, c.Deadline
+	}
 	d.MaxLifetime = c.MaxLifetime
 	for _, n := range c.Namespaces {
 		if n.Push == namespace.PushHandler {

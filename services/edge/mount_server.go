@@ -101,8 +101,11 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 		if client.Rejected != "" {
 			return session.NewRejected(c, client)
 		}
-		if s, ok := c.(*sse.Stream); ok && !s.Reserve(p.edge.requests, p.edge.uplink.Ready()) {
-			return transport.NoHandler{}
+		if s, ok := c.(*sse.Stream); ok {
+			s.KeepStatuses(rules.Compatibility)
+			if !s.Reserve(p.edge.requests, p.edge.uplink.Ready()) {
+				return transport.NoHandler{}
+			}
 		}
 		client.Deflate = c.Deflates()
 		return p.open(c, client, mark, rules)

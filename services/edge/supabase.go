@@ -43,7 +43,7 @@ func (e *Edge) supabasePages(pages *http.ServeMux, s *settings) error {
 		if needed {
 			api := supabase.Broadcasts{
 				Mount: p.path, MaxBytes: int(m.MaxMessageSize), NextID: e.nextID, Admit: p.authorize, Disconnects: &e.disconnects, Sessions: p.requests,
-				Budget: e.requests, Routed: e.uplink.Ready,
+				Budget: e.requests, Routed: e.uplink.Ready, Compatibility: s.Compatibility,
 			}
 			api.Handle(pages)
 		}

@@ -78,6 +78,7 @@ edge:
   connect_timeout: true
   tenant_claim: true
   supabase: false
+  compatibility: true
   events_handler: true
   events_grace: true
   events_users: true
@@ -130,6 +131,7 @@ router:
   connect_timeout: true
   tenant_claim: true
   supabase: true
+  compatibility: true
   events_handler: true
   events_grace: true
   events_users: true

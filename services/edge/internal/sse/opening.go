@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/compat"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -34,6 +35,7 @@ type opening struct {
 	values  latest.Queue
 	claim   backoff.Claim // for the request and held
 	routed  bool          // the edge reached a router when the stream began
+	level   compat.Level
 
 	began      time.Time
 	joinParams []byte
@@ -45,6 +47,13 @@ type opening struct {
 func (o *opening) drop() {
 	o.held = nil
 	o.claim.Release()
+}
+
+// KeepStatuses selects the statuses of a release. Call it before [Stream.Reserve].
+func (s *Stream) KeepStatuses(of compat.Level) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.opening.level = of
 }
 
 // Reserve counts the stream in a budget until its response. If there is no room, it refuses the
@@ -63,7 +72,7 @@ func (s *Stream) Reserve(budget *backoff.Budget, routed bool) bool {
 // overloaded refuses the request, and says when to try again.
 func (s *Stream) overloaded(name phx.Term, wait time.Duration) {
 	s.opening.retryAfter = wait
-	s.end(http.StatusTooManyRequests, name, channel.ErrOverloaded.Error())
+	s.end(s.opening.level.Unanswered(http.StatusTooManyRequests), name, channel.ErrOverloaded.Error())
 }
 
 // Open creates the session and joins the topics. The response follows the last reply.
@@ -111,7 +120,7 @@ func (s *Stream) timeOut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opening != nil {
-		s.end(http.StatusGatewayTimeout, phx.Null, channel.ErrTimeout.Error())
+		s.end(s.opening.level.Unanswered(http.StatusGatewayTimeout), phx.Null, channel.ErrTimeout.Error())
 	}
 }
 
@@ -205,11 +214,11 @@ func (o *opening) statusOf(reason string, wait time.Duration) int {
 	switch reason {
 	case channel.ErrUnavailable.Error():
 		if o.routed {
-			return http.StatusBadGateway
+			return o.level.Unanswered(http.StatusBadGateway)
 		}
 		return http.StatusServiceUnavailable
 	case channel.ErrTimeout.Error():
-		return http.StatusGatewayTimeout
+		return o.level.Unanswered(http.StatusGatewayTimeout)
 	case rights.ErrRulesChanged.Error():
 		return http.StatusServiceUnavailable
 	case "join crashed", rights.ErrDecisionExpired.Error():

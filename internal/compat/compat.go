@@ -1,0 +1,36 @@
+// Package compat lists what the option compatibility changes. Each method is one behaviour that a
+// release has replaced on purpose.
+package compat
+
+import (
+	"fmt"
+	"net/http"
+)
+
+// Level is the release whose behaviour a process keeps. Empty is the current one.
+type Level string
+
+const v03 Level = "0.3"
+
+// Validate returns an error for an unknown level.
+func (l Level) Validate() error {
+	switch l {
+	case "", v03, "0.4", "0.5":
+		return nil
+	}
+	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4 and 0.5; use 0.3 for earlier releases too", string(l))
+}
+
+// Unanswered returns the HTTP status for a client whose handler was down, slow or overloaded.
+func (l Level) Unanswered(status int) int {
+	if l == v03 {
+		return http.StatusServiceUnavailable
+	}
+	return status
+}
+
+// RejectsWholeBatch reports whether a payload that is no object fails all messages of an HTTP batch.
+func (l Level) RejectsWholeBatch() bool { return l == v03 }
+
+// SpreadIsMaximum reports whether drain-spread only limits the time of a drain, also if it is set.
+func (l Level) SpreadIsMaximum() bool { return l == v03 }
