@@ -6,6 +6,8 @@ const (
 	// Request is the maximum size of a gRPC message, and so of everything that one call can
 	// publish.
 	Request = 16 << 20
+	// Window is the part of a gRPC stream that a receiver buffers before it reads.
+	Window = 1 << 20
 	// Payload is the maximum size of one payload. The rest of a request is left for what travels
 	// with it, at most a page of a history.
 	Payload = 15_000_000

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
@@ -84,7 +85,7 @@ func (c *Current) Gate(rules Rules, tls bool, refusals *refusal.Log) *Gate {
 // call.
 const unknownTime = 2 * time.Second
 
-// Tap is a [tap.ServerInHandle]. It bounds the time of unknown callers, because
+// Tap is a [tap.ServerInHandle]. It bounds the time and the size of unknown calls, because
 // gRPC reads the whole request of a unary call before [Gate.Unary] can reject it: a
 // caller that sends slowly could hold many large requests in memory. Tap rejects
 // nothing, because gRPC would keep the timer of such a call until its deadline.
@@ -96,7 +97,7 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	if key, ok := bearer(ctx); ok && g.keys.Keys().Has(key) {
 		return ctx, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, unknownTime)
+	ctx, cancel := context.WithTimeout(intake.FromStranger(ctx), unknownTime)
 	context.AfterFunc(ctx, cancel) // ctx ends with the call
 	return ctx, nil
 }

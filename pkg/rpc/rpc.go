@@ -27,6 +27,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
@@ -37,7 +39,7 @@ const MaxMessageSize = 16 << 20
 // Flow control windows. Fixed windows turn off gRPC's own estimation, which needs
 // additional pings. The windows have space for many batches of package pump.
 const (
-	streamWindow = 1 << 20
+	streamWindow = limits.Window
 	connWindow   = 4 << 20
 )
 
@@ -83,7 +85,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.ChainUnaryInterceptor(logUnary(log)),
 	}, extra...)...)
 	checks := health.NewServer()
-	healthv1.RegisterHealthServer(server, checks)
+	healthv1.RegisterHealthServer(intake.New(0).Registrar(server), checks)
 	reflection.Register(server)
 	return server, checks
 }

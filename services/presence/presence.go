@@ -40,12 +40,14 @@ import (
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/node"
+	"github.com/skein-mesh/skein/pkg/resources"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -138,15 +140,17 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Joined == nil {
 		deps.Joined = func() bool { return true }
 	}
+	requests := intake.New(resources.MemoryLimit())
 	options := slices.Concat(deps.Security.Server(access()), service.Interceptors(),
-		[]grpc.ServerOption{meshcall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
+		[]grpc.ServerOption{requests.Streams(), meshcall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
-	service.Register(server)
+	public := requests.Registrar(server)
+	service.Register(public)
 	if deps.Discovery != nil {
-		deps.Discovery.Register(server)
+		deps.Discovery.Register(public)
 	}
 	if deps.Register != nil {
-		deps.Register(server)
+		deps.Register(public)
 	}
 	return &Presence{deps: deps, service: service, costs: costs, server: server, health: health, node: process, config: config}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -64,11 +65,13 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 
 // registerProxy adds the services with which edges and presence instances reach backends.
 func (r *Router) registerProxy() {
-	meshv1.RegisterHandlerCallServiceServer(r.server, callstream.NewServer(r.handlers, r.deps.Telemetry))
-	handlerv1.RegisterChannelHandlerServer(r.server, r.handlers)
-	handlerv1.RegisterEventServiceServer(r.server, r.handlers)
-	meshv1.RegisterHandlerLoadServiceServer(r.server, &handlerLoad{states: r.handlers.States, moving: map[string]time.Time{}})
-	meshv1.RegisterEdgeListServiceServer(r.server, edgeList{router: r})
+	var unlimited *intake.Budget // the queues of handlers count these calls, so it only keeps strangers out
+	server := unlimited.Registrar(r.server)
+	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))
+	handlerv1.RegisterChannelHandlerServer(server, r.handlers)
+	handlerv1.RegisterEventServiceServer(server, r.handlers)
+	meshv1.RegisterHandlerLoadServiceServer(server, &handlerLoad{states: r.handlers.States, moving: map[string]time.Time{}})
+	meshv1.RegisterEdgeListServiceServer(server, edgeList{router: r})
 }
 
 // trackStream lets the lifecycle end a stream. That of the calls of handlers ends by itself, after

@@ -16,12 +16,14 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/node"
+	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -128,7 +130,8 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited),
 		grpc.ChainUnaryInterceptor(r.awaitFleet), grpc.NumStreamWorkers(callWorkers),
 	}
-	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
+	requests := intake.New(resources.MemoryLimit())
+	followed := []grpc.ServerOption{requests.Streams(), grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(deps.Security.Server(access()), further, followed)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{counted, x, m, r.hasHistory}
@@ -137,23 +140,25 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
 		return nil, err
 	}
-	routerv1.RegisterRouterServiceServer(r.server, r.backends)
-	routerv1.RegisterOutboxServiceServer(r.server, r.backends.Outbox())
+	public := requests.Registrar(r.server)
+	routerv1.RegisterRouterServiceServer(public, r.backends)
+	routerv1.RegisterOutboxServiceServer(public, r.backends.Outbox())
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithCurrentRules(r.presenceRules)
-	presencev1.RegisterPresenceServiceServer(r.server, r.presence)
+	presencev1.RegisterPresenceServiceServer(public, r.presence)
 	r.node = r.newNode(cfg)
 	operators := admin.New(r.node, x, edges, m)
-	adminv1.RegisterAdminServiceServer(r.server, adminService{operators, r.handlers})
-	adminv1.RegisterConfigServiceServer(r.server, operators)
+	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers})
+	adminv1.RegisterConfigServiceServer(public, operators)
 	r.registerProxy()
-	meshv1.RegisterMeshServiceServer(r.server, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
+	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
 	if deps.HTTP != nil {
-		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), httpapi.Services{Router: r.backends, Presence: r.presence}, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
+		services := httpapi.Services{Router: r.backends, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
+		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
 			return nil, err
 		}
 		r.http.PublishDirectly(deps.Security.Direct(access(), tel))
 	}
-	deps.Register(r.server)
+	deps.Register(public)
 	return r, nil
 }
 

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/internal/compat"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/services/router/internal/handlers"
@@ -13,6 +14,7 @@ type settings struct {
 	topics *namespace.Set
 	events namespace.BackendEvents
 	routes *handlers.Routes
+	level  compat.Level
 }
 
 // newSettings reads the files of a valid configuration. previous is nil at the start.
@@ -25,12 +27,14 @@ func newSettings(cfg Config, previous *handlers.Routes) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &settings{topics: topics, events: cfg.BackendEvents, routes: routes}, nil
+	return &settings{topics: topics, events: cfg.BackendEvents, routes: routes, level: cfg.Compatibility}, nil
 }
 
 func (r *Router) topics() *namespace.Set { return r.settings.Load().topics }
 
 func (r *Router) routes() *handlers.Routes { return r.settings.Load().routes }
+
+func (r *Router) compatibility() compat.Level { return r.settings.Load().level }
 
 func (r *Router) hasHistory(topic string) bool { return r.topics().History(topic) != nil }
 

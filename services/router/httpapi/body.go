@@ -10,11 +10,13 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/intake"
 )
 
 // readBody reads the request body. After an error it keeps the read deadline, so that
 // the server does not wait for the rest of the body.
-func readBody(w http.ResponseWriter, r *http.Request, limit int64, within time.Duration) ([]byte, error) {
+func readBody(w http.ResponseWriter, r *http.Request, claim *intake.Claim, limit int64, within time.Duration) ([]byte, error) {
 	if r.ContentLength == 0 {
 		return nil, nil
 	}
@@ -22,51 +24,31 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64, within time.D
 		return readAll(r.Body)
 	}
 	control := http.NewResponseController(w)
-	// The writers of tests do not support deadlines.
-	_ = control.SetReadDeadline(time.Now().Add(within))
+	deadline := time.Now().Add(within)
+	_ = control.SetReadDeadline(deadline) // the writers of tests do not support deadlines
 	if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		return nil, httpError{http.StatusUnsupportedMediaType, status.Error(codes.InvalidArgument, "the request body is compressed; send it without Content-Encoding")}
 	}
-	body, err := readUpTo(http.MaxBytesReader(w, r.Body, limit), limit, r.ContentLength)
-	var large *http.MaxBytesError
+	var refused error
+	body, err := intake.Read(r.Body, limit, r.ContentLength, func(size, buffered int64) error {
+		left := time.Until(deadline) // waiting for room is not the fault of the sender
+		_ = control.SetReadDeadline(time.Time{})
+		refused = claim.Grow(r.Context(), size, buffered)
+		deadline = time.Now().Add(left)
+		_ = control.SetReadDeadline(deadline)
+		return refused
+	})
 	switch {
 	case err == nil:
 		_ = control.SetReadDeadline(time.Time{})
-	case errors.As(err, &large):
+	case refused != nil:
+		return nil, refused
+	case errors.Is(err, intake.ErrTooLarge):
 		return nil, httpError{http.StatusRequestEntityTooLarge, status.Errorf(codes.ResourceExhausted, "the request body is larger than %d bytes", limit)}
 	default:
 		return nil, status.Errorf(codes.InvalidArgument, "cannot read the request body: %v", err)
 	}
 	return body, nil
-}
-
-// readUpTo reads a body that fails above limit bytes. length is -1 if it is unknown. The
-// buffer grows with the received data. Unlike [io.ReadAll], it never needs twice the size of
-// a large body.
-func readUpTo(r io.Reader, limit, length int64) ([]byte, error) {
-	if length > limit {
-		return nil, &http.MaxBytesError{Limit: limit}
-	}
-	if length < 0 {
-		length = limit
-	}
-	var body []byte
-	for {
-		if len(body) == cap(body) {
-			size := max(4*int64(len(body)), 8<<10)
-			if size >= length {
-				size = length + 1 // a read needs room to report the end
-			}
-			body = append(make([]byte, 0, size), body...)
-		}
-		n, err := r.Read(body[len(body):cap(body)])
-		body = body[:len(body)+n]
-		if err == io.EOF {
-			return body, nil
-		} else if err != nil {
-			return nil, err
-		}
-	}
 }
 
 // Limits for discarding the rest of a rejected body.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/compat"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -37,10 +39,18 @@ type codec struct {
 	runtime.JSONPb
 
 	framing framing
+	level   *func() compat.Level // may be nil
 }
 
 func newCodec(f framing) *codec {
-	return &codec{runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{EmitUnpopulated: true}}, f}
+	return &codec{JSONPb: runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{EmitUnpopulated: true}}, framing: f}
+}
+
+// codec returns a codec that follows the option compatibility.
+func (s *Server) codec(f framing) *codec {
+	c := newCodec(f)
+	c.level = s.services.Compatibility
+	return c
 }
 
 // ContentType implements [runtime.Marshaler].
@@ -124,7 +134,7 @@ func (c *codec) NewDecoder(r io.Reader) runtime.Decoder {
 }
 
 // Unmarshal implements [runtime.Marshaler].
-func (*codec) Unmarshal(text []byte, v any) error {
+func (c *codec) Unmarshal(text []byte, v any) error {
 	request, ok := v.(proto.Message)
 	if !ok {
 		return fmt.Errorf("unexpected request type %T", v)
@@ -136,6 +146,15 @@ func (*codec) Unmarshal(text []byte, v any) error {
 	proto.Reset(request)
 	if err := decode(text, request); err != nil {
 		return fmt.Errorf("body: %s", plain(err))
+	}
+	// Each message of a batch has its own result, so usually the service judges these payloads.
+	if _, batch := request.(*routerv1.PublishBatchRequest); batch && (c.level == nil || !(*c.level)().RejectsWholeBatch()) {
+		return nil
+	}
+	for _, m := range messagesOf(request) {
+		if payload := m.GetPayload().GetJson(); payload != "" && payload[0] != '{' {
+			return errors.New("body: payload: must be a JSON object")
+		}
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -32,6 +33,7 @@ import (
 	routergateway "github.com/skein-mesh/skein/proto/gen/gateway/skein/router/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/internal/httpdeps"
 )
 
 // OpenAPI describes the API, in JSON.
@@ -45,7 +47,7 @@ const MaxBody = 8 << 20
 // Timeouts of the HTTP server. The caller sets the timeout of a call.
 const (
 	headerTime = 5 * time.Second  // for the header to arrive
-	bodyTime   = 30 * time.Second // for the body to arrive
+	bodyTime   = intake.Patience  // for the body to arrive
 	idleTime   = 16 * time.Minute // between two requests of a connection; longer than that of load balancers
 	stopTime   = time.Second      // for requests in flight when the server stops
 )
@@ -78,23 +80,20 @@ type Server struct {
 	memory   *bufconn.Listener
 	conn     *grpc.ClientConn // to grpc
 	tel      *telemetry.Telemetry
-	router   routerv1.RouterServiceServer
+	services Services
 	screen   *screen
 	lanes    *lanes
 	routes   http.Handler // behind the screen
 }
 
 // Services are called by the API.
-type Services struct {
-	Router   routerv1.RouterServiceServer
-	Presence presencev1.PresenceServiceServer
-}
+type Services = httpdeps.Services
 
 // New returns a server of the services on listener. Call Run to start it. options are those
 // of the public gRPC server, without its credentials. If no API keys are configured, the
 // Host header of a request must be in tel.Hosts, see package hostcheck.
 func New(listener net.Listener, services Services, tel *telemetry.Telemetry, access Access, options ...grpc.ServerOption) (*Server, error) {
-	s := &Server{listener: listener, memory: bufconn.Listen(memorySize), tel: tel, router: services.Router}
+	s := &Server{listener: listener, memory: bufconn.Listen(memorySize), tel: tel, services: services}
 	options = append([]grpc.ServerOption{grpc.ChainUnaryInterceptor(restoreAddress)}, options...)
 	// All callers share one connection, so a limit of streams per connection would
 	// affect all of them.
@@ -107,10 +106,10 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	if err != nil {
 		return nil, err
 	}
-	if s.routes, err = newHandler(s.conn); err != nil {
+	if s.routes, err = s.newHandler(s.conn); err != nil {
 		return nil, err
 	}
-	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, large: semaphore.NewWeighted(largeBodies)}
+	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
 	s.lanes = newLanes(s.screen, listener.Addr())
 	s.http = &http.Server{
 		Handler:           s.screen,
@@ -123,10 +122,10 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 }
 
 // newHandler returns the handler that converts HTTP requests to gRPC calls on conn.
-func newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
+func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	gateway := runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, newCodec(lines())),
-		runtime.WithMarshalerOption(eventStream, newCodec(events())),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, s.codec(lines())),
+		runtime.WithMarshalerOption(eventStream, s.codec(events())),
 		runtime.WithIncomingHeaderMatcher(noHeader),
 		runtime.WithMetadata(sendTrace),
 		runtime.WithMetadata(sendAddress),

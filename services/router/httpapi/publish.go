@@ -21,7 +21,7 @@ import (
 // PublishDirectly lets publishes call the service as a function, through checks in place of the
 // options of [New]. See [rpc.Security.Direct]. Call it before Run.
 func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
-	s.screen.next = traced(&publishes{others: s.routes, checks: checks, service: s.router, codec: newCodec(lines())}, s.tel)
+	s.screen.next = traced(&publishes{others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}, s.tel)
 	s.http.Handler, s.http.ConnContext = s.lanes, withStreak
 }
 

@@ -34,8 +34,7 @@ func decode(text []byte, request proto.Message) error {
 		}
 		return fmt.Errorf("%s: must be at most %d, got more", name, limits.List)
 	}
-	_, batch := request.(*routerv1.PublishBatchRequest)
-	t := translation{batch: batch}
+	var t translation
 	if err := t.object(text, message); err != nil {
 		return err
 	}
@@ -48,17 +47,20 @@ func decode(text []byte, request proto.Message) error {
 	if err := protojson.Unmarshal(t.text, request); err != nil {
 		return err
 	}
-	var messages []*routerv1.PublishRequest
-	switch r := request.(type) {
-	case *routerv1.PublishRequest:
-		messages = append(messages, r)
-	case *routerv1.PublishBatchRequest:
-		messages = r.GetMessages()
-	}
-	for i, m := range messages {
+	for i, m := range messagesOf(request) {
 		if t.payloads[i] != nil {
 			m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(t.payloads[i])}}
 		}
+	}
+	return nil
+}
+
+func messagesOf(request proto.Message) []*routerv1.PublishRequest {
+	switch r := request.(type) {
+	case *routerv1.PublishRequest:
+		return []*routerv1.PublishRequest{r}
+	case *routerv1.PublishBatchRequest:
+		return r.GetMessages()
 	}
 	return nil
 }
@@ -69,7 +71,6 @@ func isObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), 
 // that exceeds a limit. It skips what is not JSON. Only the outermost object of a request has
 // lists, and [decode] has counted them.
 type translation struct {
-	batch    bool     // each message has its own result, so the service judges the payloads
 	text     []byte   // for protojson
 	payloads [][]byte // JSON of each message, or nil; protojson would change the order of keys and large integers
 }
@@ -189,8 +190,6 @@ func (t *translation) content(payload, binary []byte) error {
 		payload = nil
 	case isNull(payload):
 		payload = nil
-	case payload[0] != '{' && !t.batch:
-		return errors.New("payload: must be a JSON object")
 	}
 	t.payloads = append(t.payloads, payload)
 	return nil

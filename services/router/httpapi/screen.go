@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
@@ -19,13 +20,14 @@ type screen struct {
 	next   http.Handler
 	access Access
 	hosts  hostcheck.Names     // allowed Host headers if no API keys are configured
+	budget *intake.Budget      // for the bodies of known callers
 	large  *semaphore.Weighted // bytes of the large requests that are being handled
 }
 
 // A call copies its request several times. So requests above largeBody bytes wait until
 // those in progress have at most largeBodies bytes.
 const (
-	largeBody   = 256 << 10
+	largeBody   = intake.Medium
 	largeBodies = 2 * MaxBody
 )
 
@@ -43,12 +45,16 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	known := s.access.Open() || s.access.Knows(r.Header.Get("Authorization"))
 	limit, within := int64(MaxBody), bodyTime
+	claim := intake.Claim{Of: s.budget}
+	defer claim.Release()
 	if !known {
+		claim.Of = nil
 		limit, within = unknownBody, unknownTime
 	}
-	body, err := readBody(w, r, limit, within)
+	body, err := readBody(w, r, &claim, limit, within)
 	switch {
 	case err != nil && known:
+		claim.Release()
 		rejectBody(w, r, func() { fail(w, err) })
 		return
 	case err != nil: // the caller needs to hear about its key first
@@ -57,13 +63,16 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rejectBody(w, r, func() { s.next.ServeHTTP(ignoreErrors{w, func() {}}, empty) })
 		return
 	}
-	release := func() {}
+	release := claim.Release
 	if size := int64(len(body)); size > largeBody {
 		if err := s.large.Acquire(r.Context(), size); err != nil {
 			fail(w, status.FromContextError(err).Err())
 			return
 		}
-		release = sync.OnceFunc(func() { s.large.Release(size) })
+		release = sync.OnceFunc(func() {
+			s.large.Release(size)
+			claim.Release()
+		})
 		defer release()
 	}
 	r.Body = wholeBody{bytes.NewBuffer(body)}

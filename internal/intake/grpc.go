@@ -1,0 +1,79 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+
+	"github.com/skein-mesh/skein/internal/bounds"
+)
+
+// Registrar returns a registrar for server. The requests of its unary methods count until their
+// calls return. Interceptors could not do that, because they run after a request was read.
+func (b *Budget) Registrar(server grpc.ServiceRegistrar) grpc.ServiceRegistrar {
+	return registrar{server, b, bounds.NewCodec()}
+}
+
+type registrar struct {
+	server grpc.ServiceRegistrar
+	budget *Budget
+	codec  encoding.CodecV2
+}
+
+// RegisterService implements [grpc.ServiceRegistrar].
+func (r registrar) RegisterService(service *grpc.ServiceDesc, implementation any) {
+	counted := *service
+	counted.Methods = slices.Clone(service.Methods)
+	for i, m := range service.Methods {
+		counted.Methods[i].Handler = r.count(m.Handler)
+	}
+	r.server.RegisterService(&counted, implementation)
+}
+
+func (r registrar) count(handle grpc.MethodHandler) grpc.MethodHandler {
+	return func(service any, ctx context.Context, _ func(any) error, checks grpc.UnaryServerInterceptor) (any, error) {
+		claim := Claim{Of: r.budget}
+		defer claim.Release()
+		resp, err := handle(service, ctx, func(req any) error { return claim.receive(ctx, r.codec, req) }, checks)
+		if checks != nil && errors.Is(err, errStranger) {
+			return handle(service, ctx, func(any) error { return nil }, withoutService(checks))
+		}
+		return resp, err
+	}
+}
+
+// withoutService runs only the checks of a call, which explain and count the rejection of a stranger.
+func withoutService(checks grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {
+		return checks(ctx, req, info, func(context.Context, any) (any, error) { return nil, errStranger })
+	}
+}
+
+// Streams returns an option with which the request of a subscription counts until it is decoded.
+// Its interceptor precedes all chained ones, so that they see the request.
+func (b *Budget) Streams() grpc.ServerOption {
+	codec := bounds.NewCodec()
+	return grpc.StreamInterceptor(func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if !info.IsClientStream {
+			stream = subscription{stream, b, codec}
+		}
+		return handle(service, stream)
+	})
+}
+
+type subscription struct {
+	grpc.ServerStream
+
+	budget *Budget
+	codec  encoding.CodecV2
+}
+
+// RecvMsg implements [grpc.ServerStream].
+func (s subscription) RecvMsg(req any) error {
+	claim := Claim{Of: s.budget}
+	defer claim.Release()
+	return claim.receive(s.Context(), s.codec, req)
+}

@@ -1,0 +1,165 @@
+package intake_test
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/encoding/gzip"
+	"google.golang.org/grpc/health"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+const (
+	unary  = healthv1.Health_Check_FullMethodName
+	stream = healthv1.Health_Watch_FullMethodName
+	// handled is the result of a unary call that has reached the service, which knows no such name.
+	handled = codes.NotFound
+)
+
+type client struct {
+	*grpc.ClientConn
+
+	written atomic.Int64
+}
+
+type countedConn struct {
+	net.Conn
+
+	written *atomic.Int64
+}
+
+func (c countedConn) Write(p []byte) (int, error) {
+	c.written.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
+func serve(t *testing.T, b *intake.Budget, options ...grpc.ServerOption) *client {
+	t.Helper()
+	listener, c := bufconn.Listen(1<<16), new(client)
+	server := grpc.NewServer(append(options, b.Streams(), grpc.StaticStreamWindowSize(limits.Window))...)
+	healthv1.RegisterHealthServer(b.Registrar(server), health.NewServer())
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	var err error
+	c.ClientConn, err = grpc.NewClient("passthrough:///test", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			conn, err := listener.DialContext(ctx)
+			return countedConn{conn, &c.written}, err
+		}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// send begins a call whose request has one string, and does not end the request.
+func (c *client) send(t *testing.T, method, text string, options ...grpc.CallOption) grpc.ClientStream {
+	t.Helper()
+	call, err := c.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	call.SendMsg(wrapperspb.Bytes([]byte(text))) // result has its error
+	synctest.Wait()
+	return call
+}
+
+func result(call grpc.ClientStream) codes.Code {
+	call.CloseSend()
+	return status.Code(call.RecvMsg(new(healthv1.HealthCheckResponse)))
+}
+
+func megabytes(n int) string { return strings.Repeat("x", n<<20) }
+
+func TestCallsWaitUnreadOrAreRefused(t *testing.T) {
+	for method, served := range map[string]codes.Code{unary: handled, stream: codes.OK} {
+		bubble.Test(t, func(t *testing.T) {
+			b := intake.New(memory)
+			c, others := serve(t, b), fill(t, b)
+			waiting := []grpc.ClientStream{c.send(t, method, megabytes(4)), c.send(t, method, megabytes(4))}
+			if n := c.written.Load(); n > 3*limits.Window {
+				t.Errorf("%s: the server has read %d bytes", method, n)
+			}
+			if large, small := result(c.send(t, method, megabytes(4))), result(c.send(t, method, "x")); large != codes.ResourceExhausted || small != served {
+				t.Errorf("%s: a further large call got %s, and a small one %s", method, large, small)
+			}
+			others.Release()
+			for _, call := range waiting {
+				if got := result(call); got != served {
+					t.Errorf("%s: got %s after waiting", method, got)
+				}
+			}
+			fill(t, b) // also the open streams have returned their room
+		})
+	}
+}
+
+func TestAStalledSenderYieldsOnlyToWaitingCalls(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := intake.New(memory)
+		c := serve(t, b)
+		slow, stalled := c.send(t, unary, megabytes(1)), c.send(t, unary, megabytes(1))
+		time.Sleep(2*intake.Patience + time.Second) // virtual time
+		if got := result(slow); got != handled {
+			t.Errorf("the slow call got %s", got)
+		}
+		fill(t, b)
+		if got := result(stalled); got != codes.DeadlineExceeded {
+			t.Errorf("the stalled call got %s", got)
+		}
+	})
+}
+
+func TestUnusualRequests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := intake.New(memory)
+		c, packed := serve(t, b), grpc.UseCompressor(gzip.Name)
+		expect := func(name string, call grpc.ClientStream, want codes.Code) {
+			if got := result(call); got != want {
+				t.Errorf("%s: got %s, want %s", name, got, want)
+			}
+		}
+		expect("empty", c.send(t, unary, ""), codes.OK)
+		expect("not UTF-8", c.send(t, unary, "\xff"), codes.InvalidArgument)
+		expect("too large", c.send(t, unary, megabytes(16)), codes.ResourceExhausted)
+		expect("compressed", c.send(t, unary, megabytes(1), packed), handled)
+		expect("too large when inflated", c.send(t, unary, megabytes(16), packed), codes.ResourceExhausted)
+		twice := c.send(t, unary, "x")
+		twice.SendMsg(wrapperspb.String("y"))
+		expect("two requests", twice, codes.InvalidArgument)
+		fill(t, b)
+		expect("compressed, without room", c.send(t, unary, megabytes(1), packed), codes.ResourceExhausted)
+	})
+}
+
+func TestLargeRequestsOfStrangersReachOnlyTheChecks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var checked atomic.Bool
+		c := serve(t, nil,
+			grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) { return intake.FromStranger(ctx), nil }),
+			grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+				checked.Store(true)
+				return next(ctx, req)
+			}))
+		if got := result(c.send(t, unary, megabytes(4))); got != codes.Unauthenticated || !checked.Load() || c.written.Load() > 2*limits.Window {
+			t.Errorf("got %s after %d bytes; checked: %t", got, c.written.Load(), checked.Load())
+		}
+	})
+}

@@ -1,0 +1,121 @@
+// Package intake bounds the memory of the requests that a process receives from backends, over HTTP
+// and gRPC together. A request claims its size before it is read, and waits while there is no room.
+package intake
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/limits"
+)
+
+// Classes of requests, by their size in bytes.
+const (
+	small = 16 << 10 // These cost no more than their connection or goroutine, and never wait.
+	// Medium requests have their own room, so that they do not wait behind large ones.
+	Medium = 256 << 10
+)
+
+// Patience limits the time for which a request waits for room, and then the time in which it has to arrive.
+const Patience = 30 * time.Second
+
+// Budget is the memory for requests. nil has no limit. All methods may be called concurrently.
+type Budget struct{ medium, large room }
+
+// room is the part of a budget for one class of requests.
+type room struct {
+	admitted   *semaphore.Weighted // sizes of the requests in progress
+	waiting    atomic.Int64        // bytes that waiting requests occupy already
+	maxWaiting int64
+}
+
+// New returns the budget of a process with a memory limit, which is 0 if it is unknown. The shares
+// are small, because decoding and publishing copy a request several times.
+func New(memory uint64) *Budget {
+	bytes := int64(cmp.Or(memory, 1<<30)) //nolint:gosec // the memory of a machine
+	b := new(Budget)
+	for _, r := range []*room{&b.medium, &b.large} {
+		r.admitted, r.maxWaiting = semaphore.NewWeighted(max(bytes/16, limits.Request)), bytes/8
+	}
+	return b
+}
+
+func (r *room) enter(ctx context.Context, size, buffered int64) error {
+	if r.admitted.TryAcquire(size) {
+		return nil
+	}
+	defer r.waiting.Add(-buffered)
+	if r.waiting.Add(buffered) > r.maxWaiting {
+		return errFull()
+	}
+	patient, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	if r.admitted.Acquire(patient, size) != nil {
+		return cmp.Or(status.FromContextError(ctx.Err()).Err(), errFull())
+	}
+	return nil
+}
+
+func errFull() error {
+	s := status.New(codes.ResourceExhausted, "the requests in progress fill the memory for requests; repeat this one later, or send fewer at a time")
+	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: "NOT_PUBLISHED", Domain: "skein"}); err == nil {
+		s = detailed
+	}
+	return s.Err()
+}
+
+type strangerKey struct{}
+
+var errStranger = status.Error(codes.Unauthenticated, "a request of this size needs an API key or a certificate")
+
+// FromStranger marks the context of a caller without credentials. It can send only small requests,
+// so that it takes no room from others.
+func FromStranger(ctx context.Context) context.Context {
+	return context.WithValue(ctx, strangerKey{}, true)
+}
+
+// Claim is the share of one request in a budget. It must not be used concurrently.
+type Claim struct {
+	Of *Budget
+
+	room *room // nil while the claim is empty
+	size int64
+}
+
+// Grow waits until the claim covers size bytes, at most [limits.Request]. Meanwhile the request
+// occupies buffered bytes. Errors have a gRPC status.
+func (c *Claim) Grow(ctx context.Context, size, buffered int64) error {
+	switch {
+	case size <= max(small, c.size):
+		return nil
+	case ctx.Value(strangerKey{}) != nil:
+		return errStranger
+	case c.Of == nil:
+		return nil
+	}
+	c.Release() // otherwise requests could wait for each other
+	r := &c.Of.large
+	if size <= Medium {
+		r = &c.Of.medium
+	}
+	if err := r.enter(ctx, size, buffered); err != nil {
+		return err
+	}
+	c.room, c.size = r, size
+	return nil
+}
+
+// Release empties the claim.
+func (c *Claim) Release() {
+	if c.room != nil {
+		c.room.admitted.Release(c.size)
+		c.room, c.size = nil, 0
+	}
+}

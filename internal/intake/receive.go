@@ -1,0 +1,128 @@
+package intake
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/limits"
+)
+
+// wire is the stream below a gRPC call. The API of grpc-go reveals the size of a request only after
+// reading all of it, so this package needs these methods of its transport. If an update removes
+// one, every call fails, and with it the tests.
+type wire interface {
+	ReadMessageHeader(header []byte) error
+	Read(n int) (mem.BufferSlice, error)
+	RecvCompress() string
+}
+
+// receive reads and decodes the only request of a call.
+func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any) error {
+	w, ok := grpc.ServerTransportStreamFromContext(ctx).(wire)
+	if !ok {
+		return status.Error(codes.Internal, "this version of grpc-go does not reveal the size of requests; build with the version in Skein's go.mod")
+	}
+	data, err := c.readMessage(ctx, w)
+	if err == nil {
+		err = codec.Unmarshal(data, req)
+		data.Free()
+	}
+	switch _, hasStatus := status.FromError(err); {
+	case hasStatus:
+		return err
+	case ctx.Err() != nil:
+		return status.FromContextError(ctx.Err()).Err()
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return status.Error(codes.InvalidArgument, "the request ends too early")
+	}
+	return status.Errorf(codes.InvalidArgument, "%.200s", err)
+}
+
+func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error) {
+	header := make([]byte, 5)
+	if err := w.ReadMessageHeader(header); err != nil {
+		return nil, err
+	}
+	compressed, size := header[0] != 0, int64(binary.BigEndian.Uint32(header[1:]))
+	if size > limits.Request {
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, limits.Request)
+	}
+	if err := c.Grow(ctx, size, min(size, limits.Window)); err != nil {
+		return nil, err
+	}
+	data, err := c.await(w, int(size))
+	if err != nil || !compressed {
+		return data, err
+	}
+	defer data.Free()
+	return c.inflate(ctx, data, encoding.GetCompressor(w.RecvCompress()))
+}
+
+// await is [readLast], but gives up a slow sender while others wait for its room.
+func (c *Claim) await(w wire, size int) (mem.BufferSlice, error) {
+	if c.room == nil {
+		return readLast(w, size)
+	}
+	var data mem.BufferSlice
+	done := make(chan error, 1)
+	go func() { // ends with the call at the latest
+		var err error
+		data, err = readLast(w, size)
+		done <- err
+	}()
+	for {
+		select {
+		case err := <-done:
+			return data, err
+		case <-time.After(Patience):
+			if c.room.waiting.Load() > 0 {
+				return nil, status.Errorf(codes.DeadlineExceeded, "the request did not arrive within %s", Patience)
+			}
+		}
+	}
+}
+
+// readLast reads the rest of a message, and the end of the stream.
+func readLast(w wire, size int) (mem.BufferSlice, error) {
+	data, err := w.Read(size)
+	if err != nil {
+		return nil, err
+	}
+	switch err = w.ReadMessageHeader(make([]byte, 1)); {
+	case errors.Is(err, io.EOF):
+		return data, nil
+	case err == nil:
+		err = errors.New("this method takes only one request")
+	}
+	data.Free()
+	return nil, err
+}
+
+func (c *Claim) inflate(ctx context.Context, data mem.BufferSlice, compressor encoding.Compressor) (mem.BufferSlice, error) {
+	if compressor == nil {
+		return nil, errors.New("the request is compressed, but has no grpc-encoding")
+	}
+	packed := data.Reader()
+	defer packed.Close() //nolint:errcheck // it only frees memory
+	r, err := compressor.Decompress(packed)
+	if err != nil {
+		return nil, err
+	}
+	if pooled, ok := r.(io.Closer); ok {
+		defer pooled.Close() //nolint:errcheck // the same
+	}
+	plain, err := Read(r, limits.Request, -1, func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) })
+	if errors.Is(err, ErrTooLarge) {
+		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message after decompression larger than max %d", limits.Request)
+	}
+	return mem.BufferSlice{mem.SliceBuffer(plain)}, err
+}
