@@ -4,8 +4,16 @@ library;
 import 'channel.dart';
 import 'connection.dart';
 import 'io.dart' if (dart.library.js_interop) 'web.dart';
+import 'pages.dart';
 import 'scene.dart';
+import 'screens.dart';
 import 'store.dart';
 
-Future<void> main() =>
-    run({...connectionTests, ...channelTests, ...storeTests, ...platformTests});
+Future<void> main() => run({
+  ...connectionTests,
+  ...channelTests,
+  ...screenTests,
+  ...storeTests,
+  ...pageTests,
+  ...platformTests,
+});

@@ -73,12 +73,17 @@ final class Scene {
 
   FakeSocket get socket => sockets.last;
 
-  SkeinClient client({FutureOr<String> Function()? getToken, Store? store}) {
+  SkeinClient client({
+    FutureOr<String> Function()? getToken,
+    Store? store,
+    bool sharedChannels = false,
+  }) {
     _clients.add(
       Client(
         Uri.parse('wss://example.com/socket/?app=1'),
         getToken: getToken,
         store: store,
+        sharedChannels: sharedChannels,
         onError: (error, _) => errors.add(error),
         dial:
             (

@@ -7,81 +7,121 @@ import 'package:skein_client/skein_client.dart';
 
 import 'src/lines.dart';
 
-void main() => serve(['store', 'presence'], _Driver.new);
+void main() => serve(['store', 'presence', 'app', 'screens'], _Driver.new);
 
 final class _Driver extends App implements Store {
   _Driver(Fields command)
     : _stored = command['store'] as Fields?,
+      _asksStore = command['ask_store'] == true,
+      _throws = command['throwing'] == true,
       super(command) {
     _client = SkeinClient(
       Uri.parse(command['url'] as String),
       getToken: () async => await ask('token') as String,
       store: _stored == null ? null : this,
       heartbeatInterval: Duration(milliseconds: command['heartbeat_ms'] as int),
+      sharedChannels: command['shared'] == true,
+      onError: (error, _) => _callback('error', {
+        'text': '$error',
+        if (error is GapException) 'gap': error.topic,
+      }),
     );
   }
 
   final Fields? _stored;
-  final _channels = <String, SkeinChannel>{};
+  final bool _asksStore;
+  final bool _throws;
+  final _channels = <(Object?, Object?), SkeinChannel>{};
   late final SkeinClient _client;
 
   @override
   Future<String?> read(String key) async => _stored![key] as String?;
 
   @override
-  Future<void> write(String key, String? value) async =>
-      report('store', {'key': key, 'value': _stored![key] = value});
+  Future<void> write(String key, String? value) async {
+    final fields = {'key': key, 'value': value};
+    _asksStore ? await ask('store', fields) : report('store', fields);
+    _stored![key] = value;
+  }
 
   @override
   void perform(Fields command) {
+    final name = (command['topic'], command['screen']);
     switch (command) {
       case {'do': 'connect'}:
-        _client.connect();
+        _client.connect(user: command['user'] as String?);
       case {'do': 'disconnect'}:
         _client.disconnect();
-      case {
-        'do': 'join',
-        'topic': final String topic,
-        'params': final Fields params,
-      }:
-        _join(topic, params);
-      case {'do': 'leave', 'topic': final String topic}:
-        _channels[topic]!.leave();
-      case {
-        'do': 'send',
-        'topic': final String topic,
-        'payload': final Fields payload,
-      }:
+      case {'do': 'close'}:
+        unawaited(_client.close());
+      case {'do': 'device', 'state': 'active'}:
+        _client.networkAvailable();
+      case {'do': 'join'}:
+        _channels[name] = _join(command);
+      case {'do': 'leave', 'discard': true}:
+        _channels[name]!.leaveAndDiscard();
+      case {'do': 'leave'}:
+        _channels[name]!.leave();
+      case {'do': 'send', 'payload': final Fields payload}:
         _follow(
           payload,
-          Future.sync(() => _channels[topic]!.send('message', payload)),
+          Future.sync(() => _channels[name]!.send('message', payload)),
         );
     }
   }
 
-  void _join(String topic, Fields params) {
-    final channel = _channels[topic] = _client.join(
-      topic,
-      params: params,
-      onLoad: () => ask('load', {'topic': topic}),
-      onRestore: (message) => _follow(message.payload, message.response),
+  SkeinChannel _join(Fields command) {
+    final source = {'topic': command['topic'], 'screen': ?command['screen']};
+    final channel = _client.join(
+      command['topic'] as String,
+      params: command['params'] as Fields,
+      onLoad: command['load'] == false ? null : () => ask('load', source),
+      onRestore: (message) {
+        _follow(message.payload, message.response);
+        _callback('restored', {...source, 'id': message.payload['id']});
+      },
     );
-    channel.states.listen((state) {
-      if (state is ChannelJoined) report('joined', {'topic': topic});
-      if (state is ChannelClosed) report('closed', {'topic': topic});
-    });
-    channel.messages
-        .where((message) => message.event == 'message')
-        .listen(
-          (message) =>
-              report('message', {'topic': topic, 'payload': message.payload}),
-        );
+    void show(ChannelState state) {
+      if (state is ChannelJoined) report('joined', source);
+      if (state is ChannelClosed) report('closed', source);
+    }
+
+    show(channel.state);
+    channel.states.listen(show);
     channel.presences.listen(
       (list) => report('presence', {
-        'topic': topic,
+        ...source,
         'keys': [...list.keys],
       }),
     );
+    final messages = channel.messages
+        .where((message) => message.event == 'message')
+        .map((message) => {...source, 'payload': message.payload});
+    // Apps use both ways to listen, so screens take turns.
+    if (command['ask'] != true) {
+      messages.listen((fields) => report('message', fields));
+    } else if (_channels.length.isOdd) {
+      messages.listen((fields) => ask('message', fields));
+    } else {
+      unawaited(_loop(messages));
+    }
+    return channel;
+  }
+
+  Future<void> _loop(Stream<Fields> messages) async {
+    try {
+      await for (final fields in messages) {
+        await ask('message', fields);
+      }
+    } on Exception catch (error) {
+      report('error', {'text': '$error'});
+      await _loop(messages);
+    }
+  }
+
+  void _callback(String event, Fields fields) {
+    report(event, fields);
+    if (_throws) throw Exception('the callback has failed');
   }
 
   void _follow(Fields payload, Future<Object?> response) => unawaited(

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sign } from "../../phoenixjs/signed.mjs";
 import { allNeed, gate, needs } from "../scene.mjs";
 
 const hidesStoredMessages = (named) => needs("store", async (scene) => {
@@ -34,6 +35,20 @@ export default allNeed("app", {
     await app.rejoins(room, () => app.network.restore());
     await app.receives(room, []);
     await app.reports("load", room, 2);
+  },
+
+  async "tokens that name no user keep the position"(scene) {
+    const [room, app] = [scene.topic("short"), await scene.create()];
+    app.token = () => sign({ session: scene.topic("session"), exp: Math.floor(Date.now() / 1000) + 3600 });
+    app.connect();
+    app.open(room, { load: false });
+    await app.reports("joined", room);
+    app.network.disconnect();
+    await scene.stage.publish(room, "missed");
+    app.logIn(app.user);
+    await app.caughtUp();
+    await app.rejoins(room, () => app.network.restore());
+    await app.receives(room, ["missed"]);
   },
 
   "the next user does not get the messages that waited for a load": needs("screens", async (scene) => {

@@ -6,187 +6,130 @@ import 'backoff.dart';
 import 'client.dart';
 import 'exceptions.dart';
 import 'frame.dart';
-import 'inbox.dart';
 import 'outbox.dart';
-import 'outgoing.dart';
+import 'position.dart';
 import 'presence.dart';
 import 'renewal.dart';
+import 'screen.dart';
 import 'states.dart';
 import 'tokens.dart';
+import 'users.dart';
 
-/// A topic that stays joined until it is left, or until the server closes it.
-///
-/// Get one from [SkeinClient.join].
-abstract interface class SkeinChannel {
-  /// The topic, such as `order:7`.
-  String get topic;
-
-  /// The current state.
-  ChannelState get state;
-
-  /// The changes of [state], as a broadcast stream.
-  Stream<ChannelState> get states;
-
-  /// The messages of the topic, once and in order, for a single listener.
-  ///
-  /// Messages wait until the listener takes them, and [cursor] moves when it
-  /// has handled one. With `await for`, that includes what the loop awaits.
-  /// If more than 4 MiB wait, the channel fetches the later messages once the
-  /// listener has caught up, or calls `onLoad`.
-  Stream<Message> get messages;
-
-  /// The position in the topic's history up to which the app has everything.
-  String? get cursor;
-
-  /// The users who are online, if the namespace has a presence list.
-  ///
-  /// While the channel is not joined, this is the last list that it has seen.
-  /// It is empty while the server sends only the message `presence_count`.
-  PresenceList get presence;
-
-  /// The changes of [presence], as a broadcast stream.
-  Stream<PresenceList> get presences;
-
-  /// Sends a message, and returns the response of its reply.
-  ///
-  /// The message waits for the join, and is repeated after reconnects and
-  /// temporary errors. Messages keep the order of the calls. The future fails
-  /// with a [SendException] if the message is given up.
-  ///
-  /// The server recognizes a repetition by its [key] of 1 to 128 bytes, which
-  /// is random by default. Throws an [ArgumentError] for an invalid event, key
-  /// or payload.
-  Future<Object?> send(
-    String event,
-    Map<String, Object?> payload, {
-    String? key,
-  });
-
-  /// Sends a message like [send], and returns it as an [Outgoing].
-  Outgoing enqueue(String event, Map<String, Object?> payload, {String? key});
-
-  /// Writes a message if the channel is joined, and returns whether it is.
-  ///
-  /// The message is never queued or repeated, so use this for values that the
-  /// next one replaces, such as positions. A rejection goes to `onError`.
-  bool push(String event, Map<String, Object?> payload);
-
-  /// Leaves the topic. Unsent messages fail, and are removed from the store.
-  void leave();
-}
-
-/// Owns the state of a channel, and passes each event to its parts in order.
-final class Channel implements SkeinChannel {
-  Channel(
-    this._client,
-    this.topic, {
-    required Map<String, Object?> params,
-    required String? since,
-    required bool storeCursor,
-    required FutureOr<void> Function()? onLoad,
-    required void Function(Outgoing message)? onRestore,
-  }) : _params = jsonDecode(encodePayload(params)) as Map<String, Object?> {
-    _renewal = Renewal(_client.connection, _push);
-    _outbox = Outbox(
+/// Owns the join of a topic, and passes each event to its parts and screens.
+final class Channel {
+  Channel(this._client, this.topic) {
+    _renewal = Renewal(_client.connection, push);
+    outbox = Outbox(
       _client.sizeGuard,
       transmit: (message, suffix) =>
           _write(message.event, message.json, suffix: suffix, source: message),
-      onChange: ({required isRemoval}) =>
-          _archive.saveMessages(isRemoval: isRemoval),
-    );
-    _inbox = Inbox(
-      since: since,
-      onLoad: onLoad,
-      onMissing: _rejoin,
-      onChange: () => _archive.saveCursor(_login),
-      onError: _client.report,
+      onChange: () {
+        _archive.saveMessages();
+        if (_screens.isEmpty) scheduleMicrotask(_leaveIfIdle);
+      },
     );
     _archive = Archive(
       _client.store,
       _client.users,
       topic,
-      _outbox,
-      _inbox,
-      storeCursor: storeCursor,
+      outbox,
       onError: _client.report,
     );
-    restored = _restore(onRestore);
+    userLearned();
+    restored = _restore();
   }
 
-  @override
   final String topic;
+  late final Outbox outbox;
 
   /// Completes when the store has been read.
   late final Future<void> restored;
 
   final Client _client;
-  final Map<String, Object?> _params;
   late final Renewal _renewal;
-  late final Outbox _outbox;
-  late final Inbox _inbox;
   late final Archive _archive;
+  late final _position = Position(onMissing: _rejoin);
+  final _screens = <Screen>{};
   final _presence = Presence();
   final _backoff = Backoff();
-  final _states = StreamController<ChannelState>.broadcast();
-  final _presences = StreamController<PresenceList>.broadcast();
 
   ChannelState _state = const ChannelWaiting();
+  var _login = Login(); // The position and the screens have this user's data.
+  bool _discardsStored = false;
+
+  // These come from the first screen.
+  String _params = '{}';
+  bool _needsPosition = true;
 
   // These belong to the latest join.
-  late var _login = _client.users.current;
   String? _joinRef;
   Timer? _timeout;
 
-  @override
-  ChannelState get state => _state;
-
-  @override
-  Stream<ChannelState> get states => _states.stream;
-
-  @override
-  Stream<Message> get messages => _inbox.messages;
-
-  @override
-  String? get cursor => _inbox.cursor;
-
-  @override
   PresenceList get presence => _presence.list;
 
-  @override
-  Stream<PresenceList> get presences => _presences.stream;
-
-  @override
-  Future<Object?> send(
-    String event,
-    Map<String, Object?> payload, {
-    String? key,
-  }) => enqueue(event, payload, key: key).response;
-
-  @override
-  Outgoing enqueue(String event, Map<String, Object?> payload, {String? key}) {
-    final message = QueuedMessage(
-      event,
-      payload,
-      key: key,
-      login: _client.users.current,
-      fail: _outbox.fail,
-      onError: _client.report,
-    );
-    if (_state is ChannelClosed) {
-      message.completeError(const ChannelClosedException());
-    } else {
-      _outbox.add(message);
+  /// Adds a screen, whose [params] are JSON.
+  void add(Screen screen, {required String params, required String? since}) {
+    _screens.add(screen);
+    if (_screens.length == 1) {
+      _params = params;
+      _needsPosition = true;
+      screen.inbox.restore(since);
+      if (_state is! ChannelWaiting) {
+        _enter(const ChannelWaiting()); // It has stayed only to send.
+        join();
+      }
+    } else if (params != '{}' && params != _params) {
+      _client.report(
+        StateError(
+          '"$topic" keeps the params of its first join; leave it to change them',
+        ),
+        StackTrace.current,
+      );
     }
-    return message;
+    screen.enter(_state);
+    if (_archive.isRead) screen.announce();
+    _load(screen);
   }
 
-  @override
-  bool push(String event, Map<String, Object?> payload) {
-    checkEvent(event);
-    return _push(event, encodePayload(payload)) != null;
+  void remove(Screen screen) {
+    _screens.remove(screen);
+    saveCursor();
+    _leaveIfIdle();
   }
 
-  @override
+  /// Brings a screen the messages after [position], or else lets it load.
+  void catchUp(Screen screen, String? position) {
+    if (_screens.length == 1) {
+      _position.latest = position;
+      _rejoin();
+    } else {
+      screen.inbox.clear(); // A replay would disturb the other screens.
+      _load(screen);
+    }
+  }
+
+  /// Stores the cursor of the slowest screen, once each of them has one.
+  void saveCursor() {
+    final cursors = [
+      for (final screen in _screens)
+        if (screen.storeCursor) screen.cursor,
+    ];
+    if (cursors.isEmpty || _needsPosition) return;
+    _archive.saveCursor(_login, (
+      cursor: cursors.reduce(Position.earlier) ?? _archive.bookmark?.cursor,
+      connections: _position.connections,
+    ));
+  }
+
+  void discard() {
+    _discardsStored = true;
+    outbox.failAll(const ChannelClosedException());
+  }
+
+  /// Returns the ref of the push, or `null` if the channel is not joined.
+  String? push(String event, String payload) =>
+      _state is ChannelJoined ? _write(event, payload) : null;
+
   void leave() {
     if (_state is ChannelClosed) return;
     if (_joinRef != null) _write('phx_leave', '{}');
@@ -197,7 +140,7 @@ final class Channel implements SkeinChannel {
   void suspend() {
     final isKept = _archive.isWritable;
     _archive.close();
-    if (isKept) _outbox.close(const ClientClosedException());
+    if (isKept) outbox.close(const ClientClosedException());
     _close();
   }
 
@@ -209,12 +152,11 @@ final class Channel implements SkeinChannel {
       return;
     }
     _backoff.cancel();
-    _archive.restoreCursor();
-    _login = _client.users.current;
+    if (_needsPosition) _findPosition();
     final params = {
-      ..._params,
+      ...jsonDecode(_params) as Map<String, Object?>,
       'token': ?_renewal.tokenForJoin(),
-      '_skein': _inbox.joinParams,
+      '_skein': _position.joinParams,
     };
     final ref = _joinRef = _client.connection.nextRef();
     _client.connection.write(ref, ref, topic, 'phx_join', jsonEncode(params));
@@ -236,13 +178,18 @@ final class Channel implements SkeinChannel {
   /// Follows news about the user of the client.
   void userLearned() {
     final users = _client.users;
-    if (users.isOther(_login)) _inbox.connections = const [];
-    for (final message in [..._outbox.messages]) {
+    if (_login.user != null && users.isOther(_login)) _forgetUser();
+    if (users.current.user != null && !users.hasEnded) _login = users.current;
+    for (final message in [...outbox.messages]) {
       if (users.isOther(message.login)) {
-        _outbox.fail(message, const UserChangedException());
+        outbox.fail(message, const UserChangedException());
       }
     }
-    if (_outbox.messages.isNotEmpty) _archive.saveMessages();
+    if (outbox.messages.isNotEmpty) _archive.saveMessages();
+    for (final screen in _screens) {
+      if (_archive.isRead) screen.announce();
+      screen.inbox.wake();
+    }
   }
 
   /// Uses a token with new rights at once.
@@ -265,37 +212,95 @@ final class Channel implements SkeinChannel {
         break; // The next join repeats the messages among these frames.
       case 'phx_reply':
         _pushReplied(frame.ref ?? '', Reply(frame.payload));
-      case _ when Inbox.hasPosition(frame):
-        _inbox.receive(frame); // A backend can publish the events below too.
+      case _ when Position.isIn(frame):
+        _deliver(frame); // A backend can publish the events below too.
       case 'skein:token_expired':
         _renewal.tokenExpired();
       case 'presence_state':
         _presence.applyState(frame.payload);
-        _presences.add(presence);
+        _presenceChanged();
       case 'presence_diff':
-        if (_presence.applyDiff(frame.payload)) _presences.add(presence);
+        if (_presence.applyDiff(frame.payload)) _presenceChanged();
       case 'presence_count':
         // The list has become too large, so no diff will correct it any more.
         _presence.clear();
-        _presences.add(presence);
-        _inbox.receive(frame);
+        _presenceChanged();
+        _deliver(frame);
       default:
-        _inbox.receive(frame);
+        _deliver(frame);
     }
   }
 
-  Future<void> _restore(void Function(Outgoing message)? onRestore) async {
-    for (final message in await _archive.read()) {
+  void _deliver(Frame frame) {
+    if (!_position.advance(frame.ref)) return;
+    final message = frame.event == 'skein:cursor' ? null : frame;
+    for (final screen in _screens) {
+      screen.inbox.add(_position.latest, message);
+    }
+  }
+
+  void _presenceChanged() {
+    for (final screen in _screens) {
+      screen.presenceChanged();
+    }
+  }
+
+  Future<void> _restore() async {
+    final messages = await _archive.read();
+    for (final message in messages) {
       // An app that only shows the message need not wait for its result.
-      message.response
-          .then((_) {}, onError: onRestore == null ? _client.report : null)
-          .ignore();
-      Future.microtask(
-        () => onRestore?.call(message),
-      ).then((_) {}, onError: _client.report).ignore();
+      message.response.onError<Object>((error, stackTrace) {
+        if (!message.isAnnounced) _client.report(error, stackTrace);
+        return null;
+      }).ignore();
+      if (_discardsStored) outbox.fail(message, const ChannelClosedException());
+    }
+    for (final screen in _screens) {
+      screen.announce(messages);
     }
     userLearned();
+    _leaveIfIdle();
     join();
+  }
+
+  // This waits for a connection, because only then is the user known.
+  void _findPosition() {
+    _needsPosition = false;
+    final first = _screens.firstOrNull;
+    final stored = first?.storeCursor == false ? null : _archive.bookmark;
+    _position.latest = first?.cursor ?? stored?.cursor;
+    if (_position.connections.isEmpty) {
+      _position.connections = stored?.connections ?? const [];
+    }
+    first?.inbox.restore(_position.latest);
+  }
+
+  // Tokens without a user can differ for one person, who must miss nothing.
+  void _forgetUser() {
+    final isCertain = _login.user!.isName || _client.users.current.user!.isName;
+    _login = Login();
+    _position.connections = const [];
+    if (isCertain) {
+      _position.latest = null;
+      _archive.forgetCursor();
+    }
+    for (final screen in _screens) {
+      if (!isCertain && !screen.inbox.canLoad) continue;
+      screen.inbox
+        ..clear()
+        ..restore(null);
+    }
+    _presence.clear();
+    _presenceChanged();
+  }
+
+  void _load(Screen screen) {
+    if (_state is! ChannelJoined) return; // The next join does it.
+    screen.inbox.joined(_position.latest, isComplete: false);
+  }
+
+  void _leaveIfIdle() {
+    if (_screens.isEmpty && _archive.isRead && outbox.messages.isEmpty) leave();
   }
 
   void _joinReplied(Reply reply) {
@@ -307,21 +312,24 @@ final class Channel implements SkeinChannel {
     _enter(ChannelJoined(reply.response));
     _presence.joined();
     _renewal.joined();
-    _inbox.joined(reply.response.member<Object>('_skein'));
-    _outbox.joined();
+    final isComplete = _position.joined(
+      reply.response.member<Object>('_skein'),
+    );
+    for (final screen in _screens) {
+      screen.inbox.joined(_position.latest, isComplete: isComplete);
+    }
+    saveCursor();
+    outbox.joined();
   }
 
   void _pushReplied(String ref, Reply reply) {
     if (ref.contains(';key=')) {
-      _outbox.replied(ref, reply);
+      outbox.replied(ref, reply);
     } else if (!reply.isOk) {
       _client.report(reply.rejection, StackTrace.empty);
     }
     _renewal.replied(ref, reply);
   }
-
-  String? _push(String event, String payload) =>
-      _state is ChannelJoined ? _write(event, payload) : null;
 
   String _write(
     String event,
@@ -342,7 +350,7 @@ final class Channel implements SkeinChannel {
   }
 
   void _rejoin() {
-    if (_state is ChannelJoined) _pause();
+    if (_state is ChannelJoined || _state is ChannelJoining) _pause();
   }
 
   void _pause([Object? rejection]) {
@@ -352,8 +360,11 @@ final class Channel implements SkeinChannel {
 
   void _enter(ChannelState state) {
     _timeout?.cancel();
-    if (_state is ChannelJoined) _outbox.interrupt();
-    _states.add(_state = state);
+    if (_state is ChannelJoined) outbox.interrupt();
+    _state = state;
+    for (final screen in _screens) {
+      screen.enter(state);
+    }
   }
 
   void _close([String? reason]) {
@@ -361,10 +372,8 @@ final class Channel implements SkeinChannel {
     _client.channels.remove(topic);
     _backoff.cancel();
     _renewal.close();
-    _inbox.close();
-    _outbox.close(const ChannelClosedException());
+    _screens.clear();
+    outbox.close(const ChannelClosedException());
     _archive.close();
-    _states.close().ignore();
-    _presences.close().ignore();
   }
 }

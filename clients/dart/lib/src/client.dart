@@ -7,6 +7,7 @@ import 'frame.dart';
 import 'outbox.dart';
 import 'outgoing.dart';
 import 'platform/platform.dart';
+import 'screen.dart';
 import 'states.dart';
 import 'store.dart';
 import 'tokens.dart';
@@ -16,7 +17,8 @@ import 'users.dart';
 /// A connection to Skein that stays open, and its channels.
 ///
 /// ```dart
-/// final client = SkeinClient(url, getToken: fetchToken)..connect(user: 'ada');
+/// final client = SkeinClient(url, getToken: fetchToken, sharedChannels: true);
+/// client.connect(user: 'ada');
 /// final room = client.join('room:1', onLoad: loadMessages);
 /// room.messages.listen(show);
 /// await room.send('message', {'text': 'Hello'});
@@ -29,6 +31,10 @@ abstract interface class SkeinClient {
   /// The connect handler receives the [params]. With a [store], unsent messages
   /// and cursors survive the end of the app.
   ///
+  /// Set [sharedChannels] in every new app. Several screens can then [join] one
+  /// topic, unsent messages outlive their screen, and messages wait for `onLoad`
+  /// and for an async listener.
+  ///
   /// A connection is replaced if nothing arrives for one [heartbeatInterval]
   /// after a heartbeat. [onError] receives the errors that the client recovers
   /// from: those of connections, of the store, and of the app's callbacks. By
@@ -38,6 +44,7 @@ abstract interface class SkeinClient {
     FutureOr<String> Function()? getToken,
     Map<String, String> params,
     Store? store,
+    bool sharedChannels,
     Duration heartbeatInterval,
     void Function(Object error, StackTrace stackTrace)? onError,
   }) = Client;
@@ -76,16 +83,20 @@ abstract interface class SkeinClient {
   ///
   /// [onLoad] is called whenever the app must load its state from its backend:
   /// after the first join, and after messages were lost. It is repeated until
-  /// it succeeds. Messages continue meanwhile, so ignore those with known ids.
+  /// it succeeds. Messages wait for it with `sharedChannels`, and otherwise
+  /// continue. The load can contain them too, so merge by id. Without [onLoad],
+  /// lost messages cause a `GapException` in `onError`.
   ///
   /// A channel with a cursor continues there, and calls [onLoad] only if
   /// messages were lost. The cursor is [since], or else the one in the store.
   /// So set [storeCursor] to `false` unless the app stores its state too.
   ///
-  /// [onRestore] receives each unsent message of an earlier run of the app.
-  /// Without it, the errors of these messages go to `onError`.
+  /// [onRestore] receives the user's unsent messages from before this call, once
+  /// the user is known. Without it, errors of stored messages go to `onError`.
   ///
-  /// Throws a [StateError] if the client has a channel for the topic already.
+  /// With `sharedChannels`, a further call for a topic shares the join and the
+  /// [params] of the first one, and always calls its own [onLoad]. Otherwise it
+  /// throws a [StateError].
   SkeinChannel join(
     String topic, {
     Map<String, Object?> params = const {},
@@ -110,6 +121,7 @@ final class Client implements SkeinClient {
     FutureOr<String> Function()? getToken,
     Map<String, String> params = const {},
     Store? store,
+    this.sharedChannels = false,
     Duration heartbeatInterval = const Duration(seconds: 30),
     void Function(Object error, StackTrace stackTrace)? onError,
     Dial dial = PlatformTransport.new,
@@ -138,6 +150,7 @@ final class Client implements SkeinClient {
     );
   }
 
+  final bool sharedChannels;
   late final Connection connection;
   late final JsonStore store;
   late final users = Users(store);
@@ -169,6 +182,7 @@ final class Client implements SkeinClient {
 
   @override
   void disconnect() {
+    users.hasEnded = true;
     connection
       ..stop()
       ..tokens?.forget();
@@ -201,28 +215,31 @@ final class Client implements SkeinClient {
     _checkNotClosed();
     checkJson(topic, 'topic');
     checkJson(since, 'since');
-    if (channels.containsKey(topic)) {
+    final json = encodePayload(params);
+    if (!sharedChannels && channels.containsKey(topic)) {
       throw StateError(
-        'The client has a channel for "$topic" already; use it, or leave it first',
+        'The client has a channel for "$topic" already; use it, leave it first, or set sharedChannels',
       );
     }
-    return channels[topic] = Channel(
+    final channel = channels[topic] ??= Channel(this, topic);
+    final screen = Screen(
       this,
-      topic,
-      params: params,
-      since: since,
+      channel,
       storeCursor: storeCursor,
       onLoad: onLoad,
       onRestore: onRestore,
     );
+    channel.add(screen, params: json, since: since);
+    return screen;
   }
 
   @override
   Future<void> close() => _closing ??= store.close(after: _suspend());
 
   /// Passes an error to the app later, so that the caller's state stays intact.
-  void report(Object error, StackTrace stackTrace) =>
-      scheduleMicrotask(() => _onError(error, stackTrace));
+  void report(Object error, StackTrace stackTrace) => Future.microtask(
+    () => _onError(error, stackTrace),
+  ).then((_) {}, onError: _log).ignore();
 
   Future<void> _suspend() async {
     disconnect();

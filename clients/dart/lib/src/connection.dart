@@ -21,7 +21,8 @@ final class Connection {
     required this.onError,
   });
 
-  static const _kicked = {1001, 1008};
+  static const _kicked = 1001;
+  static const _policy = 1008;
   static const _tooLarge = 1009;
   static const _moved = 1012;
   static const _refused = 4429;
@@ -164,7 +165,9 @@ final class Connection {
         isStatusHidden ||
         httpStatus == 401 ||
         httpStatus == 403 ||
-        _kicked.contains(closeCode);
+        closeCode == _policy;
+    // The backend may have ended the login, and the old token would undo that.
+    if (closeCode == _kicked) tokens?.forget();
     final largest = _largest.source;
     _retry(refusal: closeCode == _refused ? _refusalIn(cause.message) : null);
     if (closeCode == _tooLarge) onTooLarge(largest);

@@ -73,6 +73,19 @@ final class StoreException implements Exception {
   String toString() => 'StoreException: $cause';
 }
 
+/// A channel without `onLoad` may have missed messages, and continues.
+final class GapException implements Exception {
+  /// Creates the exception.
+  const GapException(this.topic);
+
+  /// The topic of the channel.
+  final String topic;
+
+  @override
+  String toString() =>
+      'GapException: messages of "$topic" may be missing; join with onLoad to load them';
+}
+
 /// A connection has failed or ended. The client reconnects by itself.
 final class ConnectionException implements Exception {
   /// Creates the exception.

@@ -1,8 +1,10 @@
 import 'dart:async';
-import 'dart:convert';
+import 'dart:collection';
 
-import 'backoff.dart';
+import 'exceptions.dart';
 import 'frame.dart';
+import 'listener.dart';
+import 'loader.dart';
 
 /// A message from the server.
 final class Message {
@@ -20,168 +22,158 @@ final class Message {
   String toString() => 'Message($event, $payload)';
 }
 
-/// Passes the messages of a channel to the app, once and in order.
+// An entry without a message only moves the cursor.
+typedef _Entry = ({Message? message, String? position, int size});
+
+/// Passes the messages of a channel to one screen, and keeps its cursor.
 final class Inbox {
-  Inbox({
-    required String? since,
-    required this.onLoad,
-    required this.onMissing,
+  Inbox(
+    this._topic, {
+    required this.isShared,
+    required FutureOr<void> Function()? onLoad,
+    required this.mayDeliver,
+    required this.onRoom,
     required this.onChange,
     required this.onError,
   }) {
-    restore(since, const []);
+    _loader = Loader(
+      onLoad,
+      repeatsSlowCalls: isShared,
+      onEnd: wake,
+      onError: onError,
+    );
+    _listener = Listener(
+      awaitsCallbacks: isShared,
+      onReady: wake,
+      onFailure: _loader.retry,
+      onError: onError,
+    );
   }
 
-  // No history has this position, so a join with it reports a gap.
-  static const _nowhere = 's:0:1';
-  static final _positionPattern = RegExp(r'^s:([^:]+):([0-9a-z]+)$');
   static const _maxBacklog = 4 * 1024 * 1024;
   static const _entrySize = 100;
 
-  final FutureOr<void> Function()? onLoad;
+  final String _topic;
+  final bool isShared;
+  final bool Function() mayDeliver;
 
-  /// Lets the channel join again, which brings the missing messages.
-  final void Function() onMissing;
+  /// Asks for the messages after a position, for which there was no room.
+  final void Function(String? position) onRoom;
 
-  /// Follows a change of [cursor] or [connections].
+  /// Follows a change of [cursor].
   final void Function() onChange;
   final void Function(Object error, StackTrace stackTrace) onError;
-  final _backoff = Backoff();
+  late final Loader _loader;
+  late final Listener<Message> _listener;
 
-  // A message is followed by an entry without one, which moves the cursor. A
-  // listener that pauses, as `await for` does, gets to it only when it is done.
-  final _entries =
-      StreamController<({Message? message, String? position, int size})>();
+  var _entries = Queue<_Entry>();
   int _backlog = 0;
   bool _hasOverflowed = false;
-
+  bool _hasBegun = false;
+  bool _isAwake = false;
+  bool _isClosed = false;
   String? _received;
   String? _handled;
-  bool _hasEveryPosition = true;
-  Object? _load; // Identifies the latest call of onLoad, until one succeeds.
 
   /// The position up to which the app has everything.
   String? cursor;
 
-  /// The latest connections, whose exclusions still apply to this channel.
-  List<String> connections = const [];
+  bool get canLoad => _loader.canLoad;
 
-  late final Stream<Message> messages = _entries.stream.expand((entry) {
-    _backlog -= entry.size;
-    if (entry.message case final message?) return [message];
-    _handled = entry.position;
-    _commit();
-    if (_hasOverflowed && _backlog == 0) onMissing();
-    return const [];
-  });
+  Stream<Message> get messages => _listener.stream;
 
-  Map<String, Object?> get joinParams => {
-    'since': _received,
-    'connections': connections,
-  };
-
-  /// Whether a history has this frame, so that the cursor must pass it.
-  static bool hasPosition(Frame frame) => _parse(frame.ref) != null;
-
-  /// Continues an earlier run of the app. A cursor that exists already stays.
-  void restore(String? position, List<String> connections) {
-    cursor = _handled = _received ??= position;
-    this.connections = connections;
+  /// Continues where an earlier screen, or an earlier run of the app, has ended.
+  void restore(String? position) {
+    cursor = _handled = _received = position;
+    _hasBegun |= position != null;
   }
 
-  /// Applies the member `_skein` of the response to a join.
-  void joined(Object? result) {
-    final isComplete =
-        _received != null && result.member<bool>('recovered') == true;
-    final connection = result.member<String>('connection');
-    _received = result.member<String>('cursor');
-    _hasEveryPosition = connection != null;
-    _hasOverflowed = false;
-    if (connection != null) _remember(connection);
-    if (!isComplete) {
-      _backoff
-        ..cancel()
-        ..reset();
-      unawaited(_callOnLoad(_load = Object()));
+  /// Continues at the [position] of the channel, after a load if one is needed.
+  void joined(String? position, {required bool isComplete}) {
+    if (!isComplete || _received == null) {
+      if (_hasBegun && !_loader.canLoad) {
+        onError(GapException(_topic), StackTrace.empty);
+      }
+      // Messages from before the gap would overwrite what the load brings.
+      if (isShared && _loader.canLoad) clear();
+      _received = position;
+      _hasOverflowed = false;
+      _loader.start();
     }
-    if (_backlog < _maxBacklog) _mark();
-    onChange();
+    _hasBegun = true;
+    add(position);
   }
 
-  void receive(Frame frame) {
+  void add(String? position, [Frame? frame]) {
     // The history keeps what a slow listener has no room for.
     _hasOverflowed |= _backlog >= _maxBacklog;
-    if (_hasOverflowed || !_advance(frame.ref)) return;
-    if (frame.event != 'skein:cursor') {
-      _backlog += frame.size;
-      _entries.add((
-        message: Message(frame.event, frame.payload),
-        position: null,
-        size: frame.size,
-      ));
-    }
-    _mark();
+    if (_hasOverflowed) return;
+    final size = _entrySize + (frame?.size ?? 0);
+    final message = frame == null ? null : Message(frame.event, frame.payload);
+    _entries.add((message: message, position: position, size: size));
+    _backlog += size;
+    _received = position;
+    wake();
   }
 
+  /// Drops the messages that wait, so that the next join is a gap.
+  void clear() {
+    _entries = Queue();
+    _backlog = 0;
+    _hasOverflowed = false;
+    _received = null;
+    _loader.stop();
+  }
+
+  /// Ends the stream after the messages that wait.
   void close() {
-    _backoff.cancel();
-    _entries.close().ignore();
+    _isClosed = true;
+    _hasOverflowed = false;
+    _loader.close();
+    _listener.unwatch();
+    wake();
   }
 
-  /// Returns whether a frame with this ref is the next one, or has no position.
-  bool _advance(String? ref) {
-    final to = _parse(ref);
-    if (to == null) return true;
-    final from = _parse(_received);
-    if (from == null || from.history != to.history) {
-      _received = _nowhere;
-    } else if (to.offset <= from.offset) {
-      return false;
-    } else if (to.offset == from.offset + 1 || !_hasEveryPosition) {
-      _received = ref;
-      return true;
+  /// Delivers soon, so that the app never runs inside a step of the client.
+  void wake() {
+    if (_isAwake) return;
+    _isAwake = true;
+    scheduleMicrotask(_deliver);
+  }
+
+  bool get _isHeld =>
+      !_isClosed && (!mayDeliver() || (isShared && _loader.isRunning));
+
+  void _deliver() {
+    _isAwake = false;
+    _commit();
+    while (_entries.isNotEmpty && _listener.isReady && !_isHeld) {
+      final entries = _entries;
+      if (entries.first.message case final message?) {
+        _listener.give(message, () => _pass(entries));
+      } else {
+        _pass(entries);
+      }
     }
-    onMissing();
-    return false;
+    if (_entries.isNotEmpty) return;
+    if (_isClosed) _listener.end();
+    if (!_hasOverflowed) return;
+    _hasOverflowed = false;
+    onRoom(_received);
   }
 
-  void _mark() {
-    _backlog += _entrySize;
-    _entries.add((message: null, position: _received, size: _entrySize));
+  void _pass(Queue<_Entry> entries) {
+    if (entries != _entries) return; // They were cleared meanwhile.
+    final entry = entries.removeFirst();
+    _backlog -= entry.size;
+    _handled = entry.position;
+    _commit();
   }
 
-  // The cursor never passes a gap that was not loaded.
+  // The cursor never passes a gap or a failure that no load has made up for.
   void _commit() {
-    if (_load != null || cursor == _handled) return;
+    if (_loader.isDue || cursor == _handled) return;
     cursor = _handled;
     onChange();
-  }
-
-  void _remember(String connection) {
-    final latest = {connection, ...connections}.take(8).toList();
-    while (jsonEncode(latest).length > 1024) {
-      latest.removeLast();
-    }
-    connections = latest;
-  }
-
-  Future<void> _callOnLoad(Object load) async {
-    try {
-      await Future.microtask(() => onLoad?.call());
-      if (load != _load) return;
-      _load = null;
-      _commit();
-    } on Object catch (error, stackTrace) {
-      if (load == _load && !_entries.isClosed) {
-        _backoff.wait(() => unawaited(_callOnLoad(load)));
-      }
-      onError(error, stackTrace);
-    }
-  }
-
-  static ({String history, int offset})? _parse(String? position) {
-    final match = _positionPattern.firstMatch(position ?? '');
-    final offset = int.tryParse(match?[2] ?? '', radix: 36);
-    return offset == null ? null : (history: match![1]!, offset: offset);
   }
 }

@@ -22,7 +22,7 @@ final class Outbox {
 
   /// Writes a message with the end of its ref, and returns the whole ref.
   final String Function(QueuedMessage message, String suffix) transmit;
-  final void Function({required bool isRemoval}) onChange;
+  final void Function() onChange;
 
   final _backoff = Backoff.rounds();
   final _round = <QueuedMessage>{};
@@ -43,7 +43,7 @@ final class Outbox {
     }
     _queue.add(message);
     _size += message.size;
-    onChange(isRemoval: false);
+    onChange();
     _flush();
   }
 
@@ -75,8 +75,14 @@ final class Outbox {
   void close(SendException error) {
     interrupt();
     _guard._outboxes.remove(this);
-    for (final message in [..._queue]) {
-      fail(message, error);
+    failAll(error);
+  }
+
+  void failAll(SendException error) {
+    final messages = [..._queue]..forEach(_remove);
+    for (final message in messages) {
+      message.completeError(error);
+      _passed(message);
     }
   }
 
@@ -104,7 +110,7 @@ final class Outbox {
     _round.remove(message);
     _size -= message.size;
     if (_queue.isEmpty) _backoff.cancel();
-    onChange(isRemoval: true);
+    onChange();
     return true;
   }
 

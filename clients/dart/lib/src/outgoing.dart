@@ -74,11 +74,16 @@ final class QueuedMessage implements Outgoing {
   /// The ref of the latest attempt.
   String? ref;
 
+  /// Whether an `onRestore` has received the message.
+  bool isAnnounced = false;
+
   final _result = Completer<Object?>();
   final _stored = Completer<void>()..future.ignore();
   bool _isAwaited = false;
 
   bool get hasResult => _result.isCompleted;
+
+  bool get awaitsStore => !_stored.isCompleted;
 
   @override
   Map<String, Object?> get payload => jsonDecode(json) as Map<String, Object?>;

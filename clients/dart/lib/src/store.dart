@@ -37,8 +37,8 @@ abstract interface class Store {
 }
 
 typedef _Write = ({
-  Object? Function() value,
-  void Function(StoreException? error)? onEnd,
+  Future<void> Function() run,
+  void Function(StoreException error)? onAbandon,
 });
 
 /// JSON values in a [Store], whose errors go to the app.
@@ -54,6 +54,7 @@ final class JsonStore {
   final _begun = <String, _Write>{};
   final _writing = <String, Future<void>>{};
   final _closed = Completer<void>();
+  final _alarms = <Timer>{};
   bool _isSealed = false;
 
   /// Whether the app has given a store, and the client still uses it.
@@ -74,16 +75,43 @@ final class JsonStore {
     }
   }
 
-  /// Writes the result of [value] soon, and then calls [onEnd].
+  /// Throws a [StoreException] if [reads] take too long.
+  Future<T> inTime<T>(Future<T> reads) => reads.timeout(
+    patience,
+    onTimeout: () => throw StoreException(_reportSilence()),
+  );
+
+  /// Writes [value] soon, unless a later one replaces it.
+  void write(String key, Object? value) => schedule(key, () => put(key, value));
+
+  /// Writes at once, and returns the error. Call it only from [schedule].
+  Future<StoreException?> put(String key, Object? value) async {
+    final alarm = _isSealed ? null : Timer(patience, _reportSilence);
+    if (alarm != null) _alarms.add(alarm);
+    try {
+      await _store?.write(
+        'skein:$key',
+        value == null ? null : jsonEncode(value),
+      );
+      return null;
+    } on Object catch (error, stackTrace) {
+      _report(error, stackTrace);
+      return StoreException(error);
+    } finally {
+      _alarms.remove(alarm?..cancel());
+    }
+  }
+
+  /// Calls [run] when [key] is free, instead of a call that still waits.
   ///
-  /// A write replaces one that still waits, together with its [onEnd].
-  void write(
+  /// [onAbandon] follows if the client closes and cannot wait for the end.
+  void schedule(
     String key,
-    Object? Function() value, {
-    void Function(StoreException? error)? onEnd,
+    Future<void> Function() run, {
+    void Function(StoreException error)? onAbandon,
   }) {
     if (!isOpen) return;
-    _pending[key] = (value: value, onEnd: onEnd);
+    _pending[key] = (run: run, onAbandon: onAbandon);
     _writing[key] ??= Future.microtask(() => _drain(key));
   }
 
@@ -94,19 +122,27 @@ final class JsonStore {
     _closing.add(this);
     await after;
     _isSealed = true;
+    for (final alarm in _alarms) {
+      alarm.cancel(); // The wait below has its own limit.
+    }
     final writes = Future.wait([..._writing.values]);
     writes.whenComplete(() => _closing.remove(this)).ignore();
     try {
       await writes.timeout(patience);
-    } on TimeoutException catch (_, stackTrace) {
-      final error = TimeoutException('A write has not ended', patience);
+    } on TimeoutException {
+      final error = _reportSilence();
       for (final write in [..._begun.values, ..._pending.values]) {
-        write.onEnd?.call(StoreException(error));
+        write.onAbandon?.call(StoreException(error));
       }
       _pending.clear(); // They would replace the entries of the next client.
-      _report(error, stackTrace);
     }
     _closed.complete();
+  }
+
+  TimeoutException _reportSilence() {
+    final error = TimeoutException('The store has not responded', patience);
+    _report(error, StackTrace.empty);
+    return error;
   }
 
   Future<void> _awaitEarlierClients(String key) async {
@@ -121,17 +157,7 @@ final class JsonStore {
     await _awaitEarlierClients(key);
     while (_pending.containsKey(key)) {
       final write = _begun[key] = _pending.remove(key)!;
-      try {
-        final value = write.value();
-        await _store?.write(
-          'skein:$key',
-          value == null ? null : jsonEncode(value),
-        );
-        write.onEnd?.call(null);
-      } on Object catch (error, stackTrace) {
-        _report(error, stackTrace);
-        write.onEnd?.call(StoreException(error));
-      }
+      await write.run();
     }
     _begun.remove(key);
     _writing.remove(key)?.ignore();

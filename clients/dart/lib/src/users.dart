@@ -31,6 +31,9 @@ final class Users {
     if (!_hasLearned) _lastName = name is String? ? name : false;
   });
 
+  /// Whether the app has disconnected, which may have been a logout.
+  bool hasEnded = false;
+
   bool _hasBegun = false;
   bool _hasLearned = false;
   Object? _lastName;
@@ -41,6 +44,7 @@ final class Users {
   /// Begins a login. The first one also has the messages from before it.
   void begin(String? name, {required bool hasTokens}) {
     if (_hasBegun) current = Login();
+    hasEnded = false;
     givenName = name;
     if (name != null || !hasTokens) {
       _learn((id: name ?? '', isName: name != null));
@@ -65,6 +69,11 @@ final class Users {
   bool isOther(Login login) =>
       current.user != null && login.user != current.user;
 
+  /// Whether the data of [login] certainly belongs to the user of the app.
+  bool isCurrent(Login login) =>
+      !(hasEnded && _hasBegun) &&
+      (login == current || (login.user != null && login.user == current.user));
+
   /// The name under which the data of [login] is stored. It is never a token.
   ///
   /// Data with `null` belongs to the next user, and data with `false` to none.
@@ -86,7 +95,7 @@ final class Users {
   }
 
   void _remember(Object? name) {
-    if (!_hasLearned || name != _lastName) _store.write('user', () => name);
+    if (!_hasLearned || name != _lastName) _store.write('user', name);
     _hasLearned = true;
     _lastName = name;
   }

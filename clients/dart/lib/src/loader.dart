@@ -1,0 +1,87 @@
+import 'dart:async';
+
+import 'backoff.dart';
+import 'tokens.dart';
+
+/// Calls `onLoad` of one screen until its latest call has succeeded.
+final class Loader {
+  Loader(
+    this._onLoad, {
+    required this.repeatsSlowCalls,
+    required this.onEnd,
+    required this.onError,
+  });
+
+  FutureOr<void> Function()? _onLoad;
+  final bool repeatsSlowCalls;
+  final void Function() onEnd;
+  final void Function(Object error, StackTrace stackTrace) onError;
+  final _backoff = Backoff();
+
+  Timer? _call; // The time limit of the latest call, which also identifies it.
+  Duration _limit = patience;
+
+  /// Whether the app lacks something, so that its cursor has to stay.
+  bool isDue = false;
+
+  bool get canLoad => _onLoad != null;
+
+  bool get isRunning => _call != null;
+
+  /// Loads now, and replaces a call that is under way.
+  void start() {
+    stop();
+    _backoff.reset();
+    isDue = canLoad;
+    if (canLoad) unawaited(_load());
+  }
+
+  /// Loads after a pause, because a call or a listener has failed.
+  void retry() {
+    if (_backoff.isWaiting) return;
+    stop();
+    if (canLoad) _backoff.wait(() => unawaited(_load()));
+    onEnd();
+  }
+
+  /// Makes no further call, and lets the cursor stay.
+  void stop() {
+    isDue = true;
+    _backoff.cancel();
+    _call?.cancel();
+    _call = null;
+  }
+
+  void close() {
+    _onLoad = null;
+    if (isDue) stop();
+  }
+
+  Future<void> _load() async {
+    final call = _call = Timer(_limit, _timedOut);
+    try {
+      await Future.microtask(() => call == _call ? _onLoad!() : null);
+    } on Object catch (error, stackTrace) {
+      if (call == _call) retry();
+      return onError(error, stackTrace);
+    }
+    if (call == _call) {
+      stop();
+      _backoff.reset();
+      isDue = false;
+      onEnd();
+    } else if (!isDue) {
+      start(); // This outdated call may have overwritten newer state.
+    }
+  }
+
+  void _timedOut() {
+    onError(
+      TimeoutException('onLoad has not returned', _limit),
+      StackTrace.empty,
+    );
+    if (!repeatsSlowCalls) return;
+    _limit *= 2; // A backend that is only slow succeeds in the end.
+    retry();
+  }
+}
