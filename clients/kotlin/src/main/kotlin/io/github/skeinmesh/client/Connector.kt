@@ -68,7 +68,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
             core.login = Login()
         }
         subject = token.subject
-        if (token.user != core.login.user) core.identify(token.user)
+        if (token.user != core.login.user) core.identify(token.user, isNamed = subject != null)
     }
 
     private suspend fun stayConnected(tokens: Tokens?) {

@@ -17,7 +17,13 @@ import java.util.concurrent.ConcurrentMap
 internal class Login(var user: String? = null) {
     /** The app has disconnected, so another user may have the device by now. */
     var isOver = false
+
+    /** Without a name or a subject, [user] only stands for a token. */
+    var isNamed = true
 }
+
+/** How the user of a login compares with that of the previous one. */
+internal enum class UserChange { None, Possible, Certain }
 
 /** What the channels of a client share: the open connection, the user, and the store. */
 internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) {
@@ -81,12 +87,18 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
     }
 
     /** Makes [user] the user of the current login. */
-    fun identify(user: String) {
+    fun identify(user: String, isNamed: Boolean = true) {
+        login.isNamed = isNamed
         login.user = user
         storage?.rememberUser(user)
-        val isAnother = identified?.let { it.user != user } == true
+        val previous = identified ?: login
+        val change = when {
+            previous.user == user -> UserChange.None
+            previous.isNamed || isNamed -> UserChange.Certain
+            else -> UserChange.Possible
+        }
         identified = login
-        eachChannel { it.userKnown(isAnother) }
+        eachChannel { it.userKnown(change) }
     }
 
     /** Returns whether the app may see a message of [author]. */

@@ -45,9 +45,10 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
         isRestored = true
     }
 
-    fun forgetUser() {
+    /** A user who may be the same keeps the position. The edge checks the join before it repeats a message. */
+    fun forgetUser(change: UserChange) {
+        if (change == UserChange.Certain) position = null
         login = null
-        position = null
         storable = null
         connections = emptyList()
     }

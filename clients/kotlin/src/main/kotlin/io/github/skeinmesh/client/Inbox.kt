@@ -26,7 +26,7 @@ private const val MAX_WAITING_SIZE = 4 shl 20
  * calls [onRoom] when it is empty again, with the position before the first refused message.
  */
 internal class Inbox(
-    private val host: Host,
+    private val core: Core,
     private val topic: String,
     private val onProgress: () -> Unit,
     private val onRoom: (position: String?) -> Unit,
@@ -36,6 +36,7 @@ internal class Inbox(
         @Volatile var isDone = false
     }
 
+    private val host = core.host
     private val items = ArrayDeque<Item>()
     private val changed = Channel<Unit>(Channel.CONFLATED)
     private var firstRefused: Item? = null
@@ -50,7 +51,7 @@ internal class Inbox(
     var isHeld = false
         set(value) {
             field = value
-            changed.trySend(Unit)
+            wake()
         }
 
     /** [after] is the position before the message. */
@@ -64,13 +65,17 @@ internal class Inbox(
         }
         items += item
         size += item.size
-        changed.trySend(Unit)
+        wake()
     }
 
     /** Returns the position up to which the app has handled all messages, if [latest] is that of the last one that has arrived. */
     fun handledUpTo(latest: String?): String? {
         val oldest = items.find { !it.isDone } ?: firstRefused ?: return latest
         return oldest.after
+    }
+
+    fun wake() {
+        changed.trySend(Unit)
     }
 
     fun clear() {
@@ -82,7 +87,7 @@ internal class Inbox(
 
     fun close() {
         closed = true
-        changed.trySend(Unit)
+        wake()
     }
 
     val messages: Flow<Message> = flow {
@@ -129,7 +134,8 @@ internal class Inbox(
             firstRefused = null
             onRoom(refused.after)
         }
-        while ((items.isEmpty() || isHeld) && !closed) changed.receive()
+        // Until the user of a new login is known, the messages may be those of another one.
+        while ((items.isEmpty() || isHeld || core.login.user == null) && !closed) changed.receive()
         return items.firstOrNull()
     }
 }

@@ -14,9 +14,10 @@ internal class Screen(
 ) {
     val state = MutableStateFlow<ChannelState>(ChannelState.Waiting())
     val presence = MutableStateFlow<PresenceList>(emptyMap())
-    val inbox: Inbox = Inbox(core.host, topic, onProgress = ::saveCursor, onRoom = ::catchUp)
+    val inbox: Inbox = Inbox(core, topic, onProgress = ::saveCursor, onRoom = ::catchUp)
     private val loader: Loader? = onLoad?.let { Loader(core, topic, inbox, it, onLoaded = ::saveCursor) }
     private var unannounced = emptyList<Unsent>()
+    private var hasDropped = false // what belonged to an earlier user, since the last join
 
     /** It is null while the screen is not open. */
     var channel: Subscription? = null
@@ -33,9 +34,10 @@ internal class Screen(
     fun joined(isGap: Boolean) {
         when {
             !hasBegun -> loader?.start()
-            isGap -> skipGap()
+            isGap || hasDropped -> skipGap()
         }
         hasBegun = true
+        hasDropped = false
     }
 
     /** Passes messages from before this screen to `onRestore`, as soon as they are known to be those of the current user. */
@@ -47,9 +49,14 @@ internal class Screen(
         if (ready.isNotEmpty()) core.host.notifyApp { ready.forEach { restore(it.message) } }
     }
 
-    fun forgetUser() {
-        inbox.clear()
-        loader?.stop()
+    fun userKnown(change: UserChange) {
+        if (change == UserChange.Certain || (change == UserChange.Possible && loader != null)) {
+            inbox.clear()
+            loader?.stop()
+            hasDropped = true
+        }
+        inbox.wake()
+        announce()
     }
 
     fun close(reason: String?) {

@@ -62,15 +62,14 @@ internal class Subscription(private val core: Core, val topic: String) {
         close(null)
     }
 
-    fun userKnown(isAnother: Boolean) {
-        if (isAnother) {
-            cursor.forgetUser()
+    fun userKnown(change: UserChange) {
+        if (change != UserChange.None) {
+            cursor.forgetUser(change)
             presence.list = emptyMap()
-            screens.forEach { it.forgetUser() }
             enter(ChannelState.Waiting())
         }
         outbox.checkUsers()
-        screens.forEach { it.announce() }
+        screens.forEach { it.userKnown(change) }
     }
 
     fun saveCursor() = cursor.save()

@@ -24,6 +24,35 @@ class UsersTest {
     }
 
     @Test
+    fun `messages from before a login wait until its token names the user`() {
+        for ((user, expected) in mapOf("ada" to listOf(1), "bob" to emptyList())) {
+            scene {
+                val room = room()
+                broadcast(1)
+                token = { jwt("""{"sub": "$user"}""").also { delay(1.seconds) } }
+                client.disconnect()
+                client.connect()
+                val numbers = collect(room)
+                time.pass(2.seconds)
+                assertEquals(expected, numbers)
+            }
+        }
+    }
+
+    @Test
+    fun `a user who may be the same gets a load and the missed messages`() = scene {
+        var loads = 0
+        token = { "opaque $requests" }
+        room { loads++ }
+        broadcast(1)
+        client.disconnect()
+        connect()
+        assertEquals(json("""{"since": "s:h:1", "connections": []}"""), join.payload["_skein"])
+        accept("s:h:1")
+        assertEquals(2, loads)
+    }
+
+    @Test
     fun `a stored message is shown only to its user, also if the join comes first`() {
         for (user in listOf("ada", "bob")) {
             val store = MemoryStore()
