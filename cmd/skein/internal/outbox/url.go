@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
@@ -22,6 +23,11 @@ import (
 const (
 	exampleURL     = "postgres://USER:PASSWORD@HOST:5432/DATABASE?sslmode=verify-full" //nolint:gosec // placeholders
 	connectTimeout = 3 * time.Second
+
+	// nonValidating is the class with which JDBC accepts every certificate.
+	nonValidating = "org.postgresql.ssl.NonValidatingFactory"
+	// checkCertificate is the remedy for [endpoint.unchecked].
+	checkCertificate = "set sslmode=verify-full in the URL"
 )
 
 var (
@@ -52,6 +58,7 @@ type endpoint struct {
 	*pgxpool.Config
 
 	searchPath    string // "" for that of the user
+	schema        string // quoted; "" unless the parameter schema names it
 	fixedPassword bool   // only a restart can replace it
 }
 
@@ -123,29 +130,55 @@ func libpqForm(text string) (string, error) {
 	if !found {
 		return "postgres://" + rest, nil
 	}
-	parameters := strings.Split(query, "&")
-	values, _ := url.ParseQuery(query) // pgx reports what is malformed
-	mode := values.Get("sslmode")
-	switch ssl := strings.ToLower(values.Get("ssl")); {
-	case mode == "no-verify":
-		mode = "require"
-	case values.Get("sslaccept") == "strict" && mode != "disable":
-		mode = "verify-full"
-	case mode != "":
-	case ssl == "true" || ssl == "1" || ssl == "no-verify":
-		mode = "require"
-	case ssl == "false" || ssl == "0":
-		mode = "disable"
-	default:
-		mode = ssl // asyncpg names the mode there
+	var parameters []string
+	values := url.Values{}
+	for parameter := range strings.SplitSeq(query, "&") {
+		name, value, _ := strings.Cut(parameter, "=")
+		if plain, err := url.QueryUnescape(value); err == nil { // pgx rejects the others
+			value = plain
+		}
+		values.Set(name, value) // the last one counts, as in libpq, node-postgres and JDBC
+		if parameter != "" && name != "ssl" && name != "sslmode" {
+			parameters = append(parameters, parameter)
+		}
 	}
-	parameters = slices.DeleteFunc(parameters, func(p string) bool {
-		return p == "" || strings.HasPrefix(p, "ssl=") || strings.HasPrefix(p, "sslmode=")
-	})
+	mode := sslMode(values)
 	if mode != "" {
 		parameters = append(parameters, "sslmode="+url.QueryEscape(mode))
 	}
 	return strings.TrimSuffix("postgres://"+rest+"?"+strings.Join(parameters, "&"), "?"), nil
+}
+
+// sslMode returns the sslmode for the parameters of a URL, or "" for the default. An sslmode of libpq
+// keeps its meaning. For other parameters, the strictest driver that knows them decides.
+func sslMode(values url.Values) string {
+	mode, ssl := values.Get("sslmode"), strings.ToLower(values.Get("ssl"))
+	on := ssl == "true" || ssl == "1" || ssl == "" && values.Has("ssl") // JDBC needs no value
+	waived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
+	switch {
+	case mode == "no-verify":
+		return "require"
+	case values.Get("sslaccept") == "strict" && mode != "disable":
+		return "verify-full"
+	case mode != "":
+		return mode
+	case ssl == "no-verify", on && waived:
+		return "require"
+	case on, ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == "":
+		return "verify-full"
+	case ssl == "false" || ssl == "0":
+		return "disable"
+	}
+	return ssl // asyncpg names the mode there
+}
+
+// unchecked reports whether the URL demands TLS or has a client certificate, but accepts every
+// server. With the same URL, node-postgres checks the server.
+func (e *endpoint) unchecked() bool {
+	conn := e.ConnConfig
+	optional := slices.ContainsFunc(conn.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil })
+	c := conn.TLSConfig
+	return c != nil && c.InsecureSkipVerify && c.VerifyPeerCertificate == nil && (!optional || len(c.Certificates) > 0)
 }
 
 // takeParameters removes the parameters that are not meant for the server.
@@ -156,7 +189,7 @@ func (e *endpoint) takeParameters() error {
 		case name == "application_name":
 			continue
 		case plain == "schema":
-			e.searchPath = pgx.Identifier{value}.Sanitize()
+			e.schema = pgx.Identifier{value}.Sanitize()
 		case plain == "searchpath" || plain == "currentschema":
 			e.searchPath = value
 		case plain == "passwordfile":
@@ -167,11 +200,12 @@ func (e *endpoint) takeParameters() error {
 			conn.Password, e.fixedPassword = password, false
 		case plain == "gssencmode" && value == "require":
 			return errors.New("gssencmode: only TLS is supported; use sslmode=verify-full instead")
-		case plain == "sslfactory" && value == "org.postgresql.ssl.NonValidatingFactory": // Other classes can check more than sslmode does.
+		case plain == "sslfactory" && value == nonValidating: // Other classes can check more than sslmode does.
 		case !slices.Contains(strings.Fields(foreign), plain):
 			continue
 		}
 		delete(conn.RuntimeParams, name)
 	}
+	e.searchPath = cmp.Or(e.schema, e.searchPath)
 	return nil
 }

@@ -11,17 +11,31 @@ import (
 
 func TestTLSParametersOfOtherClientsKeepTheirMeaning(t *testing.T) {
 	for query, want := range map[string]string{
-		"ssl=true":                            "sslmode=require",
-		"ssl=verify-full":                     "sslmode=verify-full",
-		"ssl=false&max=1":                     "max=1&sslmode=disable",
-		"ssl=true&sslmode=verify-ca":          "sslmode=verify-ca",
-		"sslmode=no-verify":                   "sslmode=require",
-		"sslmode=require&sslaccept=strict":    "sslaccept=strict&sslmode=verify-full",
-		"user=ada@server&sslmode=verify-full": "user=ada@server&sslmode=verify-full",
+		"ssl=true":                             "sslmode=verify-full",
+		"ssl=1":                                "sslmode=verify-full",
+		"ssl":                                  "sslmode=verify-full",
+		"ssl=no-verify":                        "sslmode=require",
+		"sslrootcert=ca":                       "sslrootcert=ca&sslmode=verify-full",
+		"sslmode=disable&sslmode=verify-full":  "sslmode=verify-full",
+		"ssl=true&sslfactory=" + nonValidating: "sslfactory=" + nonValidating + "&sslmode=require",
+		"ssl=verify-full":                      "sslmode=verify-full",
+		"ssl=false&max=1":                      "max=1&sslmode=disable",
+		"ssl=true&sslmode=verify-ca":           "sslmode=verify-ca",
+		"sslmode=no-verify":                    "sslmode=require",
+		"sslmode=require&sslaccept=strict":     "sslaccept=strict&sslmode=verify-full",
+		"user=ada@server&sslmode=verify-full":  "user=ada@server&sslmode=verify-full",
 	} {
 		got, err := libpqForm("postgresql+asyncpg://db/app?" + query)
 		if err != nil || got != "postgres://db/app?"+want {
 			t.Errorf("%s: got %q and %v, want %s", query, got, err, want)
+		}
+	}
+}
+
+func TestMalformedModeDoesNotBecomeTheDefault(t *testing.T) {
+	for _, query := range []string{"sslmode=verify-full;max=1", "sslmode=verify-full%", "ssl=true;", "ssl=true?schema=skein"} {
+		if _, err := parseURL("postgres://db/app?" + query); err == nil {
+			t.Errorf("%s is accepted", query)
 		}
 	}
 }
