@@ -284,6 +284,10 @@ func TestMigrationWhileTheTableIsInUse(t *testing.T) {
 	migration.awaitOutput("waiting for transactions")
 	d.insert("room:1", 11, 20)
 	d.awaitNone("failed_at IS NULL")
+	d.exec("SELECT pg_sleep(2)")
+	if n := strings.Count(migration.output.String(), "waiting for transactions"); n != 1 {
+		t.Errorf("%d attempts have paused the inserts during one backup", n)
+	}
 	must(t, backup.Commit(t.Context()))
 	eventually(t, "the index is incomplete", func() bool { return d.number("SELECT count(*) FROM pg_index WHERE NOT indisvalid") == 1 })
 	d.insert("room:1", 21, 30)
@@ -311,6 +315,36 @@ func TestMigrationWhileTheTableIsInUse(t *testing.T) {
 	d.migrate().end(0)
 	if created := dump(); created != migrated || !strings.Contains(created, "skein_outbox_commits") {
 		t.Errorf("a new table:\n%s\nthe migrated one:\n%s", created, migrated)
+	}
+}
+
+func TestMigrationEndsUnderSteadyWrites(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t).useFormat1(), newRouter(t)
+	s := r.subscribe()
+	d.reader(r.grpc, "--poll", "250ms").ready()
+	var writers sync.WaitGroup
+	var commits atomic.Int64
+	var ended atomic.Bool
+	for range 8 {
+		writers.Go(func() {
+			for !ended.Load() {
+				_, err := d.pool.Exec(t.Context(), `INSERT INTO skein_outbox (topic, event, payload) SELECT 'room:1', 'e', '{"n":1}' FROM pg_sleep(0.3 + random() / 3)`)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				commits.Add(1)
+			}
+		})
+	}
+	s.await("room:1", 16)
+	code := d.migrate().end(0)
+	ended.Store(true)
+	writers.Wait()
+	d.awaitNone("true")
+	if got := len(s.take("room:1")); code != 0 || got != int(commits.Load()) {
+		t.Errorf("exit code %d, and %d of %d rows", code, got, commits.Load())
 	}
 }
 

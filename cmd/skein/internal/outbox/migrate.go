@@ -12,12 +12,15 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
-// While a statement waits for an exclusive lock, all inserts wait behind it. So each attempt of a
-// migration is short, and a longer pause follows it.
+// While a statement waits for an exclusive lock, all inserts wait behind it. So the first attempt of
+// a migration is short. But only an attempt that outlasts the transactions of the application can
+// succeed while they overlap, so each further one waits twice as long.
 const (
-	migrationLockTimeout = "100ms"
-	migrationPause       = time.Second
-	migrationPatience    = 10 * time.Minute
+	firstLockWait     = 100 * time.Millisecond
+	lastLockWait      = 5 * time.Second
+	lockAttempts      = 10
+	migrationPause    = time.Second
+	migrationPatience = 10 * time.Minute
 )
 
 // Migrate creates the table, or brings it to the current format while the application and readers
@@ -27,6 +30,9 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if err != nil {
 		return &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
+	if to.unchecked() {
+		fmt.Fprintln(out, "warning: the certificate of the database is not checked; "+checkCertificate)
+	}
 	conn, err := pgx.ConnectConfig(ctx, to.ConnConfig)
 	if err != nil {
 		return explain(err)
@@ -35,28 +41,72 @@ func Migrate(ctx context.Context, url string, out io.Writer) error {
 	if err := liftDefaults(ctx, conn); err != nil {
 		return explain(err)
 	}
-	for end, first := time.Now().Add(migrationPatience), true; ; first = false {
-		err = migrate(ctx, conn, to.searchPath, out)
-		if !contended(err) || time.Now().After(end) {
-			break
-		}
-		if first {
-			fmt.Fprintln(out, "waiting for transactions that use skein_outbox, such as a backup; the application continues meanwhile")
-		}
-		if !wait.Sleep(ctx, migrationPause) {
-			return ctx.Err()
-		}
-	}
+	err = migrateInTurn(ctx, conn, to, out)
 	switch {
+	case sqlState(err) == lockNotAvailable:
+		return fmt.Errorf("database: %w; transactions keep using skein_outbox for longer than %s, so run this command again when they have ended", err, lastLockWait)
 	case sqlState(err) == insufficientPrivilege:
-		return fmt.Errorf("database: %w; run this command as the owner of the table", err)
+		return fmt.Errorf("database: %w; run this command as the owner of the table, or for a new table as the owner of the database", err)
 	case sqlState(err) == queryCanceled && ctx.Err() == nil:
 		return fmt.Errorf("database: %w; use the URL of the server itself, because a pooler keeps statement_timeout", err)
 	case err != nil:
 		return explain(err)
 	}
+	err = pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(to.searchPath)}, func(tx pgx.Tx) error {
+		roles, err := publicRoles(ctx, tx)
+		if len(roles) > 0 {
+			fmt.Fprintln(out, "warning: public roles have rights on the outbox; "+revocation(roles))
+		}
+		return err
+	})
+	if err != nil {
+		fmt.Fprintln(out, "warning: cannot check the rights of public roles:", err)
+	}
 	_, err = fmt.Fprintln(out, "skein_outbox has format 2")
 	return err
+}
+
+// migrateInTurn repeats a migration while other transactions are in its way.
+func migrateInTurn(ctx context.Context, conn *pgx.Conn, to endpoint, out io.Writer) error {
+	end, timeouts := time.Now().Add(migrationPatience), 0
+	lockWait := func() time.Duration { return min(firstLockWait<<timeouts, lastLockWait) }
+	for {
+		err := migrate(ctx, conn, to, lockWait(), out)
+		if sqlState(err) == lockNotAvailable {
+			timeouts++
+		}
+		if !contended(err) || timeouts == lockAttempts || time.Now().After(end) {
+			return err
+		}
+		fmt.Fprintf(out, "waiting for transactions that use skein_outbox, such as a backup; after them, inserts pause for up to %s\n", lockWait())
+		if err := awaitHolders(ctx, conn, to, end); err != nil {
+			return err
+		}
+	}
+}
+
+// holdersSQL returns the transactions that have a lock of the table. Unless $1 is NULL, it returns only those in $1.
+const holdersSQL = `
+SELECT ARRAY(SELECT virtualtransaction FROM pg_locks
+  WHERE relation = to_regclass('skein_outbox') AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+    AND granted AND ($1::text[] IS NULL OR virtualtransaction = ANY($1::text[])))`
+
+// awaitHolders pauses, and then waits until end for the transactions that use the table now. It
+// requests no lock, so a backup costs the application only one attempt.
+func awaitHolders(ctx context.Context, conn *pgx.Conn, to endpoint, end time.Time) error {
+	var holders []string
+	for pause := migrationPause; wait.Sleep(ctx, pause); pause = firstLockWait {
+		err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: beginSQL(to.searchPath)}, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, holdersSQL, holders).Scan(&holders)
+		})
+		if sqlState(err) == insufficientPrivilege { // this server hides its locks, so the pause must do
+			return nil
+		}
+		if err != nil || len(holders) == 0 || time.Now().After(end) {
+			return err
+		}
+	}
+	return ctx.Err()
 }
 
 // liftDefaults overrides the settings of a role that would end the build of the index, which runs outside
@@ -74,7 +124,7 @@ func liftDefaults(ctx context.Context, conn *pgx.Conn) error {
 // application may migrate at its start.
 func contended(err error) bool {
 	switch sqlState(err) {
-	case lockNotAvailable, "40P01", "23505", "42P07", "42710": // a deadlock, and objects that have just been created
+	case lockNotAvailable, "40P01", "23505", "42P06", "42P07", "42710": // a deadlock, and objects that have just been created
 		return true
 	}
 	return false
@@ -91,19 +141,19 @@ SELECT coalesce((SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid
 FROM to_regclass('skein_outbox') t`
 
 // migrate makes one attempt, and skips the steps that are complete.
-func migrate(ctx context.Context, conn *pgx.Conn, searchPath string, out io.Writer) error {
+func migrate(ctx context.Context, conn *pgx.Conn, to endpoint, lockWait time.Duration, out io.Writer) error {
 	var schema string
 	var altered, indexed, partitioned bool
-	begin := beginSQL(searchPath) + "SET LOCAL lock_timeout = '" + migrationLockTimeout + "'"
+	begin := beginSQL(to.searchPath) + fmt.Sprint("SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = ", lockWait.Milliseconds())
 	err := pgx.BeginTxFunc(ctx, conn, pgx.TxOptions{BeginQuery: begin}, func(tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, progressSQL).Scan(&schema, &altered, &indexed, &partitioned)
 		switch {
 		case err != nil:
 		case schema == "":
 			fmt.Fprintln(out, "creating skein_outbox")
-			_, err = tx.Exec(ctx, Schema, pgx.QueryExecModeSimpleProtocol)
+			err = create(ctx, tx, to.schema)
 		case partitioned && (!altered || !indexed): // PostgreSQL cannot build its index concurrently.
-			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+Schema, pgx.QueryExecModeSimpleProtocol)
+			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+"; LOCK skein_outbox;"+Schema, pgx.QueryExecModeSimpleProtocol)
 		case !altered:
 			_, err = tx.Exec(ctx, "SET LOCAL search_path = "+schema+";"+additionsSQL, pgx.QueryExecModeSimpleProtocol)
 		}
@@ -119,5 +169,21 @@ func migrate(ctx context.Context, conn *pgx.Conn, searchPath string, out io.Writ
 		return err
 	}
 	_, err = conn.Exec(ctx, "CREATE INDEX CONCURRENTLY skein_outbox_commits ON "+schema+".skein_outbox (xact_id)")
+	return err
+}
+
+// create creates the table, and the schema that the URL names. CREATE SCHEMA IF NOT EXISTS would need
+// a right on the database even if the schema exists.
+func create(ctx context.Context, tx pgx.Tx, schema string) error {
+	var missing bool
+	err := tx.QueryRow(ctx, "SELECT current_schema() IS NULL").Scan(&missing)
+	if err != nil {
+		return err
+	}
+	sql := Schema
+	if missing && schema != "" {
+		sql = "CREATE SCHEMA IF NOT EXISTS " + schema + ";" + sql
+	}
+	_, err = tx.Exec(ctx, sql, pgx.QueryExecModeSimpleProtocol)
 	return err
 }
