@@ -168,10 +168,10 @@ func instrumentation(tel *telemetry.Telemetry) []otelgrpc.Option {
 }
 
 // unary reports whether a method, as "/package.Service/Method", is known and unary. It
-// excludes health checks, because their traces are not useful.
+// excludes health checks and the check-ins of the outbox, because their traces are not useful.
 func unary(method string) bool {
 	name, ok := methodName(method)
-	if !ok || string(name.Parent()) == healthv1.Health_ServiceDesc.ServiceName {
+	if !ok || string(name.Parent()) == healthv1.Health_ServiceDesc.ServiceName || name.Parent() == "skein.router.v1.OutboxReaderService" {
 		return false
 	}
 	descriptor, err := protoregistry.GlobalFiles.FindDescriptorByName(name)

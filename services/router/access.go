@@ -20,6 +20,7 @@ func access() apikey.Rules {
 		routerv1.RouterService_CloseChannels_FullMethodName: {Scope: apikey.Disconnect, Topics: topicsOf},
 
 		routerv1.OutboxService_PublishInOrder_FullMethodName: {Scope: apikey.Publish, Topics: topicsOf},
+		routerv1.OutboxReaderService_CheckIn_FullMethodName:  {Scope: apikey.AnyKey},
 
 		presencev1.PresenceService_List_FullMethodName:     {Scope: apikey.Inspect, Topics: topicsOf},
 		presencev1.PresenceService_Count_FullMethodName:    {Scope: apikey.Inspect, Topics: topicsOf},

@@ -31,9 +31,9 @@ func (a *app) outboxCommand() *cobra.Command {
 		Use:   "outbox",
 		Short: "Publish the rows that transactions insert into a PostgreSQL table",
 		Long: "Publishes the rows of the table skein_outbox and deletes them, until it is stopped. Rows of one topic keep their\n" +
-			"order. In a topic with a history, each row arrives once. Several processes can read the same table.",
-		Example: "  skein outbox schema | psql postgres://localhost/app\n" +
-			"  skein outbox --database postgres://localhost/app --router 127.0.0.1:5000",
+			"order. In a topic with a history, each row arrives once. The readers of one fleet share a table, and others wait.",
+		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'\n" +
+			"  skein outbox --database 'postgres://localhost/app?schema=skein' --router 127.0.0.1:5000",
 		Args:    unknownCommand,
 		PreRunE: resolve,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.outbox(cmd.Context(), cfg) },
@@ -54,9 +54,9 @@ func (a *app) outboxCommand() *cobra.Command {
 	migrate := &cobra.Command{
 		Use:   "migrate",
 		Short: "Create the table, or bring it to the current format while it is in use",
-		Long: "Creates the table skein_outbox, or brings it to the current format. Run it as the owner of the table. The application\n" +
-			"and the readers continue meanwhile. It can run again after any failure.",
-		Example: "  skein outbox migrate --database postgres://localhost/app",
+		Long: "Creates the table skein_outbox, or brings it to the current format. Run it as the owner of the table. Inserts pause\n" +
+			"until the open transactions with rows have ended, for at most 5s at a time. It can run again after any failure.",
+		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'",
 		Args:    exactly(),
 		PreRunE: resolve,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -106,11 +106,11 @@ func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
 		return err
 	}
 	if cfg.Admin == "" {
-		return lifecycle.Run(ctx, tel, reader)
+		return lifecycle.Run(ctx, tel, lifecycle.Func(reader.Claim), reader)
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", cfg.Admin)
 	if err != nil {
 		return fmt.Errorf("admin: %w", err)
 	}
-	return lifecycle.Run(ctx, tel, tel.Admin(listener, func() error { return reader.Ready(ctx) }), reader)
+	return lifecycle.Run(ctx, tel, tel.Admin(listener, func() error { return reader.Ready(ctx) }), lifecycle.Func(reader.Claim), reader)
 }

@@ -31,7 +31,7 @@ func openDatabase(ctx context.Context, url string) (*database, error) {
 	}
 	d := &database{}
 	d.current.Store(&first)
-	first.MaxConns = 8 // for two workers, the sweep and the metrics, while their dead connections close
+	first.MaxConns = 8 // for two workers, the claim, the sweep and the metrics, while their dead connections close
 	first.BeforeConnect = func(_ context.Context, config *pgx.ConnConfig) error {
 		next, err := parseURL(url)
 		if err != nil {
@@ -90,6 +90,14 @@ func (d *database) begin(ctx context.Context, lease time.Duration) (pgx.Tx, erro
 	return d.pool.BeginTx(ctx, pgx.TxOptions{BeginQuery: query})
 }
 
+// inspect runs f in a transaction that takes no lock at its start, and leaves plans to the server.
+// lease is as for [database.begin].
+func (d *database) inspect(ctx context.Context, lease time.Duration, f func(pgx.Tx) error) error {
+	const settings = "SET LOCAL max_parallel_workers_per_gather = 0; SET LOCAL jit = off; SET LOCAL statement_timeout = %[1]d; SET LOCAL idle_in_transaction_session_timeout = %[1]d"
+	query := beginSQL(d.current.Load().searchPath) + fmt.Sprintf(settings, lease.Milliseconds())
+	return pgx.BeginTxFunc(ctx, d.pool, pgx.TxOptions{BeginQuery: query}, f)
+}
+
 // release ends a transaction that may be complete already.
 func release(ctx context.Context, tx pgx.Tx) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
@@ -130,7 +138,8 @@ func advice(err error) string {
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
 	switch code := sqlState(err); {
 	case code == "42P01":
-		return "create the table with skein outbox migrate or the SQL of skein outbox schema, in the search_path of this user"
+		return "if the table is outside the search_path, add its schema to the URL, as in ?schema=skein, and grant USAGE on it; " +
+			"otherwise create it with skein outbox migrate or the SQL of skein outbox schema"
 	case code == "42703":
 		return "the table skein_outbox has other columns than skein outbox schema prints; recreate it"
 	case code == insufficientPrivilege && !connecting:
@@ -170,7 +179,7 @@ func tlsAdvice(err error) (remedy string) {
 	case mentions(err, "server refused TLS"):
 		return "the server has no TLS; enable it there, or set sslmode=disable in the URL"
 	case mentions(err, "x509:"):
-		return "set sslrootcert in the URL to the file of the authority that signed the certificate of the server, and use a host name of that certificate"
+		return "set sslrootcert in the URL to the file of the authority that signed the certificate of the server, and use a host name of that certificate; sslmode=require would skip the check"
 	case mentions(err, "channel binding", "require_auth"):
 		return "the server cannot log in as channel_binding or require_auth of the URL demands"
 	}

@@ -4,6 +4,7 @@
 // rounds. One publishes fresh rows, many topics in each call. If a row fails, or closes channels,
 // its topic belongs to the other worker until this row is done. Each worker holds an advisory lock
 // during a round, and the schedule is only a cache of the table, so any number of processes can run.
+// The claim lets only those of one fleet take part.
 package outbox
 
 import (
@@ -17,6 +18,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/metrics"
@@ -37,6 +39,8 @@ type Deps struct {
 	Restartable bool
 	// Persistent keeps [Reader.Run] trying after every error, for a process that also serves clients.
 	Persistent bool
+	// Embedded is true if the only router is part of this process.
+	Embedded bool
 }
 
 // Reader sends the rows of one table.
@@ -50,6 +54,7 @@ type Reader struct {
 	db           *database
 	schedule     *schedule
 	routers      *routers
+	claim        *claim
 	fresh, retry *worker
 
 	failures atomic.Int64
@@ -66,23 +71,43 @@ func New(o Options, d Deps) (*Reader, error) {
 		options: o, restartable: d.Restartable, persistent: d.Persistent, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
+	r.claim = newClaim(r, d.Embedded)
 	r.fresh, r.retry = newWorker(r, freshLane()), newWorker(r, retryLane())
 	r.fresh.other, r.retry.other = r.retry, r.fresh
 	r.fresh.finder = &finder{db: db, schedule: r.schedule, log: tel.Log, found: r.fresh.wake, doubt: make(chan struct{}, 1)}
 	return r, r.observe(ctx, tel.Meter)
 }
 
+// Claim keeps the table for the fleet of this reader, or waits for another fleet, until ctx ends.
+// It must run for at least as long as [Reader.Run], because it closes the connections.
+func (r *Reader) Claim(ctx context.Context) error {
+	defer r.db.pool.Close()
+	return r.claim.Run(ctx)
+}
+
+// reconnect closes all connections. The marks of the claim end with them, so it is renewed at once.
+func (r *Reader) reconnect() {
+	r.db.pool.Reset()
+	wait.Wake(r.claim.wakeup)
+}
+
 // Run sends rows until ctx ends. It waits for a database or a router that is unreachable. It
 // returns an error if the URL or the table is wrong from the start; see also [Deps].
 func (r *Reader) Run(ctx context.Context) error {
-	defer r.db.pool.Close()
+	if r.db.current.Load().unchecked() {
+		r.log.WarnContext(ctx, "the certificate of the database is not checked", "fix", checkCertificate)
+	}
 	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)
 }
 
-// Ready returns the reason why rows cannot be published now, or nil.
+// Ready returns the reason why rows cannot be published now, or nil. A reader that waits for another
+// fleet is ready, so that a new fleet can be deployed before the old one stops.
 func (r *Reader) Ready(ctx context.Context) error {
 	if problem := r.fresh.problem.Load(); problem != nil {
 		return *problem
+	}
+	if p := r.claim.permit.Load(); !p.valid() && p.database != nil {
+		return p.database
 	}
 	return r.routers.ready(ctx)
 }
@@ -95,8 +120,7 @@ func (r *Reader) Tried() bool {
 
 // measure returns the numbers of waiting and invalid rows, and the age of the oldest waiting one in seconds.
 func (r *Reader) measure(ctx context.Context) (waiting, aside int64, oldest float64, err error) {
-	begin := pgx.TxOptions{BeginQuery: beginSQL(r.db.current.Load().searchPath) + "SET LOCAL max_parallel_workers_per_gather = 0; SET LOCAL jit = off"}
-	err = pgx.BeginTxFunc(ctx, r.db.pool, begin, func(tx pgx.Tx) error {
+	err = r.db.inspect(ctx, probeTimeout, func(tx pgx.Tx) error {
 		return tx.QueryRow(ctx, backlogSQL).Scan(&waiting, &aside, &oldest)
 	})
 	return waiting, aside, oldest, err

@@ -22,6 +22,9 @@ const (
 
 // report describes a round.
 type report struct {
+	permit   *permit
+	excluded bool // the table belongs to another fleet, or may do so
+
 	table  *table
 	more   bool   // the search for topics is incomplete
 	topics int    // that had a turn
@@ -46,7 +49,7 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 	}
 	defer release(ctx, tx)
 	turns, err := w.read(reads, tx, &r)
-	if err == nil && len(r.rows) > 0 {
+	if err == nil && r.outage == nil && len(r.rows) > 0 {
 		calls, cancel := context.WithTimeout(whole, callTime)
 		defer cancel()
 		r.outage = w.send(calls, r.rows)
@@ -73,7 +76,13 @@ func (w *worker) round(ctx context.Context) (r report, err error) {
 
 // read fills r up to its rows. The caller must end the turns, also after an error.
 func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn, err error) {
-	t, locked, err := describe(ctx, tx, w.lock)
+	// Without a router, the round goes on to report the rows that it cannot send.
+	r.permit = w.claim.permit.Load()
+	valid, lock := r.permit.valid(), w.lock
+	if !valid && r.permit.router == nil {
+		r.excluded, lock = true, 0
+	}
+	t, locked, err := describe(ctx, tx, lock)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +93,9 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 			return nil, err
 		}
 	}
-	if w.finder != nil {
+	if w.finder != nil && r.excluded {
+		w.finder.forget()
+	} else if w.finder != nil {
 		if r.more, err = w.finder.find(ctx, t); err != nil {
 			return nil, err
 		}
@@ -108,6 +119,9 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 	}
 	for _, row := range r.rows {
 		row.check()
+	}
+	if !valid && len(r.rows) > 0 {
+		r.outage = w.routers.explain(r.permit.router)
 	}
 	return turns, nil
 }

@@ -220,6 +220,21 @@ func (p *routers) call(ctx context.Context, n int, send func(*grpc.ClientConn) (
 	return resp.GetResults(), nil
 }
 
+// checkIn returns the identity of the fleet. That is nil if the router is of an earlier release, or
+// if a proxy passes only the calls of such a release.
+func (p *routers) checkIn(ctx context.Context, req *routerv1.CheckInRequest) (resp *routerv1.CheckInResponse, err error) {
+	err = p.try(ctx, func(conn *grpc.ClientConn) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, p.timeout)
+		defer cancel()
+		resp, err = routerv1.NewOutboxReaderServiceClient(conn).CheckIn(ctx, req)
+		return err
+	})
+	if code := status.Code(err); code == codes.Unimplemented || code == codes.PermissionDenied {
+		return nil, nil
+	}
+	return resp, err
+}
+
 // try calls f with each router in turn, until one responds.
 func (p *routers) try(ctx context.Context, f func(*grpc.ClientConn) error) (err error) {
 	first := p.current.Load()

@@ -44,6 +44,8 @@ const (
 	failingPause = 250 * time.Millisecond
 	// minPatience is the time after which a server without a response counts as lost.
 	minPatience = 4 * time.Second
+	// maxPatience is that time for a server that has often been too slow.
+	maxPatience = 8 * minPatience
 	// rejectionTime is the time after which a rejected password counts as replaced.
 	rejectionTime = 5 * time.Second
 	// readOnlyLifetime is the lifetime of connections that are read-only by default.
@@ -75,6 +77,7 @@ type worker struct {
 	undeleted []*row        // published, but locked or in a round that could not commit
 	patience  time.Duration // for the reads of a round, and for its writes
 	worked    bool          // a round has succeeded
+	excluded  bool          // the last round had no permit
 	active    time.Time     // of the last sign of new rows
 	rejected  time.Time     // since which the password is rejected
 	connected time.Time     // of the last reset of read-only connections
@@ -116,9 +119,9 @@ func (w *worker) Run(ctx context.Context) error {
 // handleFailure closes all connections, so that the next round resolves the name of the server and
 // reads the credentials again. It returns an error if that cannot help.
 func (w *worker) handleFailure(ctx context.Context, err error) error {
-	w.db.pool.Reset()
+	w.reconnect()
 	if errors.Is(err, context.DeadlineExceeded) && w.problem.Load() != nil {
-		w.patience = min(w.patience+time.Second, 8*minPatience) // the server may only be slow
+		w.patience = min(w.patience+time.Second, maxPatience) // the server may only be slow
 	}
 	if !wrongLogin(err) {
 		w.rejected = time.Time{}
@@ -144,13 +147,15 @@ func (w *worker) handleFailure(ctx context.Context, err error) error {
 // handleSuccess logs and counts a round, and returns the number of rows that are done.
 func (w *worker) handleSuccess(ctx context.Context, r report) (done int) {
 	w.worked, w.rejected = true, time.Time{}
-	if w.problem.Swap(nil) != nil && w.finder != nil {
+	interrupted := w.problem.Swap(nil) != nil || w.excluded
+	w.excluded = r.excluded
+	if interrupted && !r.excluded && w.finder != nil {
 		w.log.InfoContext(ctx, "reading the outbox")
 		w.active = time.Now()
 	}
 	// A switchover can leave the old primary running, and only make it read-only by default.
 	if r.table.readOnly && time.Since(w.connected) > readOnlyLifetime {
-		w.db.pool.Reset()
+		w.reconnect()
 		w.connected = time.Now()
 	}
 	for _, row := range r.rows {
@@ -190,6 +195,11 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 		w.searching += took
 	}
 	switch due := w.until(time.Hour) == 0; {
+	case r.excluded:
+		select {
+		case <-r.permit.replaced:
+		case <-ctx.Done():
+		}
 	case due && r.topics == 0: // another process has the lock, or the table has just changed
 		wait.Sleep(ctx, busyPoll)
 	case w.marked && done == 0 && r.topics == w.topics:

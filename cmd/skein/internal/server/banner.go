@@ -43,7 +43,7 @@ func banner(cfg *Config, n *network, program string) string {
 		fmt.Fprintf(&b, "  Backends   http://%s  (its methods: /openapi.json)\n", n.http.Addr())
 	}
 	if cfg.Database != "" { // A variable that was meant for skein outbox also sets it.
-		b.WriteString("  Outbox     publishes and deletes the rows of skein_outbox, because database is set\n")
+		b.WriteString("  Outbox     publishes and deletes the rows of skein_outbox, because database is set, unless another Skein reads them\n")
 	}
 	b.WriteString("\nTry next:\n\n")
 	for _, command := range commands(cfg, n) {

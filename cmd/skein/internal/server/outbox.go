@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 		return err
 	}
 	reader, err := outbox.New(s.plan.Options, outbox.Deps{
-		Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Persistent: s.plan.production,
+		Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Persistent: s.plan.production, Embedded: true,
 	})
 	if err != nil {
 		return err
@@ -44,9 +45,14 @@ func (s *server) addOutbox(ctx context.Context) error {
 			Meaning: "Rows wait in the table, and clients receive them later.", Advice: "Check the database, and the option database.",
 		}}
 	})
-	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
+	// The claim outlasts the edge, so that no other fleet takes over during a long drain.
+	var claim lifecycle.Component = lifecycle.Func(func(ctx context.Context) error {
 		defer conn.Close() //nolint:errcheck // the calls are complete
-		s.awaitEdge(ctx)   // an earlier row would reach no client
+		return reader.Claim(ctx)
+	})
+	s.components = slices.Insert(s.components, slices.Index(s.components, lifecycle.Component(s.router))+1, claim)
+	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
+		s.awaitEdge(ctx) // an earlier row would reach no client
 		return reader.Run(ctx)
 	}))
 	return nil

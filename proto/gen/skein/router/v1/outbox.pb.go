@@ -113,6 +113,117 @@ func (x *PublishInOrderResponse) GetResults() []*PublishResult {
 	return nil
 }
 
+// CheckInRequest is the state of a reader.
+type CheckInRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Waiting is true while the reader leaves the table to another fleet.
+	Waiting bool `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Roles of the database that strangers can use, and that have rights on the table.
+	PublicRoles   []string `protobuf:"bytes,2,rep,name=public_roles,json=publicRoles,proto3" json:"public_roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckInRequest) Reset() {
+	*x = CheckInRequest{}
+	mi := &file_skein_router_v1_outbox_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckInRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckInRequest) ProtoMessage() {}
+
+func (x *CheckInRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_router_v1_outbox_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckInRequest.ProtoReflect.Descriptor instead.
+func (*CheckInRequest) Descriptor() ([]byte, []int) {
+	return file_skein_router_v1_outbox_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *CheckInRequest) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+func (x *CheckInRequest) GetPublicRoles() []string {
+	if x != nil {
+		return x.PublicRoles
+	}
+	return nil
+}
+
+// CheckInResponse identifies a fleet.
+type CheckInResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Numbers that stand for this fleet, at least one. The other routers of the fleet also list the
+	// first one. They change when routers start and stop.
+	Fleet []uint32 `protobuf:"fixed32,1,rep,packed,name=fleet,proto3" json:"fleet,omitempty"`
+	// Development is true for "skein dev".
+	Development   bool `protobuf:"varint,2,opt,name=development,proto3" json:"development,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckInResponse) Reset() {
+	*x = CheckInResponse{}
+	mi := &file_skein_router_v1_outbox_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckInResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckInResponse) ProtoMessage() {}
+
+func (x *CheckInResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_router_v1_outbox_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckInResponse.ProtoReflect.Descriptor instead.
+func (*CheckInResponse) Descriptor() ([]byte, []int) {
+	return file_skein_router_v1_outbox_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CheckInResponse) GetFleet() []uint32 {
+	if x != nil {
+		return x.Fleet
+	}
+	return nil
+}
+
+func (x *CheckInResponse) GetDevelopment() bool {
+	if x != nil {
+		return x.Development
+	}
+	return false
+}
+
 var File_skein_router_v1_outbox_proto protoreflect.FileDescriptor
 
 const file_skein_router_v1_outbox_proto_rawDesc = "" +
@@ -121,9 +232,17 @@ const file_skein_router_v1_outbox_proto_rawDesc = "" +
 	"\x15PublishInOrderRequest\x12;\n" +
 	"\bmessages\x18\x01 \x03(\v2\x1f.skein.router.v1.PublishRequestR\bmessages\"R\n" +
 	"\x16PublishInOrderResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults2r\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.skein.router.v1.PublishResultR\aresults\"M\n" +
+	"\x0eCheckInRequest\x12\x18\n" +
+	"\awaiting\x18\x01 \x01(\bR\awaiting\x12!\n" +
+	"\fpublic_roles\x18\x02 \x03(\tR\vpublicRoles\"I\n" +
+	"\x0fCheckInResponse\x12\x14\n" +
+	"\x05fleet\x18\x01 \x03(\aR\x05fleet\x12 \n" +
+	"\vdevelopment\x18\x02 \x01(\bR\vdevelopment2r\n" +
 	"\rOutboxService\x12a\n" +
-	"\x0ePublishInOrder\x12&.skein.router.v1.PublishInOrderRequest\x1a'.skein.router.v1.PublishInOrderResponseB@Z>github.com/skein-mesh/skein/proto/gen/skein/router/v1;routerv1b\x06proto3"
+	"\x0ePublishInOrder\x12&.skein.router.v1.PublishInOrderRequest\x1a'.skein.router.v1.PublishInOrderResponse2c\n" +
+	"\x13OutboxReaderService\x12L\n" +
+	"\aCheckIn\x12\x1f.skein.router.v1.CheckInRequest\x1a .skein.router.v1.CheckInResponseB@Z>github.com/skein-mesh/skein/proto/gen/skein/router/v1;routerv1b\x06proto3"
 
 var (
 	file_skein_router_v1_outbox_proto_rawDescOnce sync.Once
@@ -137,20 +256,24 @@ func file_skein_router_v1_outbox_proto_rawDescGZIP() []byte {
 	return file_skein_router_v1_outbox_proto_rawDescData
 }
 
-var file_skein_router_v1_outbox_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_skein_router_v1_outbox_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_skein_router_v1_outbox_proto_goTypes = []any{
 	(*PublishInOrderRequest)(nil),  // 0: skein.router.v1.PublishInOrderRequest
 	(*PublishInOrderResponse)(nil), // 1: skein.router.v1.PublishInOrderResponse
-	(*PublishRequest)(nil),         // 2: skein.router.v1.PublishRequest
-	(*PublishResult)(nil),          // 3: skein.router.v1.PublishResult
+	(*CheckInRequest)(nil),         // 2: skein.router.v1.CheckInRequest
+	(*CheckInResponse)(nil),        // 3: skein.router.v1.CheckInResponse
+	(*PublishRequest)(nil),         // 4: skein.router.v1.PublishRequest
+	(*PublishResult)(nil),          // 5: skein.router.v1.PublishResult
 }
 var file_skein_router_v1_outbox_proto_depIdxs = []int32{
-	2, // 0: skein.router.v1.PublishInOrderRequest.messages:type_name -> skein.router.v1.PublishRequest
-	3, // 1: skein.router.v1.PublishInOrderResponse.results:type_name -> skein.router.v1.PublishResult
+	4, // 0: skein.router.v1.PublishInOrderRequest.messages:type_name -> skein.router.v1.PublishRequest
+	5, // 1: skein.router.v1.PublishInOrderResponse.results:type_name -> skein.router.v1.PublishResult
 	0, // 2: skein.router.v1.OutboxService.PublishInOrder:input_type -> skein.router.v1.PublishInOrderRequest
-	1, // 3: skein.router.v1.OutboxService.PublishInOrder:output_type -> skein.router.v1.PublishInOrderResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
+	2, // 3: skein.router.v1.OutboxReaderService.CheckIn:input_type -> skein.router.v1.CheckInRequest
+	1, // 4: skein.router.v1.OutboxService.PublishInOrder:output_type -> skein.router.v1.PublishInOrderResponse
+	3, // 5: skein.router.v1.OutboxReaderService.CheckIn:output_type -> skein.router.v1.CheckInResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -168,9 +291,9 @@ func file_skein_router_v1_outbox_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_router_v1_outbox_proto_rawDesc), len(file_skein_router_v1_outbox_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_skein_router_v1_outbox_proto_goTypes,
 		DependencyIndexes: file_skein_router_v1_outbox_proto_depIdxs,

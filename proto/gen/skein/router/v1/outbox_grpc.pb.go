@@ -139,3 +139,115 @@ var OutboxService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "skein/router/v1/outbox.proto",
 }
+
+const (
+	OutboxReaderService_CheckIn_FullMethodName = "/skein.router.v1.OutboxReaderService/CheckIn"
+)
+
+// OutboxReaderServiceClient is the client API for OutboxReaderService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// OutboxReaderService is for the readers of "skein outbox". Every API key may call it.
+// Routers serve it over gRPC only. Earlier versions respond with UNIMPLEMENTED.
+type OutboxReaderServiceClient interface {
+	// CheckIn passes the state of a reader on to "skein doctor", and identifies the fleet, so that
+	// readers of different fleets do not share a table. A reader calls it every second.
+	CheckIn(ctx context.Context, in *CheckInRequest, opts ...grpc.CallOption) (*CheckInResponse, error)
+}
+
+type outboxReaderServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewOutboxReaderServiceClient(cc grpc.ClientConnInterface) OutboxReaderServiceClient {
+	return &outboxReaderServiceClient{cc}
+}
+
+func (c *outboxReaderServiceClient) CheckIn(ctx context.Context, in *CheckInRequest, opts ...grpc.CallOption) (*CheckInResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckInResponse)
+	err := c.cc.Invoke(ctx, OutboxReaderService_CheckIn_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// OutboxReaderServiceServer is the server API for OutboxReaderService service.
+// All implementations must embed UnimplementedOutboxReaderServiceServer
+// for forward compatibility.
+//
+// OutboxReaderService is for the readers of "skein outbox". Every API key may call it.
+// Routers serve it over gRPC only. Earlier versions respond with UNIMPLEMENTED.
+type OutboxReaderServiceServer interface {
+	// CheckIn passes the state of a reader on to "skein doctor", and identifies the fleet, so that
+	// readers of different fleets do not share a table. A reader calls it every second.
+	CheckIn(context.Context, *CheckInRequest) (*CheckInResponse, error)
+	mustEmbedUnimplementedOutboxReaderServiceServer()
+}
+
+// UnimplementedOutboxReaderServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedOutboxReaderServiceServer struct{}
+
+func (UnimplementedOutboxReaderServiceServer) CheckIn(context.Context, *CheckInRequest) (*CheckInResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckIn not implemented")
+}
+func (UnimplementedOutboxReaderServiceServer) mustEmbedUnimplementedOutboxReaderServiceServer() {}
+func (UnimplementedOutboxReaderServiceServer) testEmbeddedByValue()                             {}
+
+// UnsafeOutboxReaderServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to OutboxReaderServiceServer will
+// result in compilation errors.
+type UnsafeOutboxReaderServiceServer interface {
+	mustEmbedUnimplementedOutboxReaderServiceServer()
+}
+
+func RegisterOutboxReaderServiceServer(s grpc.ServiceRegistrar, srv OutboxReaderServiceServer) {
+	// If the following call panics, it indicates UnimplementedOutboxReaderServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&OutboxReaderService_ServiceDesc, srv)
+}
+
+func _OutboxReaderService_CheckIn_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckInRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(OutboxReaderServiceServer).CheckIn(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: OutboxReaderService_CheckIn_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(OutboxReaderServiceServer).CheckIn(ctx, req.(*CheckInRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// OutboxReaderService_ServiceDesc is the grpc.ServiceDesc for OutboxReaderService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var OutboxReaderService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "skein.router.v1.OutboxReaderService",
+	HandlerType: (*OutboxReaderServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "CheckIn",
+			Handler:    _OutboxReaderService_CheckIn_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "skein/router/v1/outbox.proto",
+}

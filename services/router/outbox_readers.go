@@ -1,0 +1,90 @@
+package router
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/cluster"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+)
+
+const (
+	// devRouter is the id of the router in skein dev.
+	devRouter = "dev-router"
+	// checkInLifetime is the time after which a problem that no reader repeats counts as solved.
+	checkInLifetime = 3 * time.Second
+)
+
+// outboxReaders serves the readers of outbox tables, and keeps their problems for skein doctor.
+type outboxReaders struct {
+	routerv1.UnimplementedOutboxReaderServiceServer
+
+	// Static after construction.
+	membership cluster.Membership
+	sites      []uint32 // the number that all sites share; empty without a bridge
+
+	mu              sync.Mutex
+	waiting, public time.Time // of the latest check-in with this problem
+	roles           string
+}
+
+// serveOutboxReaders registers the service and its findings.
+func (r *Router) serveOutboxReaders(cfg Config) {
+	o := &outboxReaders{membership: r.deps.Membership}
+	if r.sites != nil { // a row reaches the clients of all sites through any of them
+		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + cfg.Fleet))}
+	}
+	routerv1.RegisterOutboxReaderServiceServer(r.server, o)
+	r.node.AddFindings(o.findings)
+}
+
+// CheckIn implements skein.router.v1. It identifies the fleet by its running routers, because
+// unrelated fleets often have the same options.
+func (o *outboxReaders) CheckIn(_ context.Context, req *routerv1.CheckInRequest) (*routerv1.CheckInResponse, error) {
+	o.record(req)
+	self := o.membership.Self()
+	resp := &routerv1.CheckInResponse{Development: self.ID == devRouter}
+	resp.Fleet = append(resp.Fleet, o.sites...)
+	for _, m := range append([]cluster.Member{self}, o.membership.Members()...) {
+		if m.Role == cluster.RoleRouter {
+			resp.Fleet = append(resp.Fleet, crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %s %d", m.ID, m.Address, m.Incarnation)))
+		}
+	}
+	return resp, nil
+}
+
+func (o *outboxReaders) record(req *routerv1.CheckInRequest) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if req.GetWaiting() {
+		o.waiting = time.Now()
+	}
+	if roles := req.GetPublicRoles(); len(roles) > 0 {
+		o.public, o.roles = time.Now(), fmt.Sprintf("%.64q", strings.Join(roles, ", "))
+	}
+}
+
+func (o *outboxReaders) findings() (found []*adminv1.Finding) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if time.Since(o.waiting) < checkInLifetime {
+		found = append(found, &adminv1.Finding{
+			Check: "outbox-waiting", Subject: "outbox", Text: "the outbox waits, because another Skein reads its table",
+			Meaning: "Only the clients of the other Skein receive the rows.",
+			Advice:  "Give each its own database, or stop the other one. This one then takes over by itself; only skein dev needs a restart.",
+		})
+	}
+	if time.Since(o.public) < checkInLifetime {
+		found = append(found, &adminv1.Finding{
+			Check: "outbox-public", Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
+			Meaning: "Whoever can write the table can publish to every topic and disconnect users. Whoever can read it sees the messages.",
+			Advice:  "Run REVOKE ALL ON skein_outbox FROM these roles, and grant rights only to your backend and to Skein.",
+		})
+	}
+	return found
+}
