@@ -37,7 +37,7 @@ var elsewhere = []struct {
 	{ref{"docs/kubernetes.md", "skein keys token"}, "tests/kube/helm_test.go", "TestHelm"},
 	{ref{"docs/kubernetes.md", "mkdir -p certs"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
 	{ref{"docs/kubernetes.md", "sk() {"}, "tests/deploy/docs_test.go", "TestKubernetesDocs"},
-	{ref{"docs/outbox.md", "skein outbox schema"}, "tests/outbox/setup_test.go", "TestCommandsOfTheManual"},
+	{ref{"docs/outbox.md", "skein outbox migrate"}, "tests/outbox/setup_test.go", "TestCommandsOfTheManual"},
 	{ref{"docs/python.md", "python3 -m grpc_tools"}, "tests/e2e/generated_test.go", "TestPythonPage"},
 	{ref{"docs/python.md", "grpcurl"}, "tests/e2e/generated_test.go", "TestPythonPage"},
 	{ref{"docs/deploy.md", "deploy/compose/replace"}, "tests/compose/compose_test.go", "TestFleet"},

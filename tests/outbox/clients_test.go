@@ -13,7 +13,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -94,28 +93,23 @@ func TestRowsCloseChannelsAndDisconnect(t *testing.T) {
 		INSERT INTO skein_outbox (action, target_connection_id) VALUES ('disconnect', 'gone/1/1')`)
 	ada.expect("closed with code 1001")
 
-	page, err := os.ReadFile(process.Root() + "/docs/outbox.md")
-	must(t, err)
 	ada = join(t, edge, "ada", "room:1")
-	d.exec(regexp.MustCompile("(?s)## Close channels.*?```sql\n(.*?)```").FindStringSubmatch(string(page))[1])
+	d.exec(strings.ReplaceAll(manual(t, "(?s)## Close channels.*?```sql\n(.*?)```"), "skein.", "public."))
 	ada.expect(`"removed",{"user": "ada"}`, "phx_close")
 	bob.expect("closed with code 1001")
 	d.awaitNone("true")
 }
 
-// released returns the program skein of 0.3.0.
-func released(t *testing.T) string {
-	if dir := os.Getenv("RELEASED_BIN"); dir != "" {
-		return dir + "/skein"
-	}
+// released returns the folder with the programs of a release.
+func released(t *testing.T, commit string) string {
 	folders, err := exec.Command(process.Root() + "/.ci/baselines").Output()
 	must(t, err)
 	for folder := range strings.FieldsSeq(string(folders)) {
-		if strings.Contains(folder, "694d36f") {
-			return folder + "/bin/skein"
+		if strings.Contains(folder, commit) {
+			return folder + "/bin"
 		}
 	}
-	t.Fatalf("0.3.0 is not among %s", folders)
+	t.Fatalf("%s is not among %s", commit, folders)
 	return ""
 }
 
@@ -128,7 +122,7 @@ func TestReadersOfTheLastReleaseShareTheTable(t *testing.T) {
 	d.exec(`INSERT INTO skein_outbox (action, topic, all_users) VALUES ('close_channels', 'plain:0', true)`)
 	d.insert("plain:0", 1, 5)
 	d.insert("plain:1", 1, 5)
-	launch(t, nil, syscall.SIGKILL, released(t), "outbox", "--database", readerURL(d.address), "--router", r.grpc, "--poll", "20ms", "--timeout", "30s")
+	launch(t, nil, syscall.SIGKILL, released(t, "694d36f1")+"/skein", "outbox", "--database", readerURL(d.address), "--router", r.grpc, "--poll", "20ms", "--timeout", "30s")
 	d.awaitNone("topic = 'plain:1'")
 	s.expect("plain:0")
 	d.reader(r.grpc)

@@ -167,7 +167,7 @@ func newDatabase(tb testing.TB, args ...string) *database {
 		if launch(tb, owner, syscall.SIGKILL, initdb, "--no-sync", "--no-locale", "-E", "UTF8", "-U", "postgres", "-A", "trust", dir).end(0) != 0 {
 			tb.Fatal("initdb failed")
 		}
-		must(tb, os.WriteFile(dir+"/pg_hba.conf", []byte("host all postgres 127.0.0.0/8 trust\nhost replication postgres 127.0.0.0/8 trust\nhost all reader 127.0.0.0/8 scram-sha-256\n"), 0o600))
+		must(tb, os.WriteFile(dir+"/pg_hba.conf", []byte("host all postgres,app 127.0.0.0/8 trust\nhost replication postgres 127.0.0.0/8 trust\nhost all reader 127.0.0.0/8 scram-sha-256\n"), 0o600))
 		var err error
 		emptyCluster, err = exec.Command("tar", "-cC", dir, ".").Output()
 		must(tb, err)
@@ -293,8 +293,8 @@ func (d *database) reader(router string, args ...string) *program {
 	return serve(d.tb, "skein", append([]string{"outbox", "--database", readerURL(d.address), "--router", router, "--poll", "1h", "--timeout", "30s"}, args...)...)
 }
 
-// pooler starts PgBouncer in transaction mode, and returns its address.
-func (d *database) pooler() string {
+// pooler starts PgBouncer in transaction mode, and returns its address. settings are further lines of its file.
+func (d *database) pooler(settings ...string) string {
 	dir, owner := unprivileged(d.tb)
 	listen := address()
 	host, port, _ := net.SplitHostPort(d.address)
@@ -311,7 +311,8 @@ auth_file = %[4]s/users
 pool_mode = transaction
 default_pool_size = 3
 server_round_robin = 1
-`, host, port, listenPort, dir), 0o644))
+%[5]s
+`, host, port, listenPort, dir, strings.Join(settings, "\n")), 0o644))
 	must(d.tb, os.Chmod(dir+"/users", 0o644)) // regardless of the umask
 	must(d.tb, os.Chmod(dir+"/ini", 0o644))
 	launch(d.tb, owner, syscall.SIGKILL, installed(d.tb, "/usr/sbin/pgbouncer"), dir+"/ini")

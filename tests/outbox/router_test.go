@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os/exec"
 	"slices"
 	"sync"
 	"testing"
@@ -28,6 +29,27 @@ type router struct {
 func newRouter(tb testing.TB, args ...string) *router {
 	r := &router{grpc: address(), gossip: address()}
 	r.program = serve(tb, "skein-router", append([]string{"--id", fmt.Sprint("router-", ports.Add(1)), "--grpc", r.grpc, "--gossip", r.gossip, "--namespaces", namespaces}, args...)...).ready()
+	return r.dial()
+}
+
+// newServer starts skein dev or skein serve with a database.
+func newServer(tb testing.TB, command, url string) *router {
+	r := &router{grpc: address()}
+	args := []string{command, "--listen", address(), "--grpc", r.grpc, "--presence-grpc", address(), "--http", address(), "--namespaces", namespaces, "--database", url}
+	if command == "serve" {
+		args = append(args, "--dashboard", address())
+	}
+	r.program = serve(tb, "skein", args...).ready()
+	return r.dial()
+}
+
+func (r *router) doctor() string {
+	out, _ := exec.Command(built("skein"), "doctor", "--router", r.grpc, "--presence", r.grpc, "--for", "0s").CombinedOutput()
+	return string(out)
+}
+
+func (r *router) dial() *router {
+	tb := r.tb
 	conn, err := rpc.Dial(r.grpc)
 	must(tb, err)
 	tb.Cleanup(func() { conn.Close() })

@@ -16,25 +16,70 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
+// manual returns the first group of a pattern in the guide.
+func manual(t *testing.T, pattern string) string {
+	t.Helper()
+	page, err := os.ReadFile(process.Root() + "/docs/outbox.md")
+	must(t, err)
+	match := regexp.MustCompile(pattern).FindSubmatch(page)
+	if match == nil {
+		t.Fatalf("the guide lacks %s", pattern)
+	}
+	return string(match[1])
+}
+
+// followManual replaces the table by that of the guide, and starts its reader with the documented rights.
+func (d *database) followManual(t *testing.T, r *router) {
+	d.exec("DROP TABLE skein_outbox; DROP FUNCTION skein_outbox_admit; CREATE USER app")
+	shell := func(line, url string) *program {
+		line = strings.NewReplacer("postgres://localhost/app", url, "127.0.0.1:5000", r.grpc).Replace(line)
+		return launch(t, nil, syscall.SIGKILL, "env", "PATH="+filepath.Dir(built("skein")), "/bin/sh", "-c", "exec "+line)
+	}
+	create, read, _ := strings.Cut(manual(t, "(?s)```sh\n(.*?)```"), "\n")
+	if code := shell(create, d.ownerURL()).end(0); code != 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	d.exec(manual(t, "(?s)```sql\n(GRANT.*?)```"))
+	shell(read, readerURL(d.address)).awaitOutput("reading the outbox")
+}
+
 func TestCommandsOfTheManual(t *testing.T) {
 	t.Parallel()
 	d, r := newDatabase(t), newRouter(t)
 	s := r.subscribe()
-	page, err := os.ReadFile(process.Root() + "/docs/outbox.md")
-	must(t, err)
-	block := func(language string) string {
-		return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(string(page))[1]
-	}
-	d.exec("DROP TABLE skein_outbox; CREATE TABLE messages (room integer, body text)")
-	psql := installed(t, "/usr/lib/postgresql/*/bin/psql")
-	script := strings.NewReplacer("postgres://localhost/app", "postgres://postgres@"+d.address+"/postgres", "127.0.0.1:5000", r.grpc,
-		"skein outbox --", "exec skein outbox --").Replace(block("sh"))
-	shell := launch(t, nil, syscall.SIGKILL, "env", "PATH="+filepath.Dir(built("skein"))+":"+filepath.Dir(psql), "/bin/sh", "-ec", script)
-	eventually(t, "the reader runs", func() bool { return strings.Contains(shell.output.String(), "reading the outbox") })
-	d.createTable() // a second time
-	d.exec(block("sql"))
-	d.awaitNone("true")
+	d.createTable() // its SQL can run twice
+	d.followManual(t, r)
+	d.exec("CREATE TABLE messages (room integer, body text); GRANT INSERT ON messages TO app")
+	d.exec("SET ROLE app;" + manual(t, "(?s)```sql\n(.*?)```") + "RESET ROLE")
+	s.await("room:1", 1)
 	s.expect("room:1", `{"body": "hello"}`)
+}
+
+func TestPublicRolesAreReported(t *testing.T) {
+	t.Parallel()
+	d, r := newDatabase(t), newRouter(t)
+	d.exec("CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE writers ROLE authenticated")
+	for _, step := range [][2]string{
+		{"GRANT SELECT ON skein_outbox TO anon", "anon"},
+		{"GRANT INSERT (topic, event) ON skein_outbox TO writers", "anon, authenticated"},
+		{"ALTER TABLE skein_outbox ENABLE ROW LEVEL SECURITY", ""},
+		{"CREATE POLICY open ON skein_outbox TO writers USING (true)", "authenticated"},
+		{"ALTER TABLE skein_outbox DISABLE ROW LEVEL SECURITY; REVOKE USAGE ON SCHEMA public FROM public", ""},
+		{"GRANT USAGE ON SCHEMA public TO public; GRANT DELETE ON skein_outbox TO public", "anon, authenticated, public"},
+	} {
+		d.exec(step[0])
+		migration := d.migrate()
+		code := migration.end(0)
+		_, roles, _ := strings.Cut(migration.output.String(), "REVOKE ALL ON skein_outbox FROM ")
+		roles, _, _ = strings.Cut(roles, "\n")
+		if code != 0 || roles != step[1] {
+			t.Errorf("%s: exit code %d, roles %q, want %q", step[0], code, roles, step[1])
+		}
+	}
+	d.reader(r.grpc).awaitOutput("public roles have rights")
+	eventually(t, "doctor names the roles", func() bool { return strings.Contains(r.doctor(), "anon, authenticated, public") })
+	d.exec("REVOKE ALL ON skein_outbox FROM anon, writers, public")
+	eventually(t, "the finding ends", func() bool { return !strings.Contains(r.doctor(), "outbox-public") })
 }
 
 func TestWrongSetupEndsWithAdviceAndWithoutThePassword(t *testing.T) {
@@ -179,10 +224,20 @@ func TestUnknownAuthorityOfTheDatabase(t *testing.T) {
 	d.end(syscall.SIGINT)
 	d.start()
 	d.await()
-	url := readerURL(d.address) + "?sslmode=verify-full"
-	wrong := d.reader(r.grpc, "--database", url)
-	if code := wrong.end(0); code != 1 || !strings.Contains(wrong.output.String(), "set sslrootcert") {
-		t.Errorf("exit code %d", code)
+	authority := "sslrootcert=" + d.dir + "/ca.crt"
+	for _, parameter := range []string{"sslmode=verify-full", "ssl=true", "ssl=1"} {
+		url := readerURL(d.address) + "?" + parameter
+		driver, _ := exec.Command("node", "-e", `const c = new (require("pg").Client)(process.argv[1]); c.connect().then(() => c.end())`, url).CombinedOutput()
+		if !strings.Contains(string(driver), "certificate") {
+			t.Errorf("%s: node-postgres does not refuse the server: %s", parameter, driver)
+		}
+		wrong := d.reader(r.grpc, "--database", url)
+		if code := wrong.end(0); code != 1 || !strings.Contains(wrong.output.String(), "set sslrootcert") {
+			t.Errorf("%s: exit code %d", parameter, code)
+		}
+		if right := d.reader(r.grpc, "--database", url+"&"+authority).ready(); strings.Contains(right.output.String(), "not checked") {
+			t.Errorf("%s: the reader warns", parameter)
+		}
 	}
-	d.reader(r.grpc, "--database", url+"&sslrootcert="+d.dir+"/ca.crt").ready()
+	d.reader(r.grpc, "--database", readerURL(d.address)+"?sslmode=require").ready().awaitOutput("the certificate of the database is not checked")
 }
