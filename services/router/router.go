@@ -26,7 +26,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
-	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
@@ -182,7 +181,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 		process.AddFindings(r.sites.bridge.Findings)
 		process.AddCertificates(r.sites.bridge.Certificates)
 	}
-	if store, ok := deps.Histories.(interface{ Certificates() []tlsfiles.Expiry }); ok {
+	if store, ok := deps.Histories.(certified); ok {
 		process.AddCertificates(store.Certificates)
 	}
 	process.AddCertificates(r.handlers.Certificates)

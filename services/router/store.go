@@ -11,13 +11,32 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/redis"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
+	"github.com/skein-mesh/skein/services/router/internal/sites"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
 // MemoryStore is the history-store that keeps histories in the memory of the routers.
 const MemoryStore = "memory"
+
+// certified is a store that connects with certificates.
+type certified interface{ Certificates() []tlsfiles.Expiry }
+
+// completeStore has all methods that the router looks for, so that Redis cannot lose one unnoticed.
+type completeStore interface {
+	history.Store
+	topiclog.Failover
+	sites.Store
+	certified
+}
+
+var _ completeStore = (*redisstore.Store)(nil)
+
+// Redis executes no append after its timeout. This compiles only while the router waits for longer.
+const _ = uint64(topiclog.LateTime - redis.CallTimeout)
 
 // openStore returns nil for [MemoryStore].
 func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store, error) {

@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,24 +16,32 @@ import (
 
 // store is a [history.Store] that never fails. Each call takes a millisecond.
 type store struct {
-	mu   sync.Mutex
-	logs map[string]*history.Log
+	mu    sync.Mutex
+	logs  map[string]*history.Log
+	calls []func() // that have not taken effect, in their order
 }
 
 func (s *store) log(topic string, limits namespace.History) *history.Log {
 	if s.logs[topic] == nil {
 		s.logs[topic] = history.NewLog(limits, time.Now())
 	}
+	s.logs[topic].SetLimits(limits)
 	return s.logs[topic]
 }
 
 // after calls do while the store is locked, and then done.
 func (s *store) after(do, done func()) {
-	time.AfterFunc(time.Millisecond/2, func() {
-		s.mu.Lock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls = append(s.calls, func() {
 		do()
-		s.mu.Unlock()
 		time.AfterFunc(time.Millisecond/2, done)
+	})
+	time.AfterFunc(time.Millisecond/2, func() { // timers of the same instant fire in any order
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.calls[0]()
+		s.calls = s.calls[1:]
 	})
 }
 
@@ -54,6 +65,21 @@ func (s *store) Last(topic string, limits namespace.History, done func(channel.P
 	var last channel.Position
 	s.after(func() { last = s.log(topic, limits).Last() }, func() { done(last, nil) })
 }
+
+func (s *store) Invalidate(_ context.Context, match func(topic string) bool) error {
+	s.mu.Lock()
+	topics := slices.Collect(maps.Keys(s.logs))
+	s.mu.Unlock()
+	topics = slices.DeleteFunc(topics, func(topic string) bool { return !match(topic) }) // match takes locks of the router
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, topic := range topics {
+		s.log(topic, namespace.History{}).Append(&meshv1.Broadcast{}, "", time.Now())
+	}
+	return nil
+}
+
+func (s *store) Identity() string { return fmt.Sprintf("%p", s) }
 
 func (*store) Problem() string { return "" }
 

@@ -9,7 +9,22 @@ import (
 )
 
 // Store keeps histories outside of the routers, so that they survive a crash of all
-// routers. Calls for one topic take effect in their order.
+// routers. A store that breaks one of these rules loses messages:
+//
+//   - Calls of Append and Last for one topic take effect in their order. They run under a lock of
+//     the router, so they must not block.
+//   - The limits of an append apply at once. An append with Size 0 marks a gap: it takes an offset
+//     and removes all messages, so that no earlier position can be continued.
+//   - A failed append takes effect within 1.5 s after its error, or never. The error can rule that
+//     out with a method NotAppended() bool.
+//   - A store that has lost messages begins a new epoch, and never reuses a position.
+//
+// The router looks for further methods, which package redisstore documents:
+//
+//   - Identity and Invalidate, both together. Without them, all sites must share the store, and
+//     cursors stay valid across a time in which their topic had no history.
+//   - Generation and Forget, both together, if the store can lose its latest messages.
+//   - Certificates, for warnings about their expiry.
 type Store interface {
 	// Append adds publishes of one topic in their order. done is called once, from another
 	// goroutine. After an error, it is unknown whether the publishes were added.

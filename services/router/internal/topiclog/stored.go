@@ -25,8 +25,8 @@ const (
 	// checkInterval is the time between two rounds of such reads after a failure, and while
 	// other routers may append.
 	checkInterval = time.Second
-	// lateTime is the time after which the store no longer executes an append whose outcome is unknown.
-	lateTime = 1500 * time.Millisecond
+	// LateTime is the time after which the store no longer executes an append whose outcome is unknown.
+	LateTime = 1500 * time.Millisecond
 	// unreleasedTime is the time in which the calls of a previous owner end, if it has not released its topics.
 	unreleasedTime = 6 * time.Second
 	// A router that gossip has dropped may be cut off with some edges, and append for any time. The
@@ -34,8 +34,8 @@ const (
 	lostFraction = 4
 )
 
-// failover is implemented by stores that can lose their latest messages.
-type failover interface {
+// Failover is implemented by stores that can lose their latest messages.
+type Failover interface {
 	// Generation changes when heads may have changed without an append.
 	Generation() uint64
 	// Forget discards what the store knows about the heads of some topics.
@@ -188,7 +188,7 @@ func (s *stored) appended(t *calls, batch []publish.Request, results []history.A
 		s.stopChains(t)
 	}
 	if uncertain {
-		t.doubt, t.late = true, s.c.Now().Add(lateTime)
+		t.doubt, t.late = true, s.c.Now().Add(LateTime)
 		s.check(t)
 		if s.c.Sites != nil && !s.c.Owners.Owns(t.topic) { // this router may stop before the store works again
 			s.c.Sites.Missed(t.topic)
@@ -297,7 +297,7 @@ func (s *stored) appendGap(t *calls) {
 // Reassign implements [Log].
 func (s *stored) Reassign() {
 	view, self := s.c.Owners.Ring, s.c.Owners.Self
-	if f, ok := s.c.Store.(failover); ok {
+	if f, ok := s.c.Store.(Failover); ok {
 		f.Forget(func(topic string) bool { return view.Owner(topic) != self })
 	}
 	s.each(func(t *calls) {
@@ -318,7 +318,7 @@ func (s *stored) each(do func(*calls)) {
 
 // Tick implements [Log].
 func (s *stored) Tick(now time.Time) {
-	if f, ok := s.c.Store.(failover); ok && f.Generation() != s.generation {
+	if f, ok := s.c.Store.(Failover); ok && f.Generation() != s.generation {
 		s.generation = f.Generation()
 		s.heads.outdateAll()
 	}
