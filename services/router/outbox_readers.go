@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/skein-mesh/skein/pkg/cluster"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -34,12 +36,13 @@ type outboxReaders struct {
 }
 
 // serveOutboxReaders registers the service and its findings.
-func (r *Router) serveOutboxReaders(cfg Config) {
+func (r *Router) serveOutboxReaders(server grpc.ServiceRegistrar, cfg Config) {
 	o := &outboxReaders{membership: r.deps.Membership}
-	if r.sites != nil { // a row reaches the clients of all sites through any of them
+	// A row reaches the clients of all sites through any of them. skein dev may have a bridge of its own.
+	if r.sites != nil && o.membership.Self().ID != devRouter {
 		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + cfg.Fleet))}
 	}
-	routerv1.RegisterOutboxReaderServiceServer(r.server, o)
+	routerv1.RegisterOutboxReaderServiceServer(server, o)
 	r.node.AddFindings(o.findings)
 }
 

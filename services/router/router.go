@@ -149,7 +149,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers})
 	adminv1.RegisterConfigServiceServer(public, operators)
 	r.registerProxy()
-	r.serveOutboxReaders(cfg)
+	r.serveOutboxReaders(public, cfg)
 	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{Router: r.backends, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
