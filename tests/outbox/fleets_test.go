@@ -3,6 +3,8 @@
 package outbox
 
 import (
+	"fmt"
+	"hash/crc32"
 	"strings"
 	"syscall"
 	"testing"
@@ -75,6 +77,27 @@ func TestSecondFleetWaitsThroughRestartsAndThenTakesOver(t *testing.T) {
 		server.awaitOutput(waits)
 		d.expectAllAt(fleet)
 	})
+}
+
+// Later releases must find these locks, which docs/reference/stored-formats.md describes.
+func TestServerLeavesItsSuccessorAMarkInThePooler(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	expectMark := func(kind string) {
+		t.Helper()
+		key := crc32.ChecksumIEEE(fmt.Appendf(nil, "skein_outbox %d %s", d.number("SELECT 'skein_outbox'::regclass::int"), kind))
+		if d.number(fmt.Sprint(`SELECT count(*) FROM pg_locks fleet JOIN pg_locks stamp ON stamp.classid::int = fleet.classid::int # fleet.objid::int
+			WHERE to_timestamp(stamp.objid::bigint) > now() - interval '1 hour' AND fleet.classid = `, key)) == 0 {
+			t.Errorf("no mark has the kind %s", kind)
+		}
+	}
+	server := newServer(t, "serve", readerURL(d.pooler()))
+	server.awaitOutput("reading the outbox")
+	expectMark("production")
+	server.end(syscall.SIGTERM)
+	if !strings.Contains(server.output.String(), "deadline exceeded") { // a stop does not wait for a slow database
+		expectMark("stopped")
+	}
 }
 
 func TestFleetsWithTheSameOptionsDifferAfterARestartOfTheDatabase(t *testing.T) {
