@@ -8,7 +8,11 @@ import { generator } from "./generator.mjs";
 import { Ledger } from "./ledger.mjs";
 import { gate, needs } from "./scene.mjs";
 
-const steps = 80;
+// Each phase has its number of steps, and the weights of its actions. A load makes up for lost messages, so the last phase has no gaps that cause one.
+const phases = [
+  [80, { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1 }],
+  [20, { publish: 2, open: 1, trouble: 3 }],
+];
 
 /** @type {(token: string) => string} */
 const userOf = (token) => JSON.parse(Buffer.from(token.split(".")[1], "base64url")).sub;
@@ -176,15 +180,20 @@ class Run {
     await this.scene.until("all messages must arrive", () => Object.values(this.pending()).flat().length === 0);
   }
 
-  async play() {
-    const weights = { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1 };
-    const actions = Object.entries(weights).flatMap(([action, weight]) => Array(weight).fill(action));
-    await this.start(this.users[0], this.random(4) > 0 && this.scene.driver.features.includes("store") ? {} : null);
-    for (let step = 0; step < steps; step++) {
-      await this[this.pick(actions)]();
-      if (this.random(2) === 0) await sleep(this.random(1000));
+  async playPhases() {
+    for (const [steps, weights] of phases) {
+      const actions = Object.entries(weights).flatMap(([action, weight]) => Array(weight).fill(action));
+      for (let step = 0; step < steps; step++) {
+        await this[this.pick(actions)]();
+        if (this.random(2) === 0) await sleep(this.random(1000));
+      }
+      await this.settle();
     }
-    const error = await this.settle().catch((cause) => cause);
+  }
+
+  async play() {
+    await this.start(this.users[0], this.random(4) > 0 && this.scene.driver.features.includes("store") ? {} : null);
+    const error = await this.playPhases().catch((cause) => cause);
     const found = Object.entries({ ...this.pending(), ...this.faults() }).filter(([, ids]) => ids.length > 0).map(([name, ids]) => `${name}: ${ids.join(", ")}`);
     if (error) found.unshift(error.message);
     if (found.length > 0) throw new Error(found.join("\n"));

@@ -61,17 +61,24 @@ export default allNeed("app", {
     screen.send("last");
     await app.succeeds("last");
     ready.open();
-    await scene.until("the client must deliver the burst, or report the gap", () => screen.ids().length > total || gaps(app, room).length > 0);
+    for (let count = 0; count <= total; count += 50) {
+      await scene.until("the client must deliver the burst, or report the gap", () => screen.ids().length > count || gaps(app, room).length > 0);
+    }
   }),
 
   "a message whose listener throws comes again, or is loaded": needs("screens", async (scene) => {
     const [room, app] = [scene.topic("room"), await scene.start([])];
-    const screen = await app.screen(room, { ask: true }).reports("load");
-    screen.handle = failing(1);
+    const screens = [app.screen(room, { ask: true }), app.screen(room, { ask: true })]; // a driver may have two ways to listen
+    for (const screen of screens) {
+      screen.handle = failing(1);
+      await screen.reports("load");
+    }
     await scene.stage.publish(room, "a", "b");
     await app.complains("out of order");
-    await scene.until("the screen must receive the next message", () => screen.ids().includes("b"));
-    await scene.until("the client must repeat the message, or call onLoad", () => screen.ids().join() === "a,a,b" || screen.all("load").length > 1);
+    for (const screen of screens) {
+      await scene.until("the screen must receive the next message", () => screen.ids().includes("b"));
+      await scene.until("the client must repeat the message, or call onLoad", () => screen.ids().join() === "a,a,b" || screen.all("load").length > 1);
+    }
   }),
 
   "the stored cursor does not pass a listener that throws": stuck(() => failing(1, gate)),
