@@ -122,6 +122,19 @@ final Tests screenTests = {
     await scene.settle();
     expect(scene.errors.single is StateError, true);
   },
+  'the connection that sends for a closed screen is stored': (scene) async {
+    final store = MemoryStore();
+    final client = await _shared(scene, store);
+    final room = client.join('room');
+    _payloads(room);
+    await scene.accept();
+    room
+      ..send('message', {}).ignore()
+      ..leave();
+    await scene.open(client..disconnect(), user: 'ada');
+    await scene.accept();
+    expect(store.has('"s:h:0","connections":["c2","c1"]'), true);
+  },
   'a screen between two logins gets only the messages of the next':
       (scene) async {
         for (final (user, count) in [('ada', 1), ('bob', 0)]) {

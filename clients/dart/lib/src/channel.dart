@@ -113,6 +113,8 @@ final class Channel {
     final cursors = [
       for (final screen in _screens)
         if (screen.storeCursor) screen.cursor,
+      // A channel that only sends still adds connections to the stored cursor.
+      if (_screens.isEmpty) ?_archive.bookmark?.cursor,
     ];
     if (cursors.isEmpty || _needsPosition) return;
     _archive.saveCursor(_login, (
