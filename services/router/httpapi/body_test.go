@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/services/router/httpapi"
 )
 
@@ -55,5 +57,32 @@ func TestOnlyCompleteBodiesArePublished(t *testing.T) {
 				t.Errorf("got %s, and published %v", resp.Status, published)
 			}
 		})
+	}
+}
+
+func TestBodiesShareTheBudgetOfTheProcess(t *testing.T) {
+	const message = `{"topic":"t","event":"e"}`
+	b := &backend{budget: intake.New(1)} // has no room for waiting
+	s, others := serve(t, b), intake.Claim{Of: b.budget}
+	large := message + strings.Repeat(" ", 1<<20)
+	for body, want := range map[string]int{large: 200, large + "?": 400} {
+		if got, text := s.call(t, "POST", "/v1/publish", body); got != want {
+			t.Errorf("got %d %s, want %d", got, text, want)
+		}
+	}
+	if err := others.Grow(t.Context(), limits.Request, 1); err != nil {
+		t.Fatalf("the requests have kept their room: %v", err)
+	}
+	if got, text := s.call(t, "POST", "/v1/publish", large); got != 429 || !strings.Contains(text, "NOT_PUBLISHED") {
+		t.Errorf("a large request got %d %s", got, text)
+	}
+	if got, text := s.call(t, "POST", "/v1/publish", large[:intake.Medium]); got != 200 {
+		t.Errorf("a medium request got %d %s", got, text)
+	}
+}
+
+func TestParametersMustBeUTF8(t *testing.T) {
+	if got, text := serve(t, &backend{}).call(t, "GET", "/v1/history?topic=caf%e9", ""); got != 400 || !strings.Contains(text, "topic: must be UTF-8") {
+		t.Errorf("got %d %s", got, text)
 	}
 }

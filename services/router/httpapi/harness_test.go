@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -26,6 +27,8 @@ import (
 // responses.
 type backend struct {
 	routerv1.UnimplementedRouterServiceServer
+
+	budget *intake.Budget // of its server; may be nil
 
 	steps []*routerv1.SubscribeResponse // of every subscription
 	fails error                         // returned by every call, and at the end of a subscription
@@ -116,7 +119,7 @@ func serveWith(t *testing.T, b *backend, access httpapi.Access) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server, err := httpapi.New(listener, httpapi.Services{Router: b, Presence: presences{backend: b}}, telemetry.Nop(), access)
+	server, err := httpapi.New(listener, httpapi.Services{Router: b, Presence: presences{backend: b}, Requests: b.budget}, telemetry.Nop(), access)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -101,7 +101,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	routerv1.RegisterRouterServiceServer(s.grpc, services.Router)
 	presencev1.RegisterPresenceServiceServer(s.grpc, services.Presence)
 	var err error
-	s.conn, err = rpc.Dial("passthrough:///router", grpc.WithContextDialer(
+	s.conn, err = rpc.Dial("passthrough:///router", grpc.WithUnaryInterceptor(checkText), grpc.WithContextDialer(
 		func(ctx context.Context, _ string) (net.Conn, error) { return s.memory.DialContext(ctx) }))
 	if err != nil {
 		return nil, err

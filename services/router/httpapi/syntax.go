@@ -2,11 +2,17 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/phx"
 )
@@ -48,4 +54,17 @@ func cause(err *json.SyntaxError, before, rest []byte) string {
 		return fmt.Sprintf("invalid character %U", first)
 	}
 	return err.Error()
+}
+
+// checkText is a [grpc.UnaryClientInterceptor]. The gateway copies the parameters of a URL into a
+// request unchecked, and gRPC would report bytes that are not UTF-8 as its own failure.
+func checkText(ctx context.Context, method string, req, resp any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error { //nolint:revive // gRPC decides the arguments
+	if m, ok := req.(proto.Message); ok {
+		for field, value := range m.ProtoReflect().Range {
+			if text, ok := value.Interface().(string); ok && !utf8.ValidString(text) {
+				return status.Errorf(codes.InvalidArgument, "%s: must be UTF-8", field.Name())
+			}
+		}
+	}
+	return call(ctx, method, req, resp, conn, options...)
 }
