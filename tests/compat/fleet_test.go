@@ -16,18 +16,26 @@ import (
 	"github.com/skein-mesh/skein/tests/process"
 )
 
-// eachRelease runs a test for each released version, with the folder of its programs. The parent
+// releases returns the folder with the programs of each released version, oldest first. The parent
 // of that folder has their sources.
-func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
+func releases(t *testing.T) (folders []string) {
 	t.Helper()
 	if folder := os.Getenv("SKEIN_RELEASED_BIN"); folder != "" {
-		test(t, folder)
-		return
+		return []string{folder}
 	}
 	for folder := range strings.SplitSeq(run(t, process.Root()+"/.ci/baselines"), "\n") {
-		t.Run(filepath.Base(folder), func(t *testing.T) {
+		folders = append(folders, filepath.Join(folder, "bin"))
+	}
+	return folders
+}
+
+// eachRelease runs a test for each of the [releases].
+func eachRelease(t *testing.T, test func(t *testing.T, released string)) {
+	t.Helper()
+	for _, folder := range releases(t) {
+		t.Run(filepath.Base(filepath.Dir(folder)), func(t *testing.T) {
 			t.Parallel()
-			test(t, filepath.Join(folder, "bin"))
+			test(t, folder)
 		})
 	}
 }
@@ -48,10 +56,7 @@ type fleet struct {
 // startFleet starts the programs of a folder with one configuration file.
 func startFleet(t *testing.T, programs, config string) *fleet {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "skein.yaml")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := configFile(t, config)
 	address := func() string { return process.Addresses(t, 1)[0] }
 	f := &fleet{grpc: process.Addresses(t, 2), http: process.Addresses(t, 2), clients: process.Addresses(t, 2), dashboard: address()}
 	launch := func(service string, args ...string) {
@@ -73,6 +78,24 @@ func startFleet(t *testing.T, programs, config string) *fleet {
 		p.AwaitReady(t)
 	}
 	return f
+}
+
+// startDev starts skein dev, and returns its addresses for clients and for the HTTP API.
+func startDev(t *testing.T, programs, config string) (clients, api string) {
+	t.Helper()
+	a := process.Addresses(t, 3)
+	process.New(t, "dev", programs+"/skein", a[0], "dev", "--config", configFile(t, config), "--admin", a[0], "--listen", a[1], "--http", a[2],
+		"--grpc", "", "--presence-grpc", "").Start(t)
+	return a[1], a[2]
+}
+
+func configFile(t *testing.T, config string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "skein.yaml")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
 }
 
 func (f *fleet) stop(t *testing.T) {

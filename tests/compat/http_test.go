@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/apikey"
-	"github.com/skein-mesh/skein/tests/process"
 )
 
 // httpRequests are "METHOD PATH|HEADER: VALUE|BODY". The key "all" applies unless the header is another one.
@@ -24,6 +21,7 @@ func httpRequests() []string {
 		"POST /v1/nothing||{}", "GET /v1/history?topic=room:2||", "GET /v1/history?topic=plain||", "GET /v1/history||",
 		`POST /v1/disconnect||{"user":7}`, "POST /v1/disconnect||{}", `POST /v1/channels/close||{"topic":"a","all_users":true}`,
 		`POST /v1/presence/list||{"topic":"a"}`, `POST /v1/presence/count||{"topics":["a"]}`, `POST /v1/presence/online||{"keys":["a"]}`,
+		"GET /v1/history?topic=%ff||", "GET /v1/history?topic=room:2&other=%ff||",
 		"POST /v1/subscribe||{}", "POST /v1/presence/watch||{}", `POST /v1/publish/batch||{"messages":[]}`, `POST /v1/publish/batch||{"messages":{}}`,
 		`POST /v1/publish/batch||{"messages":[1]}`, `POST /v1/publish/batch||{"message":[]}`, `POST /v1/publish||{"topic":"a","topic":"b"}`,
 	}
@@ -53,24 +51,20 @@ func httpRequests() []string {
 var varying = regexp.MustCompile(`s:\w+:|\x{a0}| `)
 
 // httpAPI starts skein dev, and returns a function that describes its response to a request.
-func httpAPI(t *testing.T, programs string) func(request string) string {
+func httpAPI(t *testing.T, programs, config string) func(request string) string {
 	t.Helper()
-	file, a := filepath.Join(t.TempDir(), "skein.yaml"), process.Addresses(t, 3)
-	config := fmt.Sprintf(`
+	config += fmt.Sprintf(`
 namespaces: [{topics: "room:*", history: {size: 10}}, {topics: plain}]
 api_keys:
   - {name: all, sha256: %s, scopes: [admin]}
   - {name: reader, sha256: %s, scopes: [subscribe]}
   - {name: news, sha256: %s, scopes: [publish], topics: [news]}
 `, apikey.SHA256("all"), apikey.SHA256("reader"), apikey.SHA256("news"))
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	process.New(t, "dev", programs+"/skein", a[0], "dev", "--config", file, "--admin", a[0], "--listen", a[1], "--http", a[2]).Start(t)
+	_, api := startDev(t, programs, config)
 	return func(request string) string {
 		parts := strings.SplitN(request, "|", 3)
 		method, path, _ := strings.Cut(parts[0], " ")
-		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+a[2]+path, strings.NewReader(parts[2]))
+		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+api+path, strings.NewReader(parts[2]))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,27 +87,14 @@ api_keys:
 	}
 }
 
-// corrected is a batch that releases before 0.4.0 reject as a whole, although their OpenAPI document
-// gives each message its own result.
-const corrected = `POST /v1/publish/batch||{"messages":[{"topic":"plain","event":"e","payload":[]}]}`
-
 func TestResponsesOverHTTPStay(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
-		if strings.Contains(released, "5d8c853") {
+		if minorOf(t, released) == 1 {
 			t.Skip("skein dev of this release has no API keys")
 		}
-		before, now := httpAPI(t, released), httpAPI(t, current(t))
+		before, now := httpAPI(t, released, ""), httpAPI(t, current(t), like(t, released))
 		for _, request := range httpRequests() {
-			want, got := before(request), now(request)
-			if request == corrected {
-				if !strings.HasPrefix(got, "200 ") || !strings.Contains(got, `{"results":[{"error":{"code":400,"status":"INVALID_ARGUMENT"`) {
-					t.Errorf("%s\ngot %s, want an error of the message alone", request, got)
-				}
-				continue
-			}
-			if got != want {
-				t.Errorf("%.200s\ngot  %s\nwant %s", request, got, want)
-			}
+			compare(t, released, request, before(request), now(request))
 		}
 	})
 }

@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,4 +36,27 @@ func TestUpgradeLosesNoMessage(t *testing.T) {
 			})
 		}
 	})
+}
+
+// TestFleetsThatReportNumbersUpgrade links a release as its users have it. The programs of the other
+// tests report a commit, which every version accepts.
+func TestFleetsThatReportNumbersUpgrade(t *testing.T) {
+	t.Parallel()
+	all := releases(t)
+	oldest := slices.IndexFunc(all, func(released string) bool { return minorOf(t, released) >= 3 })
+	if oldest < 0 {
+		t.Skip("this release reports no number")
+	}
+	programs := t.TempDir()
+	run(t, "go", "-C", all[oldest]+"/..", "build", "-buildvcs=false", "-ldflags", "-s -w", "-o", programs, "./cmd/skein-edge", "./cmd/skein-router", "./cmd/skein-presence")
+	f := startFleet(t, programs, withHistory)
+	tr := traffic.Start(t, "--resume", "--edge", strings.Join(f.clients, ","), "--router", strings.Join(f.grpc, ","), "--rate", "200")
+	for _, p := range f.processes {
+		p.Replace(current(t))
+		p.Restart(t)
+		for _, other := range f.processes {
+			other.AwaitReady(t)
+		}
+	}
+	traffic.MissedNothing(t, tr.Finish(t), f.processes...)
 }
