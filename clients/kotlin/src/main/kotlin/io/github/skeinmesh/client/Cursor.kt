@@ -104,12 +104,15 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
         return true
     }
 
-    /** Stores the position of the slowest screen. */
+    /** Stores the position of the slowest screen. Without screens the position stays, but the connections that send still count. */
     fun save() {
         val user = login?.user
         if (storage == null || user == null) return
-        val storing = screens.filter { it.storeCursor }.ifEmpty { return }
-        if (storing.none { it.isLoading }) storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
+        val storing = screens.filter { it.storeCursor }
+        when {
+            storing.isEmpty() -> if (storable == null) return
+            storing.none { it.isLoading } -> storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
+        }
         val entry = buildJsonObject {
             put("user", user)
             put("cursor", storable)

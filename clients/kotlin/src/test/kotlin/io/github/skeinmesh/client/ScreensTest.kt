@@ -48,6 +48,17 @@ class ScreensTest {
     }
 
     @Test
+    fun `the next screen continues behind the last one, and names the connection that has sent in between`() = shared {
+        room().apply { enqueue("message", emptyObject) }.leave()
+        client.disconnect()
+        connect()
+        reply(join, response = """{"_skein": {"cursor": "s:h:0", "recovered": true, "connection": "d"}}""")
+        broadcast(1)
+        step { client.join("room") }
+        assertEquals(json("""{"since": "s:h:0", "connections": ["d", "c"]}"""), join.payload["_skein"])
+    }
+
+    @Test
     fun `a discard also removes the messages that the store has not returned yet`() {
         shared { step { client.join("room").enqueue("message", emptyObject) } }
         shared { step { client.join("room").leave(discard = true) } }
