@@ -138,6 +138,17 @@ export interface PresenceChange {
 /** The service `skein.handler.v1.ChannelHandler`, for `addService` of a gRPC server. */
 export const handlerService: ServiceDefinition;
 
+/** The response of the method `connect` of {@link handlerService}. */
+export interface ConnectResponse {
+  /** Rejects the socket. The default of `httpStatus` is 403. */
+  rejection?: { reason?: string; httpStatus?: number };
+  user?: string;
+  /** A JSON object as text. Later calls receive it, and it grants no right. */
+  assigns?: string;
+  /** A JSON object as text, which the rules read like the payload of a token. At `exp`, the client connects again. */
+  claims?: string;
+}
+
 /** Selects all clients of a user, or one client by the id that handlers receive. They receive the reason, which has at most 123 bytes. */
 export type Target = ({ user: string } | { connectionId: string }) & { reason?: string };
 

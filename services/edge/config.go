@@ -220,7 +220,7 @@ func (c Config) validateMounts(check func(ok bool, format string, args ...any)) 
 			"mount %q: connect is token, but there are no keys to verify tokens; set token-keys or token-jwks", m.Path)
 	}
 	for _, n := range c.Namespaces {
-		check(n.Join != namespace.JoinToken || tokens.Enabled(),
+		check(n.Join != namespace.JoinToken || tokens.Enabled() || connects,
 			"namespace %q: join is token, but there are no keys to verify tokens; set token-keys or token-jwks", n.Topics)
 	}
 	return errors.Join(errs...)

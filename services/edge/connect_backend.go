@@ -39,7 +39,7 @@ func (a connectBackend) Connect(ctx context.Context, r *handshake.Request, claim
 		span.End()
 	}
 	return admit.ConnectResponse{
-		User: resp.User, Assigns: resp.Assigns, Refused: resp.Refused, Status: resp.Status, Reason: resp.Reason,
+		User: resp.User, Assigns: resp.Assigns, Claims: resp.Claims, Refused: resp.Refused, Status: resp.Status, Reason: resp.Reason,
 	}, a.blame(err)
 }
 

@@ -3,7 +3,6 @@ package edge
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -27,14 +26,11 @@ func (c Config) namespaceWarnings() []conf.Warning {
 	}
 	for _, n := range c.Effective() {
 		w := conf.Warning{Option: fmt.Sprintf("namespace %q", n.Topics)}
-		needsClaims := n.Presence.UsesClaims() || strings.Count(n.Topics, "{") > strings.Count(n.Topics, "{sub}")
-		needsUser := n.Bound() || n.Sender != "" && n.Join != namespace.JoinHandler
+		needsLogin := n.Presence.UsesClaims() || n.Bound() || n.Sender != "" && n.Join != namespace.JoinHandler
 		switch {
-		case !c.Sockets.Enabled() && (needsClaims || needsUser && !logins[admit.ConnectHandler]):
-			w.Text, w.Fix = "its rules need the user or the claims of a token, but there are no keys to verify tokens", "Set token-keys or token-jwks."
-			if logins[admit.ConnectHandler] {
-				w.Fix = "The user and the assigns of a connect handler are not claims. Use join: handler and presence: {key: handler} instead of claims, or set token-keys or token-jwks."
-			}
+		case needsLogin && !c.Sockets.Enabled() && !logins[admit.ConnectHandler]:
+			w.Text = "its rules need the user or the claims of a token, but there are no keys to verify tokens"
+			w.Fix = "Set token-keys or token-jwks, or let a connect handler return the user and the claims."
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
 			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
 			w.Minor = len(logins) > 1 // the topics may be meant for the clients of another mount

@@ -20,7 +20,8 @@ func TestRulesThatDoNotFitTheLogin(t *testing.T) {
 		{admit.ConnectToken, namespace.Namespace{Topics: "*", Join: namespace.JoinToken}, ""},
 		{admit.ConnectToken, namespace.Namespace{Topics: "user:{id}"}, ""},
 		{admit.ConnectHandler, namespace.Namespace{Topics: "user:{sub}", Sender: "from"}, ""},
-		{admit.ConnectHandler, namespace.Namespace{Topics: "user:{id}"}, "no keys"},
+		{admit.ConnectHandler, namespace.Namespace{Topics: "user:{id}"}, ""},
+		{admit.ConnectOpen, namespace.Namespace{Topics: "user:{id}"}, "no keys"},
 		{admit.ConnectOpen, namespace.Namespace{Topics: "*", Sender: "from"}, "no keys"},
 		{admit.ConnectOpen, namespace.Namespace{Topics: "*", Presence: namespace.Presence{Key: "claims.sub"}}, "no keys"},
 	} {

@@ -33,7 +33,7 @@ var layers = []struct {
 	{"services/edge/internal/sse/", []string{"services/edge/internal/rights/", "services/edge/internal/backoff/", "services/edge/internal/userlimit/", "services/edge/internal/latest/", "services/edge/handshake/", "services/edge/transport/", "pkg/channel/", "pkg/grant/", "pkg/phx/", "pkg/wsframe/"}},
 	{"services/edge/socket/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/internal/sse/", "services/edge/handshake/", "services/edge/transport/", "pkg/phx/", "pkg/wsframe/", "pkg/backlog/", "pkg/conf/", "pkg/lifecycle/", "pkg/descriptors/", "pkg/metrics/", "pkg/refusal/"}},
 	{"services/edge/longpoll/", []string{"services/edge/internal/backoff/", "services/edge/internal/latest/", "services/edge/internal/duplex/", "services/edge/handshake/", "services/edge/transport/", "pkg/", "proto/gen/skein/mesh/"}},
-	{"services/edge/admit/", []string{"services/edge/internal/backoff/", "services/edge/handshake/", "services/edge/session/", "pkg/"}},
+	{"services/edge/admit/", []string{"services/edge/internal/protocol/", "services/edge/internal/rights/", "services/edge/internal/backoff/", "services/edge/handshake/", "services/edge/session/", "pkg/"}},
 	{"services/edge/replay/", []string{"services/edge/internal/replay/", "pkg/channel/", "proto/gen/skein/mesh/"}},
 	{"services/edge/internal/replay/", []string{"services/edge/hub/", "pkg/channel/", "proto/gen/skein/mesh/"}},
 	{"services/edge/callout/", []string{"services/edge/internal/callout/"}},

@@ -50,27 +50,27 @@ in":{"type":"string","id":7},"xHeaders":{"rule":"repeated","type":"Header","id":
 tHeaders":{"rule":"repeated","type":"Header","id":10},"authToken":{"type":"string","id":11},"cookies":{"keyType":"string","type":"string","id":12},"headers":{"k\
 eyType":"string","type":"string","id":13}}},"ConnectRequest":{"fields":{"connectionId":{"type":"string","id":1},"params":{"keyType":"string","type":"string","id":2},
 "info":{"type":"ConnectInfo","id":3},"claims":{"type":"string","id":4}}},"ConnectResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"user":{"type":"st\
-ring","id":2},"assigns":{"type":"string","id":3}}},"Rejection":{"fields":{"reason":{"type":"string","id":1},"httpStatus":{"type":"uint32","id":2}}},"Caller":{"f\
-ields":{"connectionId":{"type":"string","id":1},"topic":{"type":"string","id":2},"joinRef":{"type":"string","id":3},"user":{"type":"string","id":4},"claims":{"t\
-ype":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{"type":"Caller","id":1},"params":{
-"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"reply":{"type":"skein.payload.v1.Payload","id":2},
-"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"user":{"type":"string","id":6},"exp\
-iresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"skein.payload.v1.Payload","id":2}}},
-"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"type":"Caller","id":1},"event":{"type":"\
-string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string","id":5}}},"PushResponse":{"oneofs":{"\
-presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"pushes":{"rule":"repeated","type":"Event",
-"id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"string","id":8},"rejection":{"type":"Reje\
-ction","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"fields":{"status":{"type":"string","id":1},
-"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"event":{"type":"Event","id":2},"excludeSender":{
-"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"string","id":5}}},"LeaveRequest":{"fields":{"caller":{"type":"Caller","id":1},
-"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REP\
-LACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REASON_LOST":8}},"LeaveResponse":{"fields":{}},
-"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOriginResponse":{"fields":{"rejection":{"type":"R\
-ejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"HandleEventsResponse"}}},"HandleEventsRequest":{
-"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"OccupancyEvent":{"oneofs":{"subject":{"oneof":["us\
-er","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.protobuf.Timestamp","id":3},"user":{"type":"string",
-"id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"type_url":{"type":"string","id":1},"value":{"type":"\
-bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
+ring","id":2},"assigns":{"type":"string","id":3},"claims":{"type":"string","id":4}}},"Rejection":{"fields":{"reason":{"type":"string","id":1},"httpStatus":{"typ\
+e":"uint32","id":2}}},"Caller":{"fields":{"connectionId":{"type":"string","id":1},"topic":{"type":"string","id":2},"joinRef":{"type":"string","id":3},"user":{"t\
+ype":"string","id":4},"claims":{"type":"string","id":5},"assigns":{"type":"string","id":6},"private":{"type":"bool","id":7}}},"JoinRequest":{"fields":{"caller":{
+"type":"Caller","id":1},"params":{"type":"skein.payload.v1.Payload","id":2}}},"JoinResponse":{"fields":{"rejection":{"type":"Rejection","id":1},"reply":{"type":"\
+skein.payload.v1.Payload","id":2},"assigns":{"type":"string","id":3},"pushes":{"rule":"repeated","type":"Event","id":4},"presence":{"type":"Presence","id":5},"u\
+ser":{"type":"string","id":6},"expiresAt":{"type":"google.protobuf.Timestamp","id":7}}},"Event":{"fields":{"name":{"type":"string","id":1},"payload":{"type":"sk\
+ein.payload.v1.Payload","id":2}}},"Presence":{"fields":{"key":{"type":"string","id":1},"meta":{"type":"string","id":2}}},"PushRequest":{"fields":{"caller":{"typ\
+e":"Caller","id":1},"event":{"type":"string","id":2},"payload":{"type":"skein.payload.v1.Payload","id":3},"ref":{"type":"string","id":4},"key":{"type":"string",
+"id":5}}},"PushResponse":{"oneofs":{"presence":{"oneof":["track","untrack"]}},"fields":{"reply":{"type":"Reply","id":1},"assigns":{"type":"string","id":2},"push\
+es":{"rule":"repeated","type":"Event","id":3},"broadcasts":{"rule":"repeated","type":"Broadcast","id":4},"stop":{"type":"bool","id":5},"stopReason":{"type":"str\
+ing","id":8},"rejection":{"type":"Rejection","id":9},"track":{"type":"Presence","id":6},"untrack":{"type":"Untrack","id":7}}},"Untrack":{"fields":{}},"Reply":{"\
+fields":{"status":{"type":"string","id":1},"response":{"type":"skein.payload.v1.Payload","id":2}}},"Broadcast":{"fields":{"topic":{"type":"string","id":1},"even\
+t":{"type":"Event","id":2},"excludeSender":{"type":"bool","id":3},"idempotencyKey":{"type":"string","id":4},"latestKey":{"type":"string","id":5}}},"LeaveRequest":{
+"fields":{"caller":{"type":"Caller","id":1},"reason":{"type":"LeaveReason","id":2}}},"LeaveReason":{"values":{"LEAVE_REASON_UNSPECIFIED":0,"LEAVE_REASON_CLIENT":1,
+"LEAVE_REASON_CLOSED":2,"LEAVE_REASON_REPLACED":3,"LEAVE_REASON_CRASHED":4,"LEAVE_REASON_STOPPED":5,"LEAVE_REASON_KICKED":6,"LEAVE_REASON_EXPIRED":7,"LEAVE_REAS\
+ON_LOST":8}},"LeaveResponse":{"fields":{}},"CheckOriginRequest":{"fields":{"origin":{"type":"string","id":1},"info":{"type":"ConnectInfo","id":2}}},"CheckOrigin\
+Response":{"fields":{"rejection":{"type":"Rejection","id":1}}},"EventService":{"methods":{"HandleEvents":{"requestType":"HandleEventsRequest","responseType":"Ha\
+ndleEventsResponse"}}},"HandleEventsRequest":{"fields":{"events":{"rule":"repeated","type":"OccupancyEvent","id":1}}},"HandleEventsResponse":{"fields":{}},"Occu\
+pancyEvent":{"oneofs":{"subject":{"oneof":["user","topic"]}},"fields":{"id":{"type":"string","id":1},"type":{"type":"string","id":2},"time":{"type":"google.prot\
+obuf.Timestamp","id":3},"user":{"type":"string","id":4},"topic":{"type":"string","id":5}}}}}}}}},"google":{"nested":{"protobuf":{"nested":{"Any":{"fields":{"typ\
+e_url":{"type":"string","id":1},"value":{"type":"bytes","id":2}}},"Timestamp":{"fields":{"seconds":{"type":"int64","id":1},"nanos":{"type":"int32","id":2}}}}}}}}};var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
 var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\

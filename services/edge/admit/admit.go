@@ -24,6 +24,8 @@ import (
 	refusals "github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -38,13 +40,7 @@ type Backend interface {
 }
 
 // ConnectResponse is the response of the connect handler.
-type ConnectResponse struct {
-	User    string // empty: the user of the token
-	Assigns []byte // JSON object, or nil
-	Refused bool
-	Status  int    // HTTP status of a rejection; values that are not errors become 403
-	Reason  string // body of a rejection
-}
+type ConnectResponse = protocol.ConnectResponse
 
 // Deps are the dependencies of an authorizer.
 type Deps struct {
@@ -277,6 +273,14 @@ func (g judge) connect(ctx context.Context, r *handshake.Request, client session
 		}
 		return client, decision{handlerRefused, handshake.Refusal{Status: status, Body: a.Reason}, fmt.Errorf("reason %.200q", a.Reason)}
 	}
-	client.User, client.Assigns = a.User, a.Assigns
+	client.Login, err = rights.NewLogin(a.User, a.Claims)
+	if err != nil { // Routers of 0.4.0 pass claims on without a check.
+		return client, unanswered(ctx, fmt.Errorf("%w: %w", backoff.ErrHandler, err))
+	}
+	client.User, client.Assigns = cmp.Or(a.User, client.Login.User()), a.Assigns
+	if ends := client.Login.Ends(); !ends.IsZero() && !time.Now().Before(ends) {
+		detail := fmt.Errorf("the connect handler returned claims that expired at %s; exp is a time in seconds since 1970", ends.UTC().Format(time.RFC3339))
+		return client, forbid(handlerRefused, detail).because(rights.ErrDecisionExpired)
+	}
 	return client, decision{outcome: admitted}
 }

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
-	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
@@ -62,28 +61,17 @@ type Session struct {
 }
 
 // Client describes the client of a socket.
-type Client struct {
-	Version  phx.Version
-	Deflate  bool         // frames may be compressed
-	User     string       // from the handler's Connect
-	Grant    *grant.Grant // of the token it connected with; nil for none
-	Assigns  []byte       // JSON object that the handler's Connect set, for its later calls; nil for none
-	Rejected string       // reason for rejecting the client, if [NewRejected] serves it
-	Trace    []byte       // context of the trace of its joins and pushes; nil for none
-
-	Admission any    // what the edge needs to review the right to connect under other rules
-	Unchecked string // the token it connected with, if the edge has no keys for it yet
-}
+type Client = protocol.Hello
 
 // New returns the session of a new connection.
 func New(conn Conn, shared *Shared, client Client) *Session {
-	s := &Session{conn: conn, shared: shared, admission: client.Admission, client: protocol.NewClient(protocol.Hello{
-		Version: client.Version, Deflate: client.Deflate, User: client.User, Grant: client.Grant, Assigns: client.Assigns, Trace: client.Trace,
-		Unchecked: client.Unchecked,
-	})}
+	s := &Session{conn: conn, shared: shared, admission: client.Admission, client: protocol.NewClient(client)}
 	s.user.Store(optional(s.client.User()))
 	if shared.Occupants != nil {
 		shared.Occupants.Enter(s, s.client.User(), "")
+	}
+	if !client.Login.Ends().IsZero() {
+		s.post(protocol.Tick{})
 	}
 	return s
 }

@@ -319,7 +319,7 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		`namespaces: [{topics: "{tenant}:orders"}]`:     "there are no keys to verify tokens",
 		"public_tls_cert: a.crt\npublic_tls_key: a.key": "a.crt",
 
-		"connect: handler\nconnect_handler: http://127.0.0.1:1\nnamespaces: [{topics: a, presence: {key: claims.sub}}]": "presence: {key: handler}",
+		"namespaces: [{topics: a, presence: {key: claims.sub}}]": "let a connect handler return",
 	} {
 		var out strings.Builder
 		src := source(t, text)

@@ -39,6 +39,7 @@ type ConnectResponse struct {
 	Reason  string // of a rejection; may be empty
 	User    string // empty: the user of the token
 	Assigns []byte // JSON object, or nil
+	Claims  []byte // JSON object, or nil
 }
 
 // Connect calls the connect handler. claims are those of the token as JSON, or nil. The
@@ -51,7 +52,7 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 	if err := c.await(c.connectSpec(ctx, "connect", turns.CallerOf(req, c.cfg().TenantClaim), req), call); err != nil {
 		return ConnectResponse{}, err
 	}
-	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns())}
+	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns()), Claims: some(resp.GetClaims())}
 	if rejection := resp.GetRejection(); rejection != nil {
 		response.Refused, response.Status, response.Reason = true, int(rejection.GetHttpStatus()), rejection.GetReason()
 		if response.Status == 0 {

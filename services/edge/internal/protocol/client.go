@@ -72,6 +72,7 @@ type identity struct {
 	assigns []byte
 	trace   []byte
 	token   *rights.Token // of the socket, not of a join
+	login   *rights.Login // applies to every token of the socket and its channels
 
 	admitted  *rights.Token // The right to be connected rests on this token; see [Connect].
 	unchecked string        // see [Hello]
@@ -79,14 +80,18 @@ type identity struct {
 
 // Hello is what the edge knows about a new connection.
 type Hello struct {
-	Version phx.Version
-	Deflate bool
-	User    string
-	Grant   *grant.Grant
-	Assigns []byte
-	Trace   []byte
+	Version  phx.Version
+	Deflate  bool         // frames may be compressed
+	User     string       // from the handler's Connect
+	Grant    *grant.Grant // of the token it connected with; nil for none
+	Assigns  []byte       // JSON object that the handler's Connect set, for its later calls; nil for none
+	Rejected string       // reason for rejecting the client, if it gets a socket only to learn that
+	Trace    []byte       // context of the trace of its joins and pushes; nil for none
 
-	Unchecked string // a token for which the edge has no keys; a reload can add them
+	Admission any    // what the edge needs to review the right to connect under other rules
+	Unchecked string // the token it connected with, if the edge has no keys for it yet
+
+	Login *rights.Login // from the handler's Connect; if it has an end, the client needs a first [Tick]
 }
 
 // NewClient returns the state of a new connection.
@@ -95,9 +100,10 @@ func NewClient(h Hello) Client {
 	if !worthKeeping(h.Unchecked) {
 		h.Unchecked = ""
 	}
-	if h.User != "" || h.Grant != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" {
-		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, token: rights.NewToken(h.Grant), unchecked: strings.Clone(h.Unchecked)}
-		c.identity.admitted = c.identity.token
+	if h.User != "" || h.Grant != nil || h.Login != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" {
+		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, login: h.Login, unchecked: strings.Clone(h.Unchecked)}
+		c.identity.admitted = h.Login.Over(h.Grant)
+		c.identity.token = cmp.Or(c.identity.admitted, h.Login.Token())
 	}
 	return c
 }

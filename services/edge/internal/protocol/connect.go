@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
@@ -20,6 +21,16 @@ const (
 	ConnectHandler                // A handler decides, and trusts the claims of a valid token.
 )
 
+// ConnectResponse is the response of the connect handler.
+type ConnectResponse struct {
+	User    string // empty: the user of the claims, or else of the token
+	Assigns []byte // JSON object, or nil
+	Refused bool
+	Status  int    // HTTP status of a rejection; values that are not errors become 403
+	Reason  string // body of a rejection
+	Claims  []byte // JSON object, or nil
+}
+
 // renewBy returns the time at which the socket closes unless it has a new token; zero for never.
 func (s *step) renewBy() time.Time {
 	if s.identity == nil || s.Connect == ConnectOpen {
@@ -35,10 +46,15 @@ func (s *step) renewBy() time.Time {
 // mustRenew reports whether the socket needs a new token to stay open.
 func (s *step) mustRenew() bool { return !s.renewBy().IsZero() }
 
-// watchSocket closes a socket whose grace time has ended. Otherwise it requests a tick for that time.
+// watchSocket closes a socket whose grace time or login has ended. Otherwise it requests a tick for that time.
 func (s *step) watchSocket() {
 	if !s.banned && s.reached(s.renewBy()) {
 		s.ban(grant.ErrExpired.Error())
+	}
+	if !s.gone() && s.reached(s.who().login.Ends()) {
+		// A cookie arrives only with a handshake. The client usually has a newer one, so it stays online as in a move.
+		Move{}.apply(s)
+		s.do(Close{wsframe.CodeRestart, rights.ErrDecisionExpired.Error()})
 	}
 }
 

@@ -366,7 +366,7 @@ func (e Subscribed) apply(s *step) {
 
 func (j *join) verified(s *step, e Verified) {
 	before := s.userOf(j.c)
-	j.c.extra.token, j.invalid = j.c.sharedToken(s, rights.NewToken(e.Grant)), e.Err
+	j.c.extra.token, j.invalid = j.c.sharedToken(s, s.who().login.Over(e.Grant)), e.Err
 	if errors.Is(e.Err, grant.ErrUnchecked) && j.c.rules(s).Open() { // a reload can add the first keys
 		j.c.keepSpare(s, s.dialect(j.c.ns).JoinToken(j.params.json()))
 	}

@@ -62,7 +62,7 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	err := errors.Join(err1, err2, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
 	j.entry = j.response.Presence
 	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
-		j.entry, err = rights.PresenceOf(p, j.params.json(), c.trustedToken(s), s.Now)
+		j.entry, err = rights.PresenceOf(p, j.params.json(), c.rules(s).Listed(c.trustedToken(s)), s.Now)
 	}
 	return append(j.withOldClose(reply), pushes...), err
 }

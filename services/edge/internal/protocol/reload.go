@@ -80,7 +80,7 @@ func (e Checked) apply(s *step) {
 }
 
 // HasToken reports whether the socket has a verified token, which may have expired.
-func (c *Client) HasToken() bool { return c.who().token != nil }
+func (c *Client) HasToken() bool { return c.who().token.Grant() != nil }
 
 func (e Reload) apply(s *step) {
 	if who := s.identity; who != nil {
@@ -178,7 +178,7 @@ func (c *Channel) spareToken(s *step, e Reload) (*rights.Token, error) {
 	case result.Err != nil:
 		return s.who().token, result.Err
 	}
-	return rights.NewToken(result.Grant), nil
+	return s.who().login.Over(result.Grant), nil
 }
 
 func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, gainsToken bool) {

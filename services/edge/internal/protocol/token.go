@@ -144,7 +144,7 @@ func (e Verified) apply(s *step) {
 		s.advance(c)
 		return
 	}
-	p, t, err := c.work.push, rights.NewToken(e.Grant), e.Err
+	p, t, err := c.work.push, s.who().login.Over(e.Grant), e.Err
 	if err == nil && t.Expired(s.Now) {
 		t, err = nil, grant.ErrExpired
 	}
@@ -234,7 +234,7 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 func (n *renewal) replace(s *step, t *rights.Token, err error) {
 	c := n.c
 	if r := c.rules(s); err == nil || r.Open() || r.HandlerChecks(err) {
-		err = c.setToken(s, t)
+		err = c.setToken(s, cmp.Or(t, s.who().login.Token()))
 	}
 	switch {
 	case err == nil:

@@ -1,6 +1,6 @@
 // Package rights contains all rules for the rights of a client in a topic. The namespace
-// decides first, then the client's token, then the handler. A handler can reject what the
-// token allows, but it cannot allow what the token does not.
+// decides first, then the client's claims, then the handler of the topic. That handler can reject what the
+// claims allow, but it cannot allow what they do not.
 //
 // It also builds and checks the entry of a channel in the presence list of its topic.
 package rights

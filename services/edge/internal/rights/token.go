@@ -10,12 +10,13 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
-// Token is a verified token of one connection. It reads each claim once, however many channels
-// depend on it, so it is not safe for concurrent use. nil is a client without a token.
+// Token has the claims of a verified token, of a [Login], or of both. It reads each claim once, however many
+// channels depend on it, so it is not safe for concurrent use. nil is a client without claims.
 type Token struct {
 	grant   *grant.Grant
-	read    *readClaims // nil until a rule needs a claim
-	revoked *time.Time  // when the edge stopped accepting the token; nil while it does
+	signed  *grant.Grant // grant without the login; nil if the client has sent no token
+	read    *readClaims  // nil until a rule needs a claim
+	revoked *time.Time   // when the edge stopped accepting the token; nil while it does
 }
 
 type readClaims struct {
@@ -34,7 +35,7 @@ func NewToken(g *grant.Grant) *Token {
 	if g == nil {
 		return nil
 	}
-	return &Token{grant: g}
+	return &Token{grant: g, signed: g}
 }
 
 // User returns the user of the token; empty for none.
@@ -82,12 +83,12 @@ func (t *Token) Review(revoked bool, now time.Time) {
 	}
 }
 
-// Grant returns the result of the verification; nil without a token.
+// Grant returns the result of the verification; nil without a signed token.
 func (t *Token) Grant() *grant.Grant {
 	if t == nil {
 		return nil
 	}
-	return t.grant
+	return t.signed
 }
 
 // Revoked returns the time at which [Token.Review] found the token revoked; zero if it is not.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/grant"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
@@ -18,7 +19,7 @@ import (
 // Limits of a response of a backend.
 const (
 	MaxResponse = 8 << 20 // bytes of an HTTP response, as for the HTTP request of a publish
-	MaxPayload  = 1 << 20 // bytes of assigns and of meta; payloads have the limit of publishes
+	MaxPayload  = 1 << 20 // bytes of assigns, of claims and of meta; payloads have the limit of publishes
 	MaxEvents   = 1000    // pushes of one response; the same limit applies to broadcasts
 	MaxStatus   = 255     // bytes of a reply's status: one length byte in the V2 binary frame
 	MaxName     = 1024    // bytes of a user and of a presence key
@@ -52,7 +53,20 @@ func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) 
 		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
 		checkLen("user", len(resp.GetUser()), MaxName),
 		checkObject("assigns", resp.GetAssigns()),
+		checkClaims(resp.GetClaims()),
 	)
+}
+
+// checkClaims accepts the payload of a token, or an empty text.
+func checkClaims(text string) error {
+	if err := checkObject("claims", text); err != nil || text == "" {
+		return err
+	}
+	g, err := grant.Parse([]byte(text))
+	if err != nil {
+		return bad("claims", "%s", strings.TrimPrefix(err.Error(), grant.ErrInvalid.Error()+": "))
+	}
+	return checkLen("claims.sub", len(g.User), MaxName)
 }
 
 func checkJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {

@@ -391,10 +391,13 @@ type ConnectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Rejection of the socket; absent if it is accepted.
 	Rejection *Rejection `protobuf:"bytes,1,opt,name=rejection,proto3" json:"rejection,omitempty"`
-	// User of the socket; empty uses the user of the token.
+	// User of the socket; empty uses the claim sub, or else the user of the token.
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// Assigns as JSON text, an object; empty for none.
-	Assigns       string `protobuf:"bytes,3,opt,name=assigns,proto3" json:"assigns,omitempty"`
+	Assigns string `protobuf:"bytes,3,opt,name=assigns,proto3" json:"assigns,omitempty"`
+	// Claims as JSON text, an object; empty for none. The rules read them like the payload of a
+	// token, with the user as sub. At exp, the socket closes, and the client connects again.
+	Claims        string `protobuf:"bytes,4,opt,name=claims,proto3" json:"claims,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -446,6 +449,13 @@ func (x *ConnectResponse) GetUser() string {
 func (x *ConnectResponse) GetAssigns() string {
 	if x != nil {
 		return x.Assigns
+	}
+	return ""
+}
+
+func (x *ConnectResponse) GetClaims() string {
+	if x != nil {
+		return x.Claims
 	}
 	return ""
 }
@@ -517,7 +527,7 @@ type Caller struct {
 	JoinRef string `protobuf:"bytes,3,opt,name=join_ref,json=joinRef,proto3" json:"join_ref,omitempty"`
 	// User of the socket; empty if it is unknown.
 	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	// Claims of the client's verified token as JSON text; empty without one.
+	// Claims of the client's verified token and of ConnectResponse as JSON text; empty for none.
 	Claims string `protobuf:"bytes,5,opt,name=claims,proto3" json:"claims,omitempty"`
 	// Assigns of the channel as JSON text, or those of the socket if the channel has
 	// none; empty for none.
@@ -1519,11 +1529,12 @@ const file_skein_handler_v1_handler_proto_rawDesc = "" +
 	"\x06claims\x18\x04 \x01(\tR\x06claims\x1a9\n" +
 	"\vParamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x01\n" +
 	"\x0fConnectResponse\x129\n" +
 	"\trejection\x18\x01 \x01(\v2\x1b.skein.handler.v1.RejectionR\trejection\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
-	"\aassigns\x18\x03 \x01(\tR\aassigns\"D\n" +
+	"\aassigns\x18\x03 \x01(\tR\aassigns\x12\x16\n" +
+	"\x06claims\x18\x04 \x01(\tR\x06claims\"D\n" +
 	"\tRejection\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1f\n" +
 	"\vhttp_status\x18\x02 \x01(\rR\n" +
