@@ -8,11 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/reload"
+	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -106,7 +108,7 @@ func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
 	}
 	for _, phase := range [][]*reloaded{members, edges} {
 		var calls errgroup.Group
-		calls.SetLimit(maxCalls)
+		calls.SetLimit(survey.MaxCalls)
 		for _, p := range phase {
 			calls.Go(func() error {
 				x.reload(ctx, fleet, p)
@@ -140,21 +142,21 @@ func (x *examination) inRouter(fleet doctor.Fleet, id, service string) bool {
 func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloaded) {
 	const old = "this version cannot reload; restart it to apply a change"
 	before := x.responses.Processes[p.Node]
-	client, problem := x.members[p.Node], before.Problem
+	conn, problem := x.members[p.Node], before.Problem
 	if p.Service == "edge" {
-		client, problem = x.forwarder(fleet, p.Node), "it is connected to no router that can forward a reload; send it SIGHUP"
+		conn, problem = x.forwarder(fleet, p.Node), "it is connected to no router that can forward a reload; send it SIGHUP"
 	}
 	switch {
 	case before.Node != nil && before.Node.GetConfiguration() == nil:
 		p.Result, p.Problem = reloadTooOld, old
 		return
-	case client == nil:
+	case conn == nil || before.Problem != "":
 		p.Result, p.Problem = reloadUnreachable, problem
 		return
 	}
 	ctx, cancel := x.app.callContext(ctx)
 	defer cancel()
-	resp, err := client.Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
+	resp, err := adminv1.NewConfigServiceClient(conn).Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
 	result := resp.GetResult()
 	p.Changed, p.NeedsRestart = append(p.Changed, result.GetChanged()...), append(p.NeedsRestart, result.GetNeedsRestart()...)
 	switch code := status.Code(err); {
@@ -176,7 +178,7 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 }
 
 // forwarder returns a router that is new enough to forward a reload to the edge, or nil.
-func (x *examination) forwarder(fleet doctor.Fleet, edge string) adminv1.ConfigServiceClient {
+func (x *examination) forwarder(fleet doctor.Fleet, edge string) *grpc.ClientConn {
 	for _, r := range fleet.Routers {
 		if _, attached := r.Attached[edge]; attached && x.responses.Processes[r.ID].Node.GetConfiguration() != nil {
 			return x.members[r.ID]

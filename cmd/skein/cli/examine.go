@@ -3,30 +3,21 @@ package cli
 import (
 	"context"
 	"fmt"
-	"sync"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// maxCalls is the maximum number of concurrent calls.
-const maxCalls = 16
-
 // examination collects what doctor needs from a whole fleet.
 type examination struct {
-	// Static after construction.
-	app *app
-
-	// mu guards the fields below.
-	mu        sync.Mutex
+	app       *app
 	responses doctor.Responses
-	members   map[string]adminv1.ConfigServiceClient // those that responded, by id
-	routers   map[string]adminv1.AdminServiceClient  // a router that an edge is attached to, by edge
-	conns     []*grpc.ClientConn
+	first     *grpc.ClientConn            // to the router that lists the members
+	members   map[string]*grpc.ClientConn // by id
 }
 
 // examine calls every process of the fleet. The result includes those that do not
@@ -40,89 +31,44 @@ func (a *app) examine(ctx context.Context) (doctor.Fleet, error) {
 // run is [app.examine], but leaves the connections open.
 func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	a := x.app
-	x.members, x.routers = map[string]adminv1.ConfigServiceClient{}, map[string]adminv1.AdminServiceClient{}
-	x.responses.Processes, x.responses.Loads = map[string]doctor.Response{}, map[string]*fleetv1.Fleet{}
 	first, err := a.router(ctx)
 	if err != nil {
 		return doctor.Fleet{}, err
 	}
-	x.conns = append(x.conns, first)
+	x.first = first
 	callCtx, cancel := a.callContext(ctx)
 	defer cancel()
 	resp, err := adminv1.NewAdminServiceClient(first).ListMembers(callCtx, &adminv1.ListMembersRequest{})
 	if err != nil {
 		return doctor.Fleet{}, fmt.Errorf("list the members through %s: %w", first.Target(), plain(err))
 	}
-	x.responses.Members = resp.GetMembers()
-	var members, edges errgroup.Group
-	members.SetLimit(maxCalls)
+	members := map[string]*adminv1.Member{}
 	for _, m := range resp.GetMembers() {
-		members.Go(func() error {
-			conn := first
-			if m.GetId() != resp.GetSelf() {
-				conn = nil
-			}
-			x.member(ctx, m, conn)
-			return nil
-		})
+		members[m.GetId()] = m
 	}
-	_ = members.Wait() // each member has its own problem
-	edges.SetLimit(maxCalls)
-	for id, router := range x.routers {
-		edges.Go(func() error {
-			callCtx, cancel := a.callContext(ctx)
-			defer cancel()
-			x.add(id, doctor.CallEdge(callCtx, router, id))
-			return nil
-		})
+	all := survey.CallMembers(ctx, members, func(m *adminv1.Member) (*grpc.ClientConn, error) {
+		if m.GetId() == resp.GetSelf() {
+			return first, nil
+		}
+		return a.connect(ctx, m.GetAddress())
+	}, a.common.Timeout, func(err error) string { return plain(err).Error() })
+	x.members = all.Members
+	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
+	for id, conn := range all.Members {
+		if members[id].GetRole() == adminv1.Role_ROLE_PRESENCE && all.Processes[id].Problem == "" {
+			x.loads(ctx, id, conn)
+		}
 	}
-	_ = edges.Wait() // an edge that does not respond has no clock
+	all.CallEdges(ctx)
 	return x.responses.Fleet(), nil
 }
 
 func (x *examination) close() {
-	for _, c := range x.conns {
+	for _, c := range x.members {
 		_ = c.Close() // the calls are complete
 	}
-}
-
-func (x *examination) add(id string, r doctor.Response) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.responses.Processes[id] = r
-}
-
-// member calls a router or presence instance. Without conn, it connects first.
-func (x *examination) member(ctx context.Context, m *adminv1.Member, conn *grpc.ClientConn) {
-	if conn == nil {
-		var err error
-		if conn, err = x.app.connect(ctx, m.GetAddress()); err != nil {
-			x.add(m.GetId(), doctor.Response{Problem: err.Error()})
-			return
-		}
-		x.mu.Lock()
-		x.conns = append(x.conns, conn)
-		x.mu.Unlock()
-	}
-	client := adminv1.NewAdminServiceClient(conn)
-	callCtx, cancel := x.app.callContext(ctx)
-	defer cancel()
-	r, err := doctor.CallMember(callCtx, client, m.GetId())
-	if err != nil {
-		r.Problem = plain(err).Error()
-	}
-	x.add(m.GetId(), r)
-	if r.Problem != "" {
-		return
-	}
-	if m.GetRole() == adminv1.Role_ROLE_PRESENCE {
-		x.loads(ctx, m.GetId(), conn)
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.members[m.GetId()] = adminv1.NewConfigServiceClient(conn)
-	for _, e := range r.Members.GetEdges() {
-		x.routers[e.GetId()] = client
+	if x.first != nil {
+		_ = x.first.Close() // it may be among the members
 	}
 }
 
@@ -136,8 +82,6 @@ func (x *examination) loads(ctx context.Context, id string, conn *grpc.ClientCon
 		return
 	}
 	planner, err := fleetv1.NewRebalanceServiceClient(conn).Status(ctx, &fleetv1.StatusRequest{})
-	x.mu.Lock()
-	defer x.mu.Unlock()
 	x.responses.Loads[id] = resp.GetFleet()
 	if err == nil {
 		x.responses.Status = planner.GetStatus()

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -141,7 +142,7 @@ func (a *app) queryRouters(
 ) []error {
 	errs := make([]error, len(all))
 	var group errgroup.Group
-	group.SetLimit(maxCalls)
+	group.SetLimit(survey.MaxCalls)
 	for i, p := range all {
 		group.Go(func() error {
 			conn := first

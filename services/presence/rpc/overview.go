@@ -6,17 +6,16 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/load"
 	"github.com/skein-mesh/skein/services/presence/overview"
@@ -26,7 +25,6 @@ const (
 	overviewInterval = time.Second
 	overviewTimeout  = 800 * time.Millisecond // for the calls of one interval
 	edgeInterval     = 10 * time.Second       // between two calls to an edge, because there can be many
-	overviewCalls    = 16                     // at the same time
 	statusTime       = 10 * time.Second       // for which the last status of a planner is used while another one is elected
 	restoreTime      = time.Minute            // after the start, in which the history of another instance is requested
 )
@@ -133,66 +131,28 @@ func (o *overviews) plannerStatus(ctx context.Context) *fleetv1.Status {
 // call calls the other members, and sometimes the edges.
 func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 	s := o.service
-	var mu sync.Mutex // guards the two maps
-	processes, routers := map[string]doctor.Response{}, map[string]adminv1.AdminServiceClient{}
-	var calls errgroup.Group
-	calls.SetLimit(overviewCalls)
+	self, others := s.fleetState.self, map[string]cluster.Member{}
 	for _, m := range members {
-		if m.ID == s.fleetState.self {
-			own, _ := admin{Service: s}.ListMembers(ctx, nil) // never fails
-			mu.Lock()
-			processes[m.ID] = doctor.Response{Members: own, Node: s.node.Describe(), Clock: doctor.Clock{Known: true}}
-			mu.Unlock()
-			continue
+		if m.ID != self && s.trusted() {
+			others[m.ID] = m
 		}
-		calls.Go(func() error {
-			client, r := o.member(ctx, m)
-			mu.Lock()
-			defer mu.Unlock()
-			processes[m.ID] = r
-			for _, e := range r.Members.GetEdges() {
-				routers[e.GetId()] = client
-			}
-			return nil
-		})
 	}
-	_ = calls.Wait() // each member has its own problem
-	if time.Since(o.called) < edgeInterval {
-		for id := range routers {
-			processes[id] = o.processes[id]
+	all := survey.CallMembers(ctx, others, s.peers.conn, overviewTimeout, func(err error) string { return meshrpc.Message(status.Convert(err)) })
+	for _, m := range members {
+		if _, called := others[m.ID]; !called {
+			all.Processes[m.ID] = doctor.Response{Unknown: true}
 		}
-		o.processes = processes
-		return
 	}
-	o.called = time.Now()
-	for id, router := range routers {
-		calls.Go(func() error {
-			r := doctor.CallEdge(ctx, router, id)
-			mu.Lock()
-			defer mu.Unlock()
-			processes[id] = r
-			return nil
-		})
+	own, _ := admin{Service: s}.ListMembers(ctx, nil) // never fails
+	all.Processes[self] = doctor.Response{Members: own, Node: s.node.Describe(), Clock: doctor.Clock{Known: true}}
+	for id := range all.Edges {
+		all.Processes[id] = o.processes[id]
 	}
-	_ = calls.Wait() // an edge that does not respond has no findings
-	o.processes = processes
-}
-
-// member calls a router or another presence instance.
-func (o *overviews) member(ctx context.Context, m cluster.Member) (adminv1.AdminServiceClient, doctor.Response) {
-	if !o.service.trusted() {
-		return nil, doctor.Response{Unknown: true}
+	if time.Since(o.called) >= edgeInterval {
+		o.called = time.Now()
+		all.CallEdges(ctx)
 	}
-	conn, err := o.service.peers.conn(m)
-	if err != nil {
-		return nil, doctor.Response{Problem: err.Error()}
-	}
-	client := adminv1.NewAdminServiceClient(conn)
-	r, err := doctor.CallMember(ctx, client, m.ID)
-	if err != nil {
-		r.Problem = meshrpc.Message(status.Convert(err))
-	}
-	return client, r
+	o.processes = all.Processes
 }
 
 // restore requests the history of another instance, so that a restart does not lose it.
