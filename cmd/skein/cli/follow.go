@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/internal/display"
+	"github.com/skein-mesh/skein/internal/fleetstate"
 	"github.com/skein-mesh/skein/internal/wait"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // follower contains the flags of a command that shows the progress of an operation.
@@ -32,9 +34,20 @@ func (f *follower) intervalFlag(cmd *cobra.Command) {
 
 // progressUpdate is the state of the fleet after one query.
 type progressUpdate struct {
-	line string // for text output
-	view any    // for JSON output
-	done bool
+	line    string // for text output
+	view    any    // for JSON output
+	done    bool
+	failure error // why the operation will not finish; nil if it may
+}
+
+// unlessStalled returns u, or ends it with a failure if the planner has given up its moves.
+func (u progressUpdate) unlessStalled(s *fleetv1.Status) progressUpdate {
+	for _, g := range s.GetGates() {
+		if g.GetName() == fleetstate.GateEffect {
+			u.done, u.failure = true, fmt.Errorf("%s. %s", g.GetReason(), fleetstate.StalledAdvice)
+		}
+	}
+	return u
 }
 
 // confirmations is the number of consecutive updates that must report an absence. A presence
@@ -72,7 +85,7 @@ func (a *app) follow(ctx context.Context, interval time.Duration, goesOn string,
 			return nil //nolint:nilerr // ctrl-C is not an error
 		case err == nil:
 			p.end("")
-			return nil
+			return last.failure
 		case time.Since(lastResponse) > maxTimeouts*a.common.Timeout:
 			p.end("")
 			return err

@@ -74,7 +74,7 @@ func (w *planWatch) update(ctx context.Context, a *app, c fleetClient) (progress
 	l := progressUpdate{line: view.line(), view: view}
 	if s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED {
 		w.number, w.withoutPlan = max(s.GetCurrent().GetNumber(), w.number), 0
-		return l, nil
+		return l.unlessStalled(s), nil
 	}
 	records, err := a.history(ctx, c)
 	if err != nil {

@@ -93,7 +93,7 @@ func (a *app) watchRollout(ctx context.Context, c fleetClient, t *tracker) (prog
 	case r == nil || r.From != t.rollout.GetFrom() || r.To != t.rollout.GetTo():
 		return progressUpdate{line: "Another operator replaced the rollout: " + overrides.String(), view: overrides, done: true}, nil
 	}
-	return t.update(edges, status, time.Now()), nil
+	return t.update(edges, status, time.Now()).unlessStalled(status), nil
 }
 
 // rolledView is the progress of a rollout.

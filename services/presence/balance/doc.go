@@ -10,6 +10,7 @@
 //	moves.go      computes the target, surplus and deficit of each edge, and its moves
 //	weight.go     computes weights that send new clients to edges with a deficit
 //	flow.go       counts how many moved clients reconnected, and to which edges
+//	progress.go   stops moves that change nothing
 //	gate.go       finds the reasons to wait with moves
 //	edge_load.go  lowers the share of edges that need more CPU or memory
 //	plan_run.go   starts, ends and records rebalance runs

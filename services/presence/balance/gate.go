@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/fleetstate"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -71,6 +72,9 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 	}
 	if f.paused {
 		closeGate(GatePaused, "paused by an operator; continue with: skein rebalance resume")
+	}
+	if p.stalled(f) {
+		closeGate(fleetstate.GateEffect, "%s", p.progress.stalled)
 	}
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)

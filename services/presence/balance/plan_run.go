@@ -45,7 +45,7 @@ func (p *Planner) inherits(f *fleet) bool {
 // run.
 func (p *Planner) begin(f *fleet) {
 	moves := movesOf(f.nodes)
-	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known()
+	waiting := f.paused || p.members.rolling(f.at, p.settings.DrainCooldown) || !p.members.known() || p.stalled(f)
 	switch {
 	case p.plan != nil:
 		p.plan.rate = max(p.plan.rate, p.rate(f, moves))
@@ -91,7 +91,9 @@ func (p *Planner) end(f *fleet, gates []*fleetv1.Gate) {
 		return
 	}
 	for _, n := range f.nodes {
-		n.moves = 0 // the remaining few connections stay
+		if p.progress.stalled == "" {
+			n.moves = 0 // the remaining few connections stay
+		}
 	}
 	record := p.plan.record(f)
 	record.Ended, record.Outcome, record.After = timestamppb.New(f.at), outcome, shares(f)
@@ -110,6 +112,8 @@ func (p *Planner) outcome(f *fleet, gates []*fleetv1.Gate) string {
 		return "stopped: paused by an operator"
 	case p.members.rolling(f.at, p.settings.DrainCooldown):
 		return "stopped: an edge drains"
+	case p.progress.stalled != "":
+		return "stopped: " + p.progress.stalled
 	case moves == 0 && f.away() > 0:
 		return "" // if these clients do not reconnect, there will be more moves
 	case moves == 0 && p.flow.effect == ignored:

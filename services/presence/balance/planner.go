@@ -34,6 +34,7 @@ type Planner struct {
 	members  membership
 	flow     flow
 	pressure pressure
+	progress progress
 	applied  bool // an operator requested a run even if it has few moves
 	decided  bool // the planner has returned hints
 	plan     *planRun
@@ -48,8 +49,8 @@ func New(settings Settings, self string) *Planner {
 // Configure replaces the settings, which must be valid. A run in progress continues with them.
 func (p *Planner) Configure(settings Settings) { p.settings = settings }
 
-// Apply starts a run in the next step, even if it has few moves.
-func (p *Planner) Apply() { p.applied = true }
+// Apply starts a run in the next step, even if it has few moves, or if earlier moves had no effect.
+func (p *Planner) Apply() { p.applied, p.progress = true, progress{} }
 
 // Step processes a sample. Call it every [StepInterval]. A new planner returns no hints
 // until the set of edges has been the same in several samples, because some edges may not
@@ -63,6 +64,7 @@ func (p *Planner) Step(s Sample) Decision {
 	for _, pool := range f.pools {
 		pool.planMoves(p.flow.away(pool))
 	}
+	p.judgeMoves(f, s.Overrides.GetSeq())
 	p.slow(f)
 	p.begin(f)
 	p.setWeights(f)
@@ -272,6 +274,8 @@ func (p *Planner) warnings(f *fleet) []string {
 	var warnings []string
 	serving := f.serving()
 	switch {
+	case p.stalled(f):
+		warnings = append(warnings, p.progress.stalled)
 	case p.flow.effect == ignored:
 		warnings = append(warnings, fmt.Sprintf("load balancers ignore the weights: %.0f%% of the new clients connected to edges with a high weight, expected were %.0f%%; "+
 			"connections move slowly, until edges are %.0f%% above their targets", 100*p.flow.measured, 100*p.flow.wanted, 100*unweightedExcess))

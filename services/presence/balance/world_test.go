@@ -22,8 +22,9 @@ type world struct {
 	planner   *Planner
 	last      Decision
 
-	perfect bool // load balancers use edges with the minimum weight only if there is no other edge
-	ignore  bool // load balancers ignore the weights
+	perfect bool    // load balancers use edges with the minimum weight only if there is no other edge
+	ignore  bool    // load balancers ignore the weights
+	sticky  float64 // share of the clients that always reach the first edge
 	hidden  float64
 	moves   int                // total
 	carry   map[string]float64 // moves that the rate of an edge still allows
@@ -93,6 +94,11 @@ func (w *world) move(e *fleetv1.Edge, h *meshv1.Hint) int {
 
 // arrive connects one client with smooth weighted round robin, as in HAProxy and nginx.
 func (w *world) arrive() {
+	if w.sticky > 0 && w.random.Float64() < w.sticky {
+		w.edges[0].Connections++
+		w.edges[0].Opened++
+		return
+	}
 	weight := func(e *fleetv1.Edge) float64 {
 		switch {
 		case e.GetState() != fleetv1.EdgeState_EDGE_STATE_READY:

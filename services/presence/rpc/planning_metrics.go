@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/fleetstate"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
@@ -14,7 +15,7 @@ import (
 // gates returns the names of all gates.
 func gates() []string {
 	return []string{
-		balance.GateMembership, balance.GateDrain, balance.GateReturn, balance.GateWeights, balance.GatePlanner, balance.GatePaused,
+		balance.GateMembership, balance.GateDrain, balance.GateReturn, balance.GateWeights, balance.GatePlanner, balance.GatePaused, fleetstate.GateEffect,
 	}
 }
 
