@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/fleetstate"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -64,10 +65,7 @@ type Membership interface {
 
 // Gossip describes the protection of a member's gossip. A [Membership] that gossips over
 // a network has a method Gossip() Gossip.
-type Gossip struct {
-	Encrypted bool // with a gossip key
-	Loopback  bool // only its own machine can reach it
-}
+type Gossip = fleetstate.Gossip
 
 // Watcher is a [Membership] that notices when other processes fail.
 type Watcher interface {

@@ -26,3 +26,15 @@ func otherCluster(id string, refusals []refusal.Count, now time.Time) []*adminv1
 	}
 	return nil
 }
+
+// withoutUDP describes the members that gossip reaches only over TCP.
+func withoutUDP(addresses string) []*adminv1.Finding {
+	if addresses == "" {
+		return nil
+	}
+	return []*adminv1.Finding{{
+		Check: "gossip-without-udp", Subject: "fleet", Text: "gossip gets responses over TCP, but none in time over UDP: " + addresses,
+		Meaning: "Members notice crashes late, take a process that stops for one that has crashed, and cannot rotate the gossip key.",
+		Advice:  "Allow UDP as well as TCP on the gossip ports, between all routers and presence instances.",
+	}}
+}

@@ -76,6 +76,7 @@ func New(o Options) *Node {
 	n.AddFindings(func() []*adminv1.Finding { return unhealthy(o.ID, o.Telemetry) })
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
+		n.AddFindings(func() []*adminv1.Finding { return withoutUDP(g.Gossip().OnlyTCP) })
 	}
 	if w, ok := o.Membership.(cluster.Watcher); ok {
 		n.AddFindings(func() []*adminv1.Finding { return vanished(w.Vanished()) })

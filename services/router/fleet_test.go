@@ -38,6 +38,7 @@ type fleet struct {
 	mu        sync.Mutex // guards the fields below
 	listeners map[string]*bufconn.Listener
 	conns     map[string][]net.Conn // by address, to break them
+	hidden    string                // an address that refuses connections
 }
 
 // node is one router.
@@ -123,9 +124,9 @@ func (f *fleet) handlers() func(target string) (*grpc.ClientConn, error) {
 func (f *fleet) dialer() grpc.DialOption {
 	return grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 		f.mu.Lock()
-		listener := f.listeners[address]
+		listener, hidden := f.listeners[address], f.hidden
 		f.mu.Unlock()
-		if listener == nil {
+		if listener == nil || address == hidden {
 			return nil, errors.New("connection refused")
 		}
 		conn, err := listener.DialContext(ctx)

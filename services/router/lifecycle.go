@@ -58,6 +58,7 @@ type seeker interface {
 //
 // A router that finds no ready router cannot tell a first start from a restart. So it gives running
 // routers and edges the time to find it. If it is stranded, it also needs one of them to do so.
+// No timeout ends the wait for routers that it reaches: they would keep the topics that it takes.
 func (r *Router) join(ctx context.Context) {
 	log, began := r.deps.Telemetry.Log, time.Now()
 	s, seeks := r.deps.Membership.(seeker)
@@ -68,11 +69,18 @@ func (r *Router) join(ctx context.Context) {
 	}
 	joined := r.await(ctx, JoinTime, prepared)
 	close(r.started)
-	for !joined && ctx.Err() == nil && stranded() {
-		log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
+	mayServe := func() bool {
+		r.unknown.Store(r.unknownToPeers())
+		return !stranded() && !r.unknown.Load()
+	}
+	for !joined && ctx.Err() == nil && !mayServe() {
+		if r.unknown.Load() {
+			log.WarnContext(ctx, "other routers have not connected to this one, owning no topics until they do; check grpc-advertise and the firewall")
+		} else {
+			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
+		}
 		r.setReady(true) // the other processes may start only after this one, or find only ready routers
-		r.await(ctx, strandedInterval, func() bool { return !stranded() })
-		if !stranded() {
+		if r.await(ctx, strandedInterval, mayServe) {
 			began = time.Now()
 			joined = r.await(ctx, JoinTime, prepared)
 		}

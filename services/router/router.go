@@ -84,6 +84,8 @@ type Router struct {
 	http     *httpapi.Server // nil without a listener
 	health   *health.Server
 	ready    atomic.Bool
+	inbound  atomic.Int64   // open streams from other routers
+	unknown  atomic.Bool    // it stays joining, because other routers have not connected to it
 	started  chan struct{}  // is closed when the router has joined the fleet, or waited for JoinTime
 	draining sync.WaitGroup // the graceful stop of server
 }
@@ -150,7 +152,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	adminv1.RegisterConfigServiceServer(public, operators)
 	r.registerProxy()
 	r.serveOutboxReaders(public, cfg)
-	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, history: histories})
+	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{Router: r.backends, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
@@ -177,6 +179,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(r.handlers.Findings)
 	process.AddFindings(r.isolationFindings)
+	process.AddFindings(r.unknownFindings)
 	if r.sites != nil {
 		process.AddFindings(r.sites.bridge.Findings)
 		process.AddCertificates(r.sites.bridge.Certificates)
@@ -234,6 +237,7 @@ type meshService struct {
 	id      string // of this router
 	edges   *attach.Server
 	peers   *mesh.Mesh
+	inbound *atomic.Int64
 	history *historyReader
 }
 
@@ -248,7 +252,11 @@ func (s *meshService) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryRe
 }
 
 // Peer implements skein.mesh.v1.
-func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error { return s.peers.Peer(stream) }
+func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error {
+	s.inbound.Add(1)
+	defer s.inbound.Add(-1)
+	return s.peers.Peer(stream)
+}
 
 // Run serves until ctx ends, and then leaves the fleet. The membership must run until Run
 // returns.

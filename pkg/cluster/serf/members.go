@@ -56,6 +56,7 @@ func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.complain(change)
 	s.noteVanished(change)
 	s.watchID()
+	wait.Wake(s.news)
 	wait.Wake(s.changed)
 }
 

@@ -5,7 +5,7 @@
 //
 // # Goroutines
 //
-// Run starts one goroutine that processes the events of serf, one that joins the seeds,
+// Run starts one goroutine that processes the events of serf, one that announces changes, one that joins the seeds,
 // and one that finds their addresses, with those of package seeds. Each seed, each join and a
 // leave have a goroutine, too. Run waits for all of them. Serf starts about seventeen goroutines and
 // does not wait for them: some end a few seconds after Run has returned, and one never
@@ -59,10 +59,12 @@ type Serf struct {
 	seeds   *seeds.Watcher // nil for none
 	changes metric.Int64Counter
 	changed chan struct{}
+	news    chan struct{} // wakes announce
 	created chan struct{} // closed once agent is set
 	foreign chan error    // receives the reason why this member must not join the fleet
 
-	joined atomic.Bool // a seed was reached, or there are no seeds
+	joined atomic.Bool   // a seed was reached, or there are no seeds
+	states atomic.Uint64 // changes of the own state that serf has received
 
 	tags     sync.Mutex // held while tags are sent, so that they are sent in order
 	rotating sync.Mutex // held while this member rotates the keys of the fleet
@@ -75,6 +77,7 @@ type Serf struct {
 	imposter cluster.Member // the latest process that uses the id of this member
 	vanished []cluster.Vanished
 	joining  []*seed
+	onlyTCP  string    // see [cluster.Gossip]
 	warned   time.Time // of seeds that cannot be reached
 	probed   time.Time // when a member last probed an earlier process at this address
 }
@@ -116,6 +119,7 @@ func New(c Config) (*Serf, error) {
 		seeds:   watcher,
 		changes: changes,
 		changed: make(chan struct{}, 1),
+		news:    make(chan struct{}, 1),
 		created: make(chan struct{}),
 		foreign: make(chan error, 1),
 		self:    c.Self,
@@ -132,17 +136,16 @@ func (s *Serf) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
-	following, joining := make(chan struct{}), make(chan struct{})
+	following := make(chan struct{})
 	stopped := make(chan struct{})
 	go func() {
 		defer close(following)
 		s.follow(context.WithoutCancel(ctx), events, keys, stopped)
 	}()
 	joinCtx, cancel := context.WithCancel(ctx)
-	go func() {
-		defer close(joining)
-		s.joinSeeds(joinCtx, agent)
-	}()
+	var joining sync.WaitGroup
+	joining.Go(func() { s.joinSeeds(joinCtx, agent) })
+	joining.Go(func() { s.announce(joinCtx, agent) })
 	finding := s.findSeeds(joinCtx)
 	var foreign error
 	select {
@@ -151,7 +154,7 @@ func (s *Serf) Run(ctx context.Context) error {
 	}
 	err = errors.Join(foreign, s.stop(context.WithoutCancel(ctx), agent))
 	cancel()
-	<-joining
+	joining.Wait()
 	<-finding
 	close(stopped) // serf sends events until it is shut down
 	<-following
@@ -183,9 +186,11 @@ func (s *Serf) GossipAddress() string {
 	return address(s.agent.LocalMember())
 }
 
-// Gossip returns the protection of this member's gossip.
+// Gossip returns the protection and the reach of this member's gossip.
 func (s *Serf) Gossip() cluster.Gossip {
-	return cluster.Gossip{Encrypted: len(s.config.Keys) > 0 || s.config.KeyFile != "", Loopback: cluster.Loopback(s.config.Gossip)}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cluster.Gossip{Encrypted: len(s.config.Keys) > 0 || s.config.KeyFile != "", Loopback: cluster.Loopback(s.config.Gossip), OnlyTCP: s.onlyTCP}
 }
 
 // Created returns a channel that is closed when this member starts to gossip.
@@ -216,6 +221,8 @@ func (s *Serf) SetState(state cluster.State) error {
 	if err := agent.SetTags(encodeTags(next)); err != nil {
 		s.config.Log.Warn("gossip: new state is sent late", "state", state, "error", err)
 	}
+	s.states.Add(1)
+	wait.Wake(s.news)
 	return nil
 }
 

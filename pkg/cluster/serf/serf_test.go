@@ -4,10 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/clustertest"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
@@ -336,5 +338,29 @@ func TestJoined(t *testing.T) {
 		f.seeds(b)
 		clustertest.Eventually(t, 2*time.Second, "a seed is joined from the start", b.Joined)
 		stopAll([]*node{unseeded, b})
+	})
+}
+
+func TestMembersWithoutUDPLearnChangesAtOnceAndReportIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := newFleet(t, clustertest.Options{Delay: time.Millisecond})
+		nodes := f.three()
+		f.network.SetLoss(1)
+		added := f.start(clustertest.Router("d"))
+		defer stopAll(append(nodes, added))
+		for _, n := range nodes {
+			f.sees(n, time.Second/2, "a", "b", "c", "d")
+		}
+		if err := added.SetState(cluster.StateLeaving); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range nodes {
+			clustertest.Eventually(t, time.Second/2, "the state arrives", func() bool { return n.Members()[3].State == cluster.StateLeaving })
+		}
+		clustertest.Eventually(t, 10*time.Second, "an old member is reported", func() bool {
+			return strings.Contains(nodes[0].Gossip().OnlyTCP, nodes[1].GossipAddress())
+		})
+		f.network.SetLoss(0)
+		clustertest.Eventually(t, 2*time.Second, "the report ends", func() bool { return nodes[0].Gossip().OnlyTCP == "" })
 	})
 }
