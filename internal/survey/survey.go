@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -77,4 +78,26 @@ func each[P any](s *Survey, processes map[string]P, call func(string, P) doctor.
 		})
 	}
 	_ = calls.Wait() // each process has its own problem
+}
+
+// Combine is [doctor.Responses.Fleet] with the steps of messages. The reports of the fleet include
+// the steps that only fail.
+func Combine(r doctor.Responses) (doctor.Fleet, []steps.Summary) {
+	fleet := r.Fleet()
+	var processes []steps.Process
+	for _, m := range fleet.Routers {
+		processes = append(processes, steps.Process{ID: m.ID, Router: true, Node: r.Processes[m.ID].Node})
+	}
+	for _, e := range fleet.Edges {
+		processes = append(processes, steps.Process{ID: e.ID, Node: r.Processes[e.ID].Node, Load: e.Report})
+	}
+	all := steps.Sum(processes)
+	for _, step := range all {
+		if f := step.Finding(); f != nil {
+			fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.Finding{
+				Check: steps.Check, Subject: f.GetSubject(), Text: f.GetText(), Meaning: f.GetMeaning(), Do: f.GetAdvice(),
+			}})
+		}
+	}
+	return fleet, all
 }

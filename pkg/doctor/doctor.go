@@ -60,7 +60,7 @@ type Fleet struct {
 // service adds findings with AddFindings of package node. They need no second check,
 // because the process has observed the problem for a while.
 type Report struct {
-	From    string // id of the process
+	From    string // id of the process; empty if the counts of several make the finding
 	Finding Finding
 }
 
@@ -118,13 +118,17 @@ type Finding struct {
 // [Reported] returns the findings of the processes themselves.
 func Examine(f Fleet) []Finding {
 	var all []Finding
-	for _, check := range []func(Fleet) []Finding{
+	checks := []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
 		options, mixedRules, gossip,
-	} {
+	}
+	if f.single() { // it has no process to compare with, or to move clients to
+		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}
+	}
+	for _, check := range checks {
 		all = append(all, check(f)...)
 	}
-	return all
+	return f.named(all)
 }
 
 // Lasting returns the findings of the later check that the earlier check also had. Many

@@ -135,3 +135,13 @@ func Operator(author string) string {
 	}
 	return name
 }
+
+// overload is the one warning of the planner that applies to a single process.
+func overload(f Fleet) []Finding {
+	for _, text := range f.Status.GetWarnings() {
+		if strings.HasPrefix(text, "all edges have a high") {
+			return []Finding{{PlannerWarning, text, "Skein has a high CPU or memory usage", "Messages may be late.", "Give it more CPUs or memory."}}
+		}
+	}
+	return nil
+}

@@ -127,16 +127,20 @@ func attachments(f Fleet) []Finding {
 
 // readiness finds edges that are full or not ready.
 func readiness(f Fleet) []Finding {
+	const limit = "the limit that /readyz on its admin port names: descriptors (ulimit -n), --max-connections or memory."
+	elsewhere, remedy := " from this edge, and connect if another edge has room", "Add edges, or raise "+limit
+	if f.single() {
+		elsewhere, remedy = "", "Raise "+limit
+	}
 	var all []Finding
 	for _, e := range f.Edges {
 		if e.Report.GetFull() {
 			all = append(all, Finding{
 				EdgeFull, e.ID, fmt.Sprintf("edge %s is full: it has %d connections and rejects new clients", e.ID, e.Report.GetConnections()),
-				"Its clients stay connected. New clients get status 503 from this edge, and connect if another edge has room.",
-				"Add edges, or raise the limit that /readyz on its admin port names: descriptors (ulimit -n), --max-connections or memory.",
+				"Its clients stay connected. New clients get status 503" + elsewhere + ".", remedy,
 			})
 		}
-		if e.Report != nil && e.Report.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING {
+		if !f.single() && e.Report.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING {
 			all = append(all, Finding{
 				EdgeNotReady, e.ID + " starting", fmt.Sprintf("edge %s is not ready", e.ID),
 				"It is still starting, or can reach no router. Load balancers should not send clients to it.",

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -29,13 +30,31 @@ func Reported(f Fleet) []Finding {
 	for i, finding := range all {
 		ids := from[[2]string{string(finding.Check), finding.Subject}]
 		slices.Sort(ids)
-		all[i].Text += " (reported by " + strings.Join(ids, ", ") + ")"
+		if ids[0] != "" && !f.single() {
+			all[i].Text += " (reported by " + strings.Join(ids, ", ") + ")"
+		}
 	}
 	slices.SortStableFunc(all, func(a, b Finding) int {
 		return strings.Compare(string(a.Check)+" "+a.Subject, string(b.Check)+" "+b.Subject)
 	})
+	return f.named(all)
+}
+
+// single reports whether one process has all services, and no further edge is attached to it.
+func (f Fleet) single() bool { return f.Local && len(f.Edges) <= 1 }
+
+// named calls the services of a single process "Skein", because its operator knows no others.
+func (f Fleet) named(all []Finding) []Finding {
+	if f.single() {
+		for i := range all {
+			all[i].Text = ownService.ReplaceAllString(all[i].Text, "${1}Skein$2")
+		}
+	}
 	return all
 }
+
+// ownService matches the ids that skein dev and skein serve give to their services.
+var ownService = regexp.MustCompile(`(^| )(?:edge |router |presence instance )?(?:dev|serve)-(?:edge|router|presence)(:? |$)`)
 
 // runs reports whether a process with this id has responded, or is attached as an edge.
 func (f Fleet) runs(id string) bool {

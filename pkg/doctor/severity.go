@@ -3,6 +3,7 @@ package doctor
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -27,6 +28,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"router-cut-off":     {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"router-unknown":     {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"site-cut-off":       {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinsitecutoff"},
+	steps.Check:          {fleetv1.Level_LEVEL_TROUBLE, 0, "following-a-message"},
 	NoEdge:               {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeintoofewprocesses"},
 	EdgeSlow:             {fleetv1.Level_LEVEL_TROUBLE, 2 * time.Second, "skeindeliveryslow"},
 	EdgeFull:             {fleetv1.Level_LEVEL_TROUBLE, 2 * time.Second, "skeinedgefull"},

@@ -91,9 +91,9 @@ func (l *Log) Add(ctx context.Context, reason Reason, peer, what string, args ..
 	if host, _, err := net.SplitHostPort(peer); err == nil {
 		peer = host // the port differs each time
 	}
-	l.recent.count(string(reason), what, time.Now())
+	l.recent.Count(string(reason), what, time.Now())
 	if l.pass(key{reason, peer}, time.Now()) {
-		l.recent.setExample(string(reason), what, append([]any{"peer", peer}, args...))
+		l.recent.SetExample(string(reason), what, append([]any{"peer", peer}, args...))
 		l.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", string(reason), "peer", peer}, args...)...)
 	}
 }

@@ -1,8 +1,11 @@
 package edge
 
 import (
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/phx"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/edge/session"
 )
 
 // activity returns what the edge did for its clients. Latencies are those since the last
@@ -59,4 +62,17 @@ func (e *Edge) rejections(what string) (all reasonCounts) {
 		all.add(reason, n)
 	}
 	return all
+}
+
+// describe returns what the edge reports about itself to operators.
+func (e *Edge) describe() *adminv1.NodeInfo {
+	info := e.node.Describe()
+	info.Steps = e.rejected.Steps()
+	return info
+}
+
+// observers receives what sessions report for operators.
+type observers struct {
+	session.Endings
+	steps.Source
 }

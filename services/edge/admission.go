@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/handshake"
@@ -100,6 +101,7 @@ func userOf(c session.Client) string {
 func (p *mountServer) recordTooMany(ctx context.Context, user string) {
 	const detail = "the user has reached max-connections-per-user"
 	p.edge.rejected.Add(ctx, "user_limit", "socket refused", "mount", p.path, "user", user, "detail", detail)
+	p.edge.rejected.At(steps.Connect).Failed("user_limit", func() string { return detail })
 	p.edge.endings.Add(user, session.Ending{Kind: session.ConnectionRejected, Reason: userlimit.ReasonTooMany, Detail: detail})
 }
 

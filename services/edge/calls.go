@@ -20,7 +20,7 @@ func (e calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 	case call.GetInspect() != nil:
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Inspected{Inspected: e.inspect(call.GetInspect())}}
 	case call.GetDescribe():
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Node{Node: e.node.Describe()}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Node{Node: e.describe()}}
 	case call.GetSetLogLevel() != nil:
 		level, err := e.node.SetLogLevel(ctx, call.GetSetLogLevel().GetRequest(), call.GetSetLogLevel().GetBy())
 		if err != nil { // the router allows other values; nothing has changed

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -208,6 +209,7 @@ func (e *Edge) newParts() error {
 	if e.tokens, err = token.New(cfg.Sockets.Config, tel.Log, tel.Meter); err != nil {
 		return err
 	}
+	e.rejected.At(steps.Delivery).Attempts = func() uint64 { return e.hub.Stats().Delivered }
 	e.node.AddFindings(e.tokenKeyFindings)
 	e.node.AddFiles(e.tokens.ReadFiles)
 	tracking := presence.Default(cfg.ID, e.incarnation)
@@ -308,6 +310,7 @@ func (e *Edge) Run(ctx context.Context) error {
 	}
 	components = append(components,
 		e.seeds,
+		e.rejected,
 		lifecycle.Func(func(ctx context.Context) error { return e.uplink.Run(ctx, e.hub) }),
 		e.hub,
 		e.tokens,

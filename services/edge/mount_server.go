@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -73,7 +74,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users}, Tracer: tracesOf(tel.Tracer), Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
-		Budget: e.memory, Endings: e.endings,
+		Budget: e.memory, Endings: observers{e.endings, e.rejected},
 		Dropped: func(user string, messages int, why error) {
 			e.rejected.Add(context.Background(), "closed socket: "+why.Error(), "messages dropped", "mount", m.Path, "user", user, "messages", messages) //nolint:forbidigo // the socket has closed
 		},
@@ -124,6 +125,7 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
 		return transport.NoHandler{}
 	}
+	p.edge.rejected.At(steps.Connect).Worked("")
 	s := session.New(c, p.sessions, client)
 	if listed, ok := c.(transport.Attacher); ok {
 		listed.Attach(s)

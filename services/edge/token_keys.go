@@ -13,11 +13,11 @@ func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
 		text, meaning := "a part of a token key file is no key: ", "Tokens that are signed with this part alone are rejected."
 		if p.Rejected {
 			text = "a changed token key file is not in use: "
-			meaning = "The edge keeps the previous keys of the file. It rejects tokens of new keys, and accepts those of removed ones."
+			meaning = "Skein keeps the previous keys of the file. It rejects tokens of new keys, and accepts those of removed ones."
 		}
 		all = append(all, &adminv1.Finding{
 			Check: "token-key-file", Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
-			Advice: "Repair the file before the edge restarts. The edge reads it again within a second.",
+			Advice: "Repair the file before a restart. Skein reads it again within a second.",
 		})
 	}
 	return all

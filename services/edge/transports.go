@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -62,6 +63,9 @@ func (p *mountServer) newLongPoll(m Mount) httpTransport {
 		BinaryFrames: m.LongPollBinary,
 		Rejected: func(reason, remote, detail string) {
 			e.rejected.Add(context.Background(), reason, "socket refused", "remote", remote, "detail", detail) //nolint:forbidigo // the request has no trace yet
+			if reason != "malformed" {                                                                         // no client library sends such a poll
+				e.rejected.At(steps.Connect).Failed(reason, func() string { return detail })
+			}
 		},
 	})
 	return p.longPoll

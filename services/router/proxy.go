@@ -10,6 +10,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -88,6 +89,7 @@ type adminService struct {
 	*admin.Server
 
 	handlers *handlers.Proxy
+	steps    *steps.Recent
 }
 
 // GetNode implements skein.admin.v1.
@@ -95,6 +97,7 @@ func (s adminService) GetNode(ctx context.Context, req *adminv1.GetNodeRequest) 
 	resp, err := s.Server.GetNode(ctx, req)
 	if activity := resp.GetNode().GetActivity(); activity != nil { // edges have none
 		activity.Handlers = s.handlers.States()
+		resp.Node.Steps = s.steps.Steps()
 	}
 	return resp, err
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -71,6 +72,7 @@ type Router struct {
 	deps     Deps
 	settings atomic.Pointer[settings]
 	node     *node.Node
+	steps    *steps.Recent
 	exchange *exchange.Exchange
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
@@ -108,7 +110,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{deps: deps, callers: newCallers(deps.Listener), started: make(chan struct{})}
+	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: newCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.Histories != nil)
 	counted, err := newCounts(tel.Meter)
@@ -133,7 +135,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	requests := intake.New(resources.MemoryLimit())
 	followed := []grpc.ServerOption{requests.Streams(), grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
-	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(deps.Security.Server(access()), further, followed)...)
+	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
+	counting := []grpc.ServerOption{grpc.ChainUnaryInterceptor(publishes.unary)}
+	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(counting, deps.Security.Server(access()), further, followed)...)
 	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
 	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
@@ -148,13 +152,13 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	presencev1.RegisterPresenceServiceServer(public, r.presence)
 	r.node = r.newNode(cfg)
 	operators := admin.New(r.node, x, edges, m)
-	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers})
+	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers, r.steps})
 	adminv1.RegisterConfigServiceServer(public, operators)
 	r.registerProxy()
 	r.serveOutboxReaders(public, cfg)
 	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
-		services := httpapi.Services{Router: r.backends, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
+		services := httpapi.Services{Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
 			return nil, err
 		}
@@ -263,7 +267,7 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error {
 func (r *Router) Run(ctx context.Context) error {
 	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
-	components := []lifecycle.Component{r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
+	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
 	}

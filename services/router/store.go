@@ -91,7 +91,7 @@ func storeFindings(s history.Store) []*adminv1.Finding {
 	return []*adminv1.Finding{{
 		Check: "history-store-down", Subject: "history-store", Text: "the history store is unusable: " + problem,
 		Meaning: "Publishes to topics with a history fail, and clients that resume cannot join them. Other topics are not affected.",
-		Advice:  "Check that the Redis server runs, has memory left, and permits the commands in docs/redis.md. Routers connect again within seconds.",
+		Advice:  "Check that the Redis server runs, has memory left, and permits the commands in docs/redis.md. Skein connects again within seconds.",
 	}}
 }
 

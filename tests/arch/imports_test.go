@@ -67,6 +67,7 @@ var layers = []struct {
 	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
 
 	{"internal/callstream/", []string{"pkg/", "proto/gen/"}},
+	{"internal/steps/", []string{"proto/gen/skein/admin/", "proto/gen/skein/fleet/"}},
 	{"internal/survey/", []string{"pkg/doctor/", "proto/gen/skein/admin/"}},
 	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
 	{"internal/pushkey/", []string{"pkg/channel/", "pkg/phx/"}},

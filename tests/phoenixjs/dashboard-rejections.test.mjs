@@ -45,4 +45,7 @@ test("the dashboard names rejected sockets and joins", async (t) => {
   await page.locator(".key.sockets", { hasText: /token [1-9]/ }).waitFor();
   assert.deepEqual(browser.complaints, []);
   await checkScreens(page, "rejections");
+
+  for (const i of [0, 1, 0]) await run("skein", ["publish", "rooms:1", "news", "--router", fleet.routers[i].grpc]);
+  await page.locator(".problems", { hasText: /every publish fails.*rooms:1/ }).waitFor();
 });

@@ -119,7 +119,7 @@ func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
 	}
 	r := reloadView{Processes: slices.Concat(members, edges), Differences: []doctor.Comparison{}}
 	r.OK = !slices.ContainsFunc(r.Processes, func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged })
-	if fleet, err = a.examine(ctx); err != nil {
+	if fleet, _, err = a.examine(ctx); err != nil {
 		a.note("warning: cannot compare the processes afterwards: " + err.Error())
 	}
 	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), func(c doctor.Comparison) bool { return len(c.Keys) == 0 })...)

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
@@ -22,12 +24,12 @@ func (a *app) doctorCommand() *cobra.Command {
 	duration := 5 * time.Second
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check the fleet for problems and suggest fixes",
-		Long: "Checks all routers, presence instances and edges: different views, unreachable topic owners, failing handlers, vanished\n" +
-			"processes, a single router or edge, load balancers that ignore weights, paused rebalancing, wrong clocks, mixed\n" +
-			"versions or rules, and gossip without a key. Some of these are normal for a moment after a change, so a finding must last for\n" +
-			"--for. It also lists the connections, joins and calls that were rejected in the last ten minutes.\n\n" +
-			"Exit code 0 means a healthy fleet. 1 means that there are findings, or that no router responds.",
+		Short: "Check Skein for problems and suggest fixes",
+		Long: "Shows what has worked and failed in the last ten minutes at each step of a message: connect, join, push, publish and\n" +
+			"delivery. A step that only fails is a finding, with its cause and a fix. Doctor also checks handlers, settings and\n" +
+			"certificates, and whether several processes reach and agree with each other. Some problems are normal for a moment\n" +
+			"after a change, so they must last for --for.\n\n" +
+			"Exit code 0 means that nothing is wrong. 1 means that there are findings, or that Skein does not respond.",
 		Example: "  skein doctor\n  skein doctor -o json --for 0s",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -59,8 +61,10 @@ type diagnosis struct {
 	Edges    int              `json:"edges"`
 	Findings []doctor.Finding `json:"findings"`
 
-	// Refusals are no findings: clients without a valid token are usual.
-	Refusals []doctor.Refusals `json:"refusals"`
+	Steps    []steps.Summary   `json:"steps,omitempty"`
+	Refusals []doctor.Refusals `json:"refusals"` // also of scanners and of other processes
+
+	single bool // Skein is one process
 }
 
 // diagnose examines the fleet, and repeats this for the duration while it has findings that
@@ -70,7 +74,7 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 	var d diagnosis
 	var uncertain []doctor.Finding
 	for first := true; ; first = false {
-		fleet, err := a.examine(ctx)
+		fleet, summaries, err := a.examine(ctx)
 		if err != nil {
 			return d, err
 		}
@@ -81,8 +85,9 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 		uncertain = found
 		findings := append(doctor.Reported(fleet), uncertain...)
 		d = diagnosis{
-			len(findings) == 0, len(fleet.Routers), len(fleet.Presence), len(fleet.Edges),
-			append([]doctor.Finding{}, findings...), append([]doctor.Refusals{}, fleet.Refusals...),
+			Healthy: len(findings) == 0, Routers: len(fleet.Routers), Presence: len(fleet.Presence), Edges: len(fleet.Edges),
+			Findings: append([]doctor.Finding{}, findings...), Steps: summaries, Refusals: append([]doctor.Refusals{}, fleet.Refusals...),
+			single: fleet.Local && len(fleet.Edges) <= 1,
 		}
 		if len(uncertain) == 0 || time.Since(began) >= duration {
 			return d, nil
@@ -102,10 +107,27 @@ func (d diagnosis) text() []any {
 	if len(d.Findings) > 0 {
 		found = counted(len(d.Findings), "finding")
 	}
-	text = append(text, fmt.Sprintf("%s: checked %s, %s and %s.", found,
-		counted(d.Routers, "router"), counted(d.Presence, "presence instance"), counted(d.Edges, "edge")))
-	if len(d.Refusals) > 0 {
-		text = append(text, "", "Rejected in the last 10 minutes:", d.Refusals)
+	checked := fmt.Sprintf("%s, %s and %s", counted(d.Routers, "router"), counted(d.Presence, "presence instance"), counted(d.Edges, "edge"))
+	refusals := d.Refusals
+	if d.single {
+		checked, refusals = "Skein", ofOneProcess(refusals)
+	}
+	text = append(text, found+": checked "+checked+".")
+	text = append(text, stepsText(d.Steps)...)
+	if len(refusals) > 0 {
+		text = append(text, "", "Rejected in the last 10 minutes:", refusals)
 	}
 	return text
+}
+
+// ofOneProcess lists each refusal once, although the services of a process share their counts.
+func ofOneProcess(reported []doctor.Refusals) []doctor.Refusals {
+	var all []doctor.Refusals
+	for _, r := range reported {
+		r.Node = "Skein"
+		if !slices.ContainsFunc(all, func(o doctor.Refusals) bool { return o.Reason == r.Reason && o.Example == r.Example }) {
+			all = append(all, r)
+		}
+	}
+	return all
 }

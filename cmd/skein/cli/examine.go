@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -16,16 +17,18 @@ import (
 type examination struct {
 	app       *app
 	responses doctor.Responses
+	steps     []steps.Summary
 	first     *grpc.ClientConn            // to the router that lists the members
 	members   map[string]*grpc.ClientConn // by id
 }
 
 // examine calls every process of the fleet. The result includes those that do not
 // respond. It fails only if no router returns the list of members.
-func (a *app) examine(ctx context.Context) (doctor.Fleet, error) {
+func (a *app) examine(ctx context.Context) (doctor.Fleet, []steps.Summary, error) {
 	x := &examination{app: a}
 	defer x.close()
-	return x.run(ctx)
+	fleet, err := x.run(ctx)
+	return fleet, x.steps, err
 }
 
 // run is [app.examine], but leaves the connections open.
@@ -60,7 +63,9 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 		}
 	}
 	all.CallEdges(ctx)
-	return x.responses.Fleet(), nil
+	fleet, summaries := survey.Combine(x.responses)
+	x.steps = summaries
+	return fleet, nil
 }
 
 func (x *examination) close() {

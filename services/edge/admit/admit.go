@@ -106,6 +106,7 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 		}
 	}
 	g.logRefusal(ctx, r, v)
+	g.countRefusal(r, v)
 	g.recordRefusal(client, v)
 	if r.Transport == handshake.SSE { // has no socket to explain with, but always a reason
 		if v.outcome == originRefused {

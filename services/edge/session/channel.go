@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/hub"
@@ -86,6 +87,7 @@ func (c *Channel) Deliver(m *hub.Message) {
 	switch {
 	case !ok:
 		c.session.shared.counts.add(protocol.Unfit)
+		c.session.shared.stepFailed(steps.Delivery, protocol.Unfit.String(), c.core.Topic(), "", "the serializer of the client cannot encode the payload")
 		key = 0
 	case c.filter != nil:
 	case key == 0: // most deliveries

@@ -3,6 +3,7 @@ package session
 import (
 	"fmt"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
@@ -12,6 +13,8 @@ func (s *Session) execute(effect protocol.Effect) {
 	switch e := effect.(type) {
 	case protocol.Outcome:
 		s.shared.counts.add(e)
+	case protocol.PushWorked:
+		s.shared.counter(steps.Push).Worked(e.Channel.Topic())
 	case protocol.Send:
 		if e.Frame.Len() > 0 {
 			s.conn.Send(e.Frame)
@@ -133,12 +136,18 @@ func (s *Session) observe(effect protocol.Effect) {
 		} else {
 			deps.gaps.Add(1)
 		}
+	case protocol.JoinWorked:
+		deps.counter(steps.Join).Worked(e.Channel.Topic())
+	case protocol.PushRejected:
+		deps.stepFailed(steps.Push, e.Reason, e.Topic, e.Event, e.Detail)
 	case protocol.Rejected:
+		deps.stepFailed(steps.Join, e.Reason, e.Topic, "", e.Detail)
 		if deps.Rejected != nil {
 			deps.Rejected(e.Topic, e.User, e.Reason)
 		}
 		s.recordJoin(e.Topic, e.User, e.Reason, e.Detail)
 	case protocol.JoinUnserved:
+		deps.stepFailed(steps.Join, e.Reason, e.Topic, "", "")
 		s.recordJoin(e.Topic, e.User, e.Reason, "a router, a handler or a history did not serve the join")
 	case protocol.Ended:
 		s.recordChannel(e)

@@ -61,7 +61,8 @@ type Deps struct {
 	Rejected func(topic, user, reason string)
 	// Dropped is called when messages of a closed socket are not handled; nil for none.
 	Dropped func(user string, messages int, why error)
-	// Endings receives rejected joins, ended channels and closed sockets; nil for none.
+	// Endings receives rejected joins, ended channels and closed sockets; nil for none. If it is also
+	// a Source of internal/steps, that counts joins, pushes and failed deliveries.
 	Endings Endings
 	// Budget is shared by all mounts of an edge; nil gives this mount its own.
 	Budget *Budget

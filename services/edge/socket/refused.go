@@ -8,6 +8,7 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
@@ -53,7 +54,7 @@ var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknogl
 	refusedSubprotocol:   {"subprotocol", ofSocket, "the client offers none of the subprotocols of the mount"},
 	refusedAddress:       {"address", ofSocket, "the address has reached sockets-per-ip"},
 	refusedPeer:          {"peer", ofConnection, "PROXY protocol: the address is not in proxy-protocol-from; add the network of the load balancer"},
-	refusedProxy:         {"proxy_header", ofSocket, "edge and load balancer do not agree about the PROXY protocol"},
+	refusedProxy:         {"proxy_header", ofSocket, "Skein and the load balancer do not agree about the PROXY protocol"},
 	refusedFull:          {"full", ofConnection, "the edge is at its limit of connections or memory; add edges"},
 	refusedBusy:          {"busy", ofConnection, "too many handshakes are in progress; add edges or CPUs"},
 	refusedHeader:        {"header_size", ofSocket, "the URL, cookies and other headers are too large; raise max-header-size"},
@@ -64,7 +65,7 @@ var reasons = [refusals]struct{ name, what, cause string }{ //nolint:gochecknogl
 	refusedUnexpectedTLS: {"unexpected_tls", ofConnection, "this port has no TLS; use ws:// or http://, or set public-tls-cert"},
 	refusedProtocol:      {"not_http", ofConnection, "the client sent no complete and valid HTTP/1.1 request; it was interrupted, or a proxy uses HTTP/2 toward edges"},
 	refusedStream:        {"sse_request", ofSocket, "the request for server-sent events is invalid"},
-	refusedTimeout:       {"handshake_timeout", ofConnection, "the request was incomplete after handshake-timeout; check the network of the client, and the load of the edge"},
+	refusedTimeout:       {"handshake_timeout", ofConnection, "the request was incomplete after handshake-timeout; check the network of the client, and the load of Skein"},
 }
 
 // String returns the attribute "reason" of skein.socket.refusals.
@@ -73,6 +74,21 @@ func (r refused) String() string { return reasons[r].name }
 // record counts a refusal, and reports it to operators with its likely cause, because browsers
 // do not show why a connection failed. detail may be empty, and must contain no token.
 func (s *Server) record(why refused, remote net.Addr, detail string) {
+	s.recordFrom(reasons[why].what == ofSocket, why, remote, detail)
+}
+
+// recordRequest is record for a complete request. Unlike scanners, Phoenix clients name their
+// serializer, and streams their topics.
+func (s *Server) recordRequest(why refused, c *fiber.Ctx, detail string) {
+	s.recordFrom(c.Query("vsn") != "" || asksForEvents(c), why, c.Context().RemoteAddr(), detail)
+}
+
+func asksForEvents(c *fiber.Ctx) bool {
+	return c.Query("topic") != "" && strings.HasSuffix(c.Path(), "/sse") || c.Get(fiber.HeaderAccept) == "text/event-stream" && c.Get("Sec-Fetch-Mode") != ""
+}
+
+// recordFrom also counts a failed connect if the peer is a client.
+func (s *Server) recordFrom(client bool, why refused, remote net.Addr, detail string) {
 	s.count.refused[why].Add(1)
 	r := reasons[why]
 	if r.what == "" {
@@ -82,15 +98,21 @@ func (s *Server) record(why refused, remote net.Addr, detail string) {
 		r.cause += fmt.Sprintf(" (%.300s)", detail)
 	}
 	s.opts.Rejected.Add(s.runCtx, r.name, r.what, "remote", remote.String(), "detail", r.cause)
+	if client {
+		s.opts.Rejected.At(steps.Connect).Failed(r.name, func() string { return r.cause })
+	}
 }
 
-// recordStray records a request for a socket that the fallback handler has answered. Other
+// recordStray records a request for a socket, or a publish, that the fallback handler has answered. Other
 // requests are no clients, whatever their status.
 func (s *Server) recordStray(c *fiber.Ctx) {
 	path := strings.TrimSuffix(c.Path(), "/")
-	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll")
+	transport := strings.HasSuffix(path, suffix) || strings.HasSuffix(path, "/longpoll") || asksForEvents(c)
 	switch status := c.Response().StatusCode(); {
 	case c.Context().Hijacked(), status == http.StatusServiceUnavailable: // the fallback handler serves it, as for the dashboard of skein dev
+		return
+	case c.Method() == http.MethodPost && strings.Contains(path, "/v1/publish"):
+		s.opts.Rejected.At(steps.Publish).Failed("wrong_port", func() string { return "the request arrived at the port for clients" })
 		return
 	case transport && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed):
 	case c.Get(fiber.HeaderSecWebSocketKey) != "":
@@ -101,13 +123,14 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	for _, m := range s.mounts {
 		served = append(served, m.Path+suffix)
 	}
-	s.record(refusedPath, c.Context().RemoteAddr(), fmt.Sprintf("got %.100q, sockets are at %s", c.Path(), strings.Join(served, ", ")))
+	s.recordRequest(refusedPath, c, fmt.Sprintf("got %.100q, sockets are at %s", c.Path(), strings.Join(served, ", ")))
 }
 
 // recordEnding reports a socket that was closed for what its client sent. Such a client
 // reconnects and fails again. skein.socket.closes counts it.
 func (s *Server) recordEnding(c *Conn) {
 	var cause string
+	step := steps.Push
 	switch c.core.Cause() {
 	case phx.EndedProtocol:
 		cause = "the client sent an invalid WebSocket frame; check its library, and the proxies on the way"
@@ -122,9 +145,11 @@ func (s *Server) recordEnding(c *Conn) {
 	case phx.EndedTooBig:
 		cause = "the client sent more than max-frame-size or max-fragmented-message-size"
 	case phx.EndedInternal:
+		step = steps.Join // the first message of such a client
 		cause = "the client sent an invalid Phoenix message, or the log has an internal error; check that vsn in its URL matches its serializer"
 	default:
 		return
 	}
 	s.opts.Rejected.Add(s.runCtx, "closed_"+c.core.Cause().String(), "socket closed", "remote", c.addr.String(), "mount", c.mount.Path, "detail", cause)
+	s.opts.Rejected.At(step).Failed("closed_"+c.core.Cause().String(), func() string { return cause })
 }

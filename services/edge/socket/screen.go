@@ -68,7 +68,7 @@ func (s *Server) screen(m *mount) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		up, protocol, no := s.checkUpgrade(c, m)
 		if no != nil {
-			s.record(no.why, c.Context().RemoteAddr(), no.detail)
+			s.recordRequest(no.why, c, no.detail)
 			s.delay(no.After)
 			if !no.Follows {
 				return no.respond(c)

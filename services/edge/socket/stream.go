@@ -37,7 +37,7 @@ func (s *Server) serveStream(m *mount) fiber.Handler {
 			return nil
 		}
 		if no.Status != http.StatusNoContent {
-			s.record(no.why, c.Context().RemoteAddr(), no.detail)
+			s.recordRequest(no.why, c, no.detail)
 			s.delay(no.After)
 		}
 		g.lingers = head.ContentLength() > 0

@@ -104,7 +104,8 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 		Members: memberpb.Public(memberpb.Encode(members)), Processes: o.processes, Status: o.plannerStatus(ctx),
 		Loads: map[string]*fleetv1.Fleet{s.fleetState.self: {Edges: edges, Elected: planner}},
 	}
-	return overview.Sample{At: time.Now(), Members: members, Planner: planner, Fleet: responses.Fleet()}
+	fleet, _ := survey.Combine(responses)
+	return overview.Sample{At: time.Now(), Members: members, Planner: planner, Fleet: fleet}
 }
 
 // plannerStatus returns the status of the planner with the latest overrides.

@@ -5,12 +5,15 @@ import (
 	"encoding/json"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/skein-mesh/skein/internal/steps"
 )
 
 // httpError is an error with another HTTP status than that of its gRPC code.
@@ -47,11 +50,17 @@ func newErrorResponse(s *status.Status, httpStatus int) *errorResponse {
 	return &errorResponse{body}
 }
 
-// fail responds to a request with an error.
-func fail(w http.ResponseWriter, err error) {
+// fail responds to a request with an error, and counts it if it was meant as a step of a message.
+func fail(w http.ResponseWriter, r *http.Request, recent *steps.Recent, err error) {
 	httpStatus := 0
 	if e, ok := err.(httpError); ok { //nolint:errorlint // httpError is never wrapped
 		httpStatus, err = e.status, e.error
+	}
+	switch path := strings.ToLower(r.URL.Path); {
+	case strings.Contains(path, "publish") || strings.Contains(path, "broadcast"):
+		recent.At(steps.Publish).Failed(status.Code(err).String(), status.Convert(err).Message)
+	case r.URL.Query().Has("vsn"):
+		recent.At(steps.Connect).Failed("wrong_port", func() string { return "the client arrived at the port of the API for backends" })
 	}
 	response := newErrorResponse(status.Convert(err), httpStatus)
 	w.Header().Set("Content-Type", jsonType)

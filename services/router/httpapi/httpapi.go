@@ -109,7 +109,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	if s.routes, err = s.newHandler(s.conn); err != nil {
 		return nil, err
 	}
-	s.screen = &screen{next: traced(s.routes, tel), access: access, hosts: tel.Hosts, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
+	s.screen = &screen{steps: services.Steps, next: traced(s.routes, tel), access: access, hosts: tel.Hosts, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
 	s.lanes = newLanes(s.screen, listener.Addr())
 	s.http = &http.Server{
 		Handler:           s.screen,
@@ -131,11 +131,11 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 		runtime.WithMetadata(sendAddress),
 		runtime.WithOutgoingHeaderMatcher(noHeader),
 		runtime.WithOutgoingTrailerMatcher(noHeader),
-		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, _ *http.Request, err error) {
-			fail(w, err)
+		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
+			fail(w, r, s.services.Steps, err)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
-			fail(w, misrouted(r, code))
+			fail(w, r, s.services.Steps, misrouted(r, code))
 		}),
 		runtime.WithDisableChunkedEncoding(), // net/http does it
 		runtime.WithDisableHTTPMethodOverride(),

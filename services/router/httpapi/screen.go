@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
@@ -19,6 +20,7 @@ import (
 type screen struct {
 	next   http.Handler
 	access Access
+	steps  *steps.Recent
 	hosts  hostcheck.Names     // allowed Host headers if no API keys are configured
 	budget *intake.Budget      // for the bodies of known callers
 	large  *semaphore.Weighted // bytes of the large requests that are being handled
@@ -36,11 +38,11 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if fromPage(r) {
-		fail(w, status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend"))
+		fail(w, r, s.steps, status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend"))
 		return
 	}
 	if err := s.hosts.Check(r.Host); err != nil && s.access.Open() {
-		fail(w, status.Error(codes.PermissionDenied, err.Error()))
+		fail(w, r, s.steps, status.Error(codes.PermissionDenied, err.Error()))
 		return
 	}
 	known := s.access.Open() || s.access.Knows(r.Header.Get("Authorization"))
@@ -55,7 +57,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil && known:
 		claim.Release()
-		rejectBody(w, r, func() { fail(w, err) })
+		rejectBody(w, r, func() { fail(w, r, s.steps, err) })
 		return
 	case err != nil: // the caller needs to hear about its key first
 		empty := r.Clone(r.Context())
@@ -66,7 +68,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	release := claim.Release
 	if size := int64(len(body)); size > largeBody {
 		if err := s.large.Acquire(r.Context(), size); err != nil {
-			fail(w, status.FromContextError(err).Err())
+			fail(w, r, s.steps, status.FromContextError(err).Err())
 			return
 		}
 		release = sync.OnceFunc(func() {

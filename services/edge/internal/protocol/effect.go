@@ -156,6 +156,12 @@ type (
 
 // Effects for operators.
 type (
+	// JoinWorked counts a successful join.
+	JoinWorked struct{ Channel *Channel }
+	// PushWorked counts a push that has had its effect.
+	PushWorked struct{ Channel *Channel }
+	// PushRejected counts any other push. Event and Detail may be empty.
+	PushRejected struct{ Topic, Event, Reason, Detail string }
 	// Rejected logs the reason of a rejected join.
 	Rejected struct{ Topic, User, Reason, Detail string }
 	// JoinUnserved reports a join that was allowed, but that the edge could not serve.
@@ -216,6 +222,9 @@ func (Track) isEffect()        {}
 func (Unwatch) isEffect()      {}
 func (Occupy) isEffect()       {}
 func (Vacate) isEffect()       {}
+func (JoinWorked) isEffect()   {}
+func (PushWorked) isEffect()   {}
+func (PushRejected) isEffect() {}
 func (Rejected) isEffect()     {}
 func (JoinUnserved) isEffect() {}
 func (Ended) isEffect()        {}

@@ -129,6 +129,7 @@ func (j *join) admit(s *step, p phase) {
 		c.list(s, j.entry)
 	}
 	s.do(JoinedOK)
+	s.do(JoinWorked{c})
 	j.finish(s, JoinedOK, nil)
 	switch {
 	case s.banned:

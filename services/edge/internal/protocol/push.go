@@ -127,6 +127,7 @@ func (p *Push) crash(s *step, a attempt, why error) bool {
 		return false
 	default:
 		s.traceRefusal(a, p.c, crashed, why)
+		s.do(PushRejected{a.topic, a.event, Reason(why), ""})
 		p.c.crash(s)
 	}
 	return true
@@ -134,10 +135,12 @@ func (p *Push) crash(s *step, a attempt, why error) bool {
 
 func (p *Push) track(s *step, change presenceChange, err error) {
 	if err != nil {
+		s.do(PushRejected{Topic: p.c.topic, Reason: Reason(err)})
 		p.refuse(s, pushDenied, err)
 		return
 	}
 	s.do(pushed)
+	s.do(PushWorked{p.c})
 	change.execute(s, p.c)
 	p.reply(s, p.ok(), nil)
 }
@@ -205,9 +208,11 @@ func (e Published) apply(s *step) {
 	case p.call != nil:
 		p.published(s, e.Err)
 	case e.Err != nil:
+		s.do(PushRejected{Topic: p.c.topic, Reason: Reason(e.Err)})
 		p.refuse(s, PushFailed, e.Err)
 		p.finish(s)
 	default:
+		s.do(PushWorked{p.c})
 		p.reply(s, p.ok(), nil)
 		p.finish(s)
 	}
@@ -229,6 +234,7 @@ func (p *Push) ok() wsframe.Frame { return p.c.version.OK(p.c.ref, p.ref, p.topi
 // deny refuses a push that has no span yet.
 func (p *Push) deny(s *step, a attempt, counted Outcome, err error) {
 	s.traceRefusal(a, p.c, counted, err)
+	s.do(PushRejected{a.topic, a.event, Reason(err), ""})
 	p.refuse(s, counted, err)
 }
 

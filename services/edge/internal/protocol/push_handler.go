@@ -161,6 +161,17 @@ func (p *Push) published(s *step, err error) {
 }
 
 func (p *Push) endCall(s *step, counted Outcome, err error) {
+	topic, event := p.c.topic, p.call.span.Facts.Event
+	switch {
+	case err == nil:
+		s.do(PushWorked{p.c})
+	case counted == pushDenied:
+		s.do(PushRejected{topic, event, "refused by the handler", Reason(err)})
+	case counted == crashed:
+		s.do(PushRejected{topic, event, "handler crashed", err.Error()})
+	default:
+		s.do(PushRejected{topic, event, Reason(err), ""})
+	}
 	s.endSpan(p.Span(), p.c, counted, err)
 	p.finish(s)
 }

@@ -222,9 +222,13 @@ func (s *step) handle(c *Channel, m message) (next *Channel, done bool) {
 	case (c == nil || c.phase == ended) && event == channel.EventLeave:
 		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
 	case c == nil || c.phase == ended:
+		s.do(PushRejected{plain(m.Topic), event, errUnmatched.Error(), ""})
 		s.unmatched(m.Message, unmatchedTopic)
 	case m.JoinRef != phx.Null && m.JoinRef != c.ref:
 		s.do(staleRef)
+		if event != channel.EventLeave {
+			s.do(PushRejected{c.topic, event, "stale join_ref", ""})
+		}
 	case event == channel.EventLeave:
 		if c.relaying() {
 			return c, false

@@ -59,7 +59,7 @@ func (s *Sender) Findings() []*adminv1.Finding {
 		Check: "events-delayed", Subject: s.deps.Self.ID,
 		Text:    fmt.Sprintf("presence instance %s cannot deliver some events, %d are queued: %v", s.deps.Self.ID, s.stats().Queued, err),
 		Meaning: "The backend learns later which users are online and which topics are occupied. Clients are not affected.",
-		Advice:  "Check that routers have events-handler, and that the backend responds to every event with success.",
+		Advice:  "Check the option events-handler, and that the backend responds to every event with success.",
 	}}
 }
 

@@ -144,7 +144,7 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
 			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
 		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
-		Advice:  "Correct the handler. The router logs each of these calls.",
+		Advice:  "Correct the handler. Skein logs each of these calls.",
 	}}
 }
 
@@ -155,7 +155,7 @@ func (h *backendHealth) down() *adminv1.Finding {
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
 			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
 		Meaning: "Clients cannot join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
-		Advice:  "Check that the backend runs, that routers reach its address, and its log. The metric skein_router_handler_calls_total counts its calls by outcome.",
+		Advice:  "Check that the backend runs, that Skein reaches its address, and its log.",
 	}
 }
 

@@ -76,7 +76,7 @@ func (c Config) Unprotected(withCA bool) []conf.Warning {
 			all = append(all, conf.Warning{Option: option, Text: text, Fix: fix})
 		}
 	}
-	warn(remote && !signs, "handler-secret", "it is empty, so HTTP handlers cannot distinguish routers from other callers",
+	warn(remote && !signs, "handler-secret", "it is empty, so HTTP handlers cannot distinguish Skein from other callers",
 		"Set it, and verify the signatures in the backend.")
 	warn(!anyURL && signs, "handler-secret", "it signs only HTTP requests, and no handler is a URL",
 		"Remove it, and protect gRPC handlers with handler-tls-ca.")

@@ -4,6 +4,7 @@ package httpdeps
 import (
 	"github.com/skein-mesh/skein/internal/compat"
 	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/steps"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -13,6 +14,7 @@ type Services struct {
 	Router   routerv1.RouterServiceServer
 	Presence presencev1.PresenceServiceServer
 
+	Steps         *steps.Recent        // counts the requests that fail; may be nil
 	Requests      *intake.Budget       // shared with gRPC; nil for no limit
 	Compatibility *func() compat.Level // may be nil; a pointer keeps the type comparable
 }

@@ -57,6 +57,8 @@ type NodeInfo struct {
 	SharedOptions map[string]string `protobuf:"bytes,13,rep,name=shared_options,json=sharedOptions,proto3" json:"shared_options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Configuration that the process runs; unset if it cannot reload, as in versions before 0.3.0.
 	Configuration *Configuration `protobuf:"bytes,14,opt,name=configuration,proto3" json:"configuration,omitempty"`
+	// Steps of messages at an edge or a router; empty in versions before 0.5.0.
+	Steps         []*Step `protobuf:"bytes,15,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -189,6 +191,159 @@ func (x *NodeInfo) GetConfiguration() *Configuration {
 	return nil
 }
 
+func (x *NodeInfo) GetSteps() []*Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// Step counts the results of one part of the way of messages.
+type Step struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name is "connect", "join", "push", "publish" or "delivery".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Worked is the number of successes in the last ten minutes.
+	Worked uint64 `protobuf:"varint,2,opt,name=worked,proto3" json:"worked,omitempty"`
+	// HasWorked is true if there was a success since the start of the process.
+	HasWorked bool `protobuf:"varint,3,opt,name=has_worked,json=hasWorked,proto3" json:"has_worked,omitempty"`
+	// Topic of one of the latest successes; may be empty.
+	Topic string `protobuf:"bytes,4,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Failures has one entry for each reason.
+	Failures      []*StepFailures `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Step) Reset() {
+	*x = Step{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Step) ProtoMessage() {}
+
+func (x *Step) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Step.ProtoReflect.Descriptor instead.
+func (*Step) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Step) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Step) GetWorked() uint64 {
+	if x != nil {
+		return x.Worked
+	}
+	return 0
+}
+
+func (x *Step) GetHasWorked() bool {
+	if x != nil {
+		return x.HasWorked
+	}
+	return false
+}
+
+func (x *Step) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Step) GetFailures() []*StepFailures {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// StepFailures counts the failures of a step for one reason.
+type StepFailures struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Reason, such as "origin_refused".
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Count in the last ten minutes.
+	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	// Example describes one of the latest failures.
+	Example       string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepFailures) Reset() {
+	*x = StepFailures{}
+	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepFailures) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepFailures) ProtoMessage() {}
+
+func (x *StepFailures) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepFailures.ProtoReflect.Descriptor instead.
+func (*StepFailures) Descriptor() ([]byte, []int) {
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StepFailures) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *StepFailures) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *StepFailures) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 // Configuration describes the options that a process runs with.
 type Configuration struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -214,7 +369,7 @@ type Configuration struct {
 
 func (x *Configuration) Reset() {
 	*x = Configuration{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +381,7 @@ func (x *Configuration) String() string {
 func (*Configuration) ProtoMessage() {}
 
 func (x *Configuration) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[1]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +394,7 @@ func (x *Configuration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configuration.ProtoReflect.Descriptor instead.
 func (*Configuration) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Configuration) GetFile() string {
@@ -301,7 +456,7 @@ type ReloadResult struct {
 
 func (x *ReloadResult) Reset() {
 	*x = ReloadResult{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -313,7 +468,7 @@ func (x *ReloadResult) String() string {
 func (*ReloadResult) ProtoMessage() {}
 
 func (x *ReloadResult) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[2]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -326,7 +481,7 @@ func (x *ReloadResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadResult.ProtoReflect.Descriptor instead.
 func (*ReloadResult) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReloadResult) GetNode() string {
@@ -376,7 +531,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -388,7 +543,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[3]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -401,7 +556,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Finding) GetCheck() string {
@@ -456,7 +611,7 @@ type Refusals struct {
 
 func (x *Refusals) Reset() {
 	*x = Refusals{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +623,7 @@ func (x *Refusals) String() string {
 func (*Refusals) ProtoMessage() {}
 
 func (x *Refusals) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[4]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +636,7 @@ func (x *Refusals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusals.ProtoReflect.Descriptor instead.
 func (*Refusals) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Refusals) GetReason() string {
@@ -525,7 +680,7 @@ type Gossip struct {
 
 func (x *Gossip) Reset() {
 	*x = Gossip{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +692,7 @@ func (x *Gossip) String() string {
 func (*Gossip) ProtoMessage() {}
 
 func (x *Gossip) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[5]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +705,7 @@ func (x *Gossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gossip.ProtoReflect.Descriptor instead.
 func (*Gossip) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Gossip) GetEncrypted() bool {
@@ -583,7 +738,7 @@ type LogLevel struct {
 
 func (x *LogLevel) Reset() {
 	*x = LogLevel{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +750,7 @@ func (x *LogLevel) String() string {
 func (*LogLevel) ProtoMessage() {}
 
 func (x *LogLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[6]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +763,7 @@ func (x *LogLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLevel.ProtoReflect.Descriptor instead.
 func (*LogLevel) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LogLevel) GetLevel() string {
@@ -647,7 +802,7 @@ type Sampling struct {
 
 func (x *Sampling) Reset() {
 	*x = Sampling{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +814,7 @@ func (x *Sampling) String() string {
 func (*Sampling) ProtoMessage() {}
 
 func (x *Sampling) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[7]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +827,7 @@ func (x *Sampling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sampling.ProtoReflect.Descriptor instead.
 func (*Sampling) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{7}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Sampling) GetExported() bool {
@@ -712,7 +867,7 @@ type TopicRatio struct {
 
 func (x *TopicRatio) Reset() {
 	*x = TopicRatio{}
-	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +879,7 @@ func (x *TopicRatio) String() string {
 func (*TopicRatio) ProtoMessage() {}
 
 func (x *TopicRatio) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_admin_v1_node_proto_msgTypes[8]
+	mi := &file_skein_admin_v1_node_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +892,7 @@ func (x *TopicRatio) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRatio.ProtoReflect.Descriptor instead.
 func (*TopicRatio) Descriptor() ([]byte, []int) {
-	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{8}
+	return file_skein_admin_v1_node_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopicRatio) GetTopics() string {
@@ -765,7 +920,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xf4\x05\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xa0\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -781,10 +936,22 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\brefusals\x18\v \x03(\v2\x18.skein.admin.v1.RefusalsR\brefusals\x12:\n" +
 	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\x12R\n" +
 	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x12C\n" +
-	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x1a@\n" +
+	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x12*\n" +
+	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x1a@\n" +
 	"\x12SharedOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaa\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06worked\x18\x02 \x01(\x04R\x06worked\x12\x1d\n" +
+	"\n" +
+	"has_worked\x18\x03 \x01(\bR\thasWorked\x12\x14\n" +
+	"\x05topic\x18\x04 \x01(\tR\x05topic\x128\n" +
+	"\bfailures\x18\x05 \x03(\v2\x1c.skein.admin.v1.StepFailuresR\bfailures\"V\n" +
+	"\fStepFailures\x12\x16\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x18\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\"\xaa\x02\n" +
 	"\rConfiguration\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\awatched\x18\x02 \x01(\bR\awatched\x122\n" +
@@ -843,45 +1010,49 @@ func file_skein_admin_v1_node_proto_rawDescGZIP() []byte {
 	return file_skein_admin_v1_node_proto_rawDescData
 }
 
-var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_skein_admin_v1_node_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_skein_admin_v1_node_proto_goTypes = []any{
 	(*NodeInfo)(nil),              // 0: skein.admin.v1.NodeInfo
-	(*Configuration)(nil),         // 1: skein.admin.v1.Configuration
-	(*ReloadResult)(nil),          // 2: skein.admin.v1.ReloadResult
-	(*Finding)(nil),               // 3: skein.admin.v1.Finding
-	(*Refusals)(nil),              // 4: skein.admin.v1.Refusals
-	(*Gossip)(nil),                // 5: skein.admin.v1.Gossip
-	(*LogLevel)(nil),              // 6: skein.admin.v1.LogLevel
-	(*Sampling)(nil),              // 7: skein.admin.v1.Sampling
-	(*TopicRatio)(nil),            // 8: skein.admin.v1.TopicRatio
-	nil,                           // 9: skein.admin.v1.NodeInfo.SharedOptionsEntry
-	nil,                           // 10: skein.admin.v1.Configuration.RulesEntry
-	(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 12: google.protobuf.Duration
-	(*v1.RouterActivity)(nil),     // 13: skein.fleet.v1.RouterActivity
+	(*Step)(nil),                  // 1: skein.admin.v1.Step
+	(*StepFailures)(nil),          // 2: skein.admin.v1.StepFailures
+	(*Configuration)(nil),         // 3: skein.admin.v1.Configuration
+	(*ReloadResult)(nil),          // 4: skein.admin.v1.ReloadResult
+	(*Finding)(nil),               // 5: skein.admin.v1.Finding
+	(*Refusals)(nil),              // 6: skein.admin.v1.Refusals
+	(*Gossip)(nil),                // 7: skein.admin.v1.Gossip
+	(*LogLevel)(nil),              // 8: skein.admin.v1.LogLevel
+	(*Sampling)(nil),              // 9: skein.admin.v1.Sampling
+	(*TopicRatio)(nil),            // 10: skein.admin.v1.TopicRatio
+	nil,                           // 11: skein.admin.v1.NodeInfo.SharedOptionsEntry
+	nil,                           // 12: skein.admin.v1.Configuration.RulesEntry
+	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
+	(*v1.RouterActivity)(nil),     // 15: skein.fleet.v1.RouterActivity
 }
 var file_skein_admin_v1_node_proto_depIdxs = []int32{
-	11, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
-	12, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
-	6,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
-	5,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
-	7,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
-	3,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
-	4,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
-	13, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
-	9,  // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
-	1,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
-	11, // 10: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
-	10, // 11: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
-	11, // 12: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	11, // 13: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	8,  // 14: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	11, // 15: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	13, // 0: skein.admin.v1.NodeInfo.clock:type_name -> google.protobuf.Timestamp
+	14, // 1: skein.admin.v1.NodeInfo.uptime:type_name -> google.protobuf.Duration
+	8,  // 2: skein.admin.v1.NodeInfo.log_level:type_name -> skein.admin.v1.LogLevel
+	7,  // 3: skein.admin.v1.NodeInfo.gossip:type_name -> skein.admin.v1.Gossip
+	9,  // 4: skein.admin.v1.NodeInfo.sampling:type_name -> skein.admin.v1.Sampling
+	5,  // 5: skein.admin.v1.NodeInfo.findings:type_name -> skein.admin.v1.Finding
+	6,  // 6: skein.admin.v1.NodeInfo.refusals:type_name -> skein.admin.v1.Refusals
+	15, // 7: skein.admin.v1.NodeInfo.activity:type_name -> skein.fleet.v1.RouterActivity
+	11, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
+	3,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
+	1,  // 10: skein.admin.v1.NodeInfo.steps:type_name -> skein.admin.v1.Step
+	2,  // 11: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
+	13, // 12: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	12, // 13: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
+	13, // 14: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	13, // 15: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	10, // 16: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	13, // 17: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }
@@ -895,7 +1066,7 @@ func file_skein_admin_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_admin_v1_node_proto_rawDesc), len(file_skein_admin_v1_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

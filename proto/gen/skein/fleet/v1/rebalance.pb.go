@@ -383,7 +383,7 @@ func (x *Plan) GetReason() string {
 // Gate is a condition that prevents moves at the moment.
 type Gate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name is one of membership, drain, return, weights, planner and paused.
+	// Name is one of membership, drain, return, weights, effect, planner and paused.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Reason, as readable text.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`

@@ -8,11 +8,12 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/steps"
 )
 
 const (
-	gateCalls    = 5                // rejections without an accepted call that make a gate likely
-	gateTime     = 10 * time.Minute // how long an accepted call, a rejection and a log line count
+	gateTime     = 10 * time.Minute // how long a log line counts
 	maxGateLines = 8                // in gateTime
 )
 
@@ -20,13 +21,11 @@ const (
 // of a framework or the login of a platform. The status is the same as for a decision of the
 // application, so only a body without a reason points to it.
 type gate struct {
-	mu       sync.Mutex // guards the fields below
-	accepted time.Time  // latest response of the handler itself
-	rejected time.Time
-	count    int    // rejections since the accepted call
-	latest   string // describes the last of them
-	logged   map[string]bool
-	reset    time.Time // of logged
+	calls steps.Counter // a call has worked if the handler itself has responded
+
+	mu     sync.Mutex // guards the fields below
+	logged map[string]bool
+	reset  time.Time // of logged
 }
 
 // observe records a response. It logs each kind of suspicious rejection once in gateTime.
@@ -36,7 +35,8 @@ func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Respons
 	switch {
 	case csrf, rejects && (reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""): // API Gateway of AWS sends JSON
 		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
-		if !g.reject(text, time.Now()) {
+		g.calls.Failed("no reason", func() string { return text })
+		if !g.shouldLog(text, time.Now()) {
 			return
 		}
 		if csrf {
@@ -45,18 +45,14 @@ func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Respons
 		}
 		log.WarnContext(ctx, "handler rejected a call without a reason, which may come from a host check, a login or a gateway", "response", text)
 	case rejects, resp.StatusCode/100 == 2:
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.accepted, g.count = time.Now(), 0
+		g.calls.Worked("")
 	}
 }
 
-// reject counts a rejection, and reports whether to log it.
-func (g *gate) reject(text string, now time.Time) bool {
+// shouldLog reports whether a rejection is new.
+func (g *gate) shouldLog(text string, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.rejected, g.latest = now, text
-	g.count++
 	if now.Sub(g.reset) >= gateTime {
 		g.logged, g.reset = map[string]bool{}, now
 	}
@@ -70,11 +66,8 @@ func (g *gate) reject(text string, now time.Time) bool {
 // Blocked describes the latest response if all recent calls were rejected without a reason.
 // Otherwise it returns "".
 func (c *Conn) Blocked() string {
-	g := &c.gate
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.count < gateCalls || time.Since(g.accepted) < gateTime || time.Since(g.rejected) >= gateTime {
-		return ""
-	}
-	return g.latest
+	var calls steps.Summary
+	calls.Add(c.gate.calls.Report())
+	cause, _ := calls.Fails()
+	return cause.Example
 }

@@ -1,0 +1,141 @@
+package steps
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Limits of [Recent].
+const (
+	maxReasons = 64
+	perLine    = time.Second // minimum time between two log lines with the same reason
+)
+
+// Recent counts the refusals of the last ten minutes by reason. It logs at most one
+// refusal per second for each reason, so that no client can fill the disk. It also has the
+// [Counter] of each step. All methods
+// may be called concurrently; those of a nil Recent do nothing.
+type Recent struct {
+	// Static after construction.
+	log *slog.Logger
+
+	steps [allSteps]Counter
+
+	mu      sync.Mutex // guards the fields below
+	reasons map[string]*tally
+}
+
+// tally counts the refusals for one reason.
+type tally struct {
+	window
+
+	totals  map[string]uint64 // since the start, by what was refused
+	example string
+	logged  time.Time // the latest line
+	skipped int       // refusals since that line
+}
+
+// Count is the number of refusals for one reason in the last ten minutes.
+type Count struct {
+	Reason  string
+	Count   uint64
+	Latest  time.Time
+	Example string // the latest refusal that was logged, as text
+}
+
+// NewRecent returns a Recent that writes to log.
+func NewRecent(log *slog.Logger) *Recent { return &Recent{log: log, reasons: map[string]*tally{}} }
+
+// Add counts a refusal. It logs what and args, unless it logged the same reason less than
+// a second ago.
+func (r *Recent) Add(ctx context.Context, reason, what string, args ...any) {
+	if r == nil {
+		return
+	}
+	skipped, shown := r.Count(reason, what, time.Now())
+	if !shown {
+		return
+	}
+	r.SetExample(reason, what, args)
+	r.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", reason, "not_logged", skipped}, args...)...)
+}
+
+// Count counts a refusal without logging it.
+// It reports whether to log the refusal, and how many refusals were not logged since
+// the last line.
+func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t := r.reasons[reason]
+	if t == nil {
+		if len(r.reasons) >= maxReasons {
+			return 0, false
+		}
+		t = &tally{totals: map[string]uint64{}}
+		r.reasons[reason] = t
+	}
+	t.totals[what]++
+	t.add(now, 1)
+	if now.Sub(t.logged) < perLine {
+		t.skipped++
+		return 0, false
+	}
+	skipped, t.skipped, t.logged = t.skipped, 0, now
+	return skipped, true
+}
+
+// SetExample keeps a refusal as text.
+func (r *Recent) SetExample(reason, what string, args []any) {
+	var text strings.Builder
+	slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
+		if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == slog.LevelKey || a.Key == slog.MessageKey) {
+			return slog.Attr{}
+		}
+		return a
+	}})).Info("", args...)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t := r.reasons[reason]; t != nil {
+		t.example = what + ": " + strings.TrimSpace(text.String())
+	}
+}
+
+// Totals returns how often [Recent.Add] was called with what, by reason.
+func (r *Recent) Totals(what string) map[string]uint64 {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	totals := map[string]uint64{}
+	for reason, t := range r.reasons {
+		totals[reason] = t.totals[what]
+	}
+	return totals
+}
+
+// List returns the refusals of the last ten minutes, the most frequent reason
+// first.
+func (r *Recent) List() []Count {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	var all []Count
+	for reason, t := range r.reasons {
+		if n := t.sum(now); n > 0 {
+			all = append(all, Count{Reason: reason, Count: n, Latest: t.latest, Example: t.example})
+		}
+	}
+	slices.SortFunc(all, func(a, b Count) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Reason, b.Reason))
+	})
+	return all
+}

@@ -1,0 +1,61 @@
+// Package steps follows messages through Skein for operators. Each process counts what has worked
+// and failed at each [Step] in the last ten minutes. [Sum] adds up a fleet, and [Summary.Fails] is the
+// rule that finds a step that only fails.
+package steps
+
+import (
+	"context"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// Step is a part of the way of a message.
+type Step int
+
+// The steps, in their order.
+const (
+	Connect Step = iota
+	Join
+	Push
+	Publish
+	Delivery
+	allSteps
+)
+
+// String returns the name of the step in the API.
+func (s Step) String() string {
+	return [allSteps]string{"connect", "join", "push", "publish", "delivery"}[s]
+}
+
+// Source is implemented by a dependency of a frozen package, to pass it the counters.
+type Source interface{ At(step Step) *Counter }
+
+// At returns the counter of a step, or nil if r is nil.
+func (r *Recent) At(step Step) *Counter {
+	if r == nil {
+		return nil
+	}
+	return &r.steps[step]
+}
+
+// Run assigns successes to their minute until ctx ends, so that counting one needs no clock.
+func (r *Recent) Run(ctx context.Context) error {
+	for wait.Sleep(ctx, time.Minute) {
+		for step := range allSteps {
+			r.At(step).Report()
+		}
+	}
+	return nil
+}
+
+// Steps returns the counts of all steps.
+func (r *Recent) Steps() []*adminv1.Step {
+	all := make([]*adminv1.Step, allSteps)
+	for step := range allSteps {
+		all[step] = r.At(step).Report()
+		all[step].Name = step.String()
+	}
+	return all
+}

@@ -1,0 +1,128 @@
+package steps
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// Check is the kind of the finding about a step that only fails.
+const Check = "step-fails"
+
+// repeated is the number of failures that are no accident. One page has as many within seconds.
+const repeated = 3
+
+// Summary is one step in all processes, in the last ten minutes.
+type Summary struct {
+	Name      string   `json:"step"`
+	Worked    uint64   `json:"worked"`
+	Failed    uint64   `json:"failed"`
+	Topic     string   `json:"topic,omitempty"`     // of a success
+	Causes    []Cause  `json:"causes,omitempty"`    // the most frequent first
+	Uncounted []string `json:"uncounted,omitempty"` // processes without counts at which the step may work
+
+	step      Step
+	hasWorked bool // since the start of a process
+}
+
+// Cause counts the failures for one reason.
+type Cause struct {
+	Reason  string `json:"reason"`
+	Count   uint64 `json:"count"`
+	Example string `json:"example"`
+}
+
+// String describes the cause in one line.
+func (c Cause) String() string { return c.Reason + ": " + c.Example }
+
+// Process is what is known about an edge or a router.
+type Process struct {
+	ID     string
+	Router bool
+	Node   *adminv1.NodeInfo // nil if it has not responded
+	Load   *fleetv1.Edge     // of an edge; nil if unknown
+}
+
+// mayServe reports whether a step may work at a process that has not reported its counts.
+func (p Process) mayServe(step Step) bool {
+	switch {
+	case p.Router || step == Publish:
+		return p.Router && step == Publish
+	case step == Connect:
+		return p.Load == nil || p.Load.GetConnections() > 0
+	}
+	return p.Load == nil || p.Load.GetChannels() > 0
+}
+
+// Sum returns a summary for each [Step], or nil if no process counts.
+func Sum(processes []Process) []Summary {
+	if !slices.ContainsFunc(processes, func(p Process) bool { return len(p.Node.GetSteps()) > 0 }) {
+		return nil
+	}
+	all := make([]Summary, allSteps)
+	for step := range allSteps {
+		s := Summary{Name: step.String(), step: step}
+		for _, p := range processes {
+			i := slices.IndexFunc(p.Node.GetSteps(), func(r *adminv1.Step) bool { return r.GetName() == s.Name })
+			if i >= 0 {
+				s.Add(p.Node.GetSteps()[i])
+			} else if p.mayServe(step) {
+				s.Uncounted = append(s.Uncounted, p.ID)
+			}
+		}
+		all[step] = s
+	}
+	return all
+}
+
+// Add adds the counts of one process.
+func (s *Summary) Add(r *adminv1.Step) {
+	s.Worked += r.GetWorked()
+	s.hasWorked = s.hasWorked || r.GetHasWorked()
+	if r.GetWorked() > 0 {
+		s.Topic = r.GetTopic()
+	}
+	for _, f := range r.GetFailures() {
+		s.Failed += f.GetCount()
+		if i := slices.IndexFunc(s.Causes, func(c Cause) bool { return c.Reason == f.GetReason() }); i >= 0 {
+			s.Causes[i].Count += f.GetCount()
+		} else {
+			s.Causes = append(s.Causes, Cause{f.GetReason(), f.GetCount(), f.GetExample()})
+		}
+	}
+	slices.SortFunc(s.Causes, func(a, b Cause) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Reason, b.Reason)) })
+}
+
+// Untried reports whether the step has certainly neither worked since the start, nor failed lately.
+func (s *Summary) Untried() bool { return !s.hasWorked && s.Failed == 0 && len(s.Uncounted) == 0 }
+
+// Fails returns the main cause if the step has repeated failures and no success. Once a step has
+// worked, the usual refusals of single clients do not count: at night, the tab of a user who has
+// logged out may be the only one that connects.
+func (s *Summary) Fails() (Cause, bool) {
+	causes := slices.DeleteFunc(slices.Clone(s.Causes), func(c Cause) bool { return s.hasWorked && remedyFor(s.step, c.Reason).usual })
+	var failed uint64
+	for _, c := range causes {
+		failed += c.Count
+	}
+	if failed < repeated || s.Worked > 0 || len(s.Uncounted) > 0 {
+		return Cause{}, false
+	}
+	return causes[0], true
+}
+
+// Finding describes a step that fails, and is nil for other steps.
+func (s *Summary) Finding() *adminv1.Finding {
+	cause, fails := s.Fails()
+	if !fails {
+		return nil
+	}
+	return &adminv1.Finding{
+		Check: Check, Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
+		Meaning: fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed),
+		Advice:  remedyFor(s.step, cause.Reason).text,
+	}
+}

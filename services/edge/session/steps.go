@@ -1,0 +1,29 @@
+package session
+
+import (
+	"fmt"
+
+	"github.com/skein-mesh/skein/internal/steps"
+)
+
+// counter returns the counter of a step for skein doctor, or nil.
+func (s *Shared) counter(step steps.Step) *steps.Counter {
+	if source, ok := s.Endings.(steps.Source); ok {
+		return source.At(step)
+	}
+	return nil
+}
+
+// stepFailed counts a failure. event and detail may be empty.
+func (s *Shared) stepFailed(step steps.Step, reason, topic, event, detail string) {
+	s.counter(step).Failed(reason, func() string {
+		text := fmt.Sprintf("topic %.100q", topic)
+		if event != "" {
+			text += fmt.Sprintf(", event %.100q", event)
+		}
+		if detail != "" {
+			text += fmt.Sprintf(", reason %.200q", detail)
+		}
+		return text
+	})
+}

@@ -1,0 +1,110 @@
+package router
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/steps"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/exchange"
+)
+
+// publishStep counts the publishes of backends for skein doctor.
+type publishStep struct {
+	counter  *steps.Counter
+	exchange *exchange.Exchange
+
+	checked    atomic.Int64 // the second in which subscribed was set
+	subscribed atomic.Bool
+}
+
+// unary is a [grpc.UnaryServerInterceptor]. It precedes the check of the API key.
+func (p *publishStep) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	resp, err := handle(ctx, req)
+	switch req.(type) {
+	case *routerv1.PublishRequest, batchRequest:
+		if err != nil {
+			p.counter.Failed(status.Code(err).String(), status.Convert(err).Message)
+		} else {
+			p.responded(req, resp)
+		}
+	}
+	return resp, err
+}
+
+type batchRequest interface {
+	GetMessages() []*routerv1.PublishRequest
+}
+
+type batchResponse interface {
+	GetResults() []*routerv1.PublishResult
+}
+
+// responded counts the messages of a call that has succeeded.
+func (p *publishStep) responded(req, resp any) {
+	switch resp := resp.(type) {
+	case *routerv1.PublishResponse:
+		m, _ := req.(*routerv1.PublishRequest)
+		p.count(m.GetTopic(), resp.GetWarning(), nil)
+	case batchResponse:
+		batch, _ := req.(batchRequest)
+		for i, result := range resp.GetResults() {
+			p.count(batch.GetMessages()[i].GetTopic(), result.GetWarning(), result.GetError())
+		}
+	}
+}
+
+func (p *publishStep) count(topic, warning string, failure *routerv1.PublishError) {
+	switch {
+	case failure != nil:
+		code := codes.Code(failure.GetCode()) //nolint:gosec // gRPC has 17 codes
+		p.counter.Failed(code.String(), func() string { return fmt.Sprintf("topic %.100q: %s", topic, failure.GetMessage()) })
+	case warning != "" && !p.forBackends(topic):
+		p.counter.Failed("no_receiver", func() string { return warning })
+	default:
+		p.counter.Worked(topic)
+	}
+}
+
+// forBackends reports whether backends subscribe to a topic that no client can join. The lookup
+// locks the whole exchange, so one topic stands for all such topics of its second.
+func (p *publishStep) forBackends(topic string) bool {
+	if now := time.Now().Unix(); p.checked.Swap(now) != now {
+		receivers := p.exchange.Topic(topic).Receivers
+		p.subscribed.Store(slices.ContainsFunc(receivers, func(r exchange.Receiver) bool { return r.Reason == exchange.ReasonSubscription }))
+	}
+	return p.subscribed.Load()
+}
+
+// countedService counts the publishes of the HTTP API. That API counts failed requests itself,
+// because most of them never reach the service.
+type countedService struct {
+	routerv1.RouterServiceServer
+
+	step *publishStep
+}
+
+// Publish implements skein.router.v1.
+func (s countedService) Publish(ctx context.Context, req *routerv1.PublishRequest) (*routerv1.PublishResponse, error) {
+	resp, err := s.RouterServiceServer.Publish(ctx, req)
+	if err == nil {
+		s.step.responded(req, resp)
+	}
+	return resp, err
+}
+
+// PublishBatch implements skein.router.v1.
+func (s countedService) PublishBatch(ctx context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
+	resp, err := s.RouterServiceServer.PublishBatch(ctx, req)
+	if err == nil {
+		s.step.responded(req, resp)
+	}
+	return resp, err
+}

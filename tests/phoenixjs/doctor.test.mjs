@@ -1,0 +1,147 @@
+// The mistakes of a beginner with one server and one page, and what skein doctor says about each.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import http from "node:http";
+import { tmpdir } from "node:os";
+import { describe, test } from "node:test";
+import { Socket } from "phoenix";
+import WebSocket from "ws";
+import { addresses, binaries } from "./fleet.mjs";
+import { eventually } from "./wait.mjs";
+
+const origin = "https://app.example";
+const skein = `${binaries}/skein`;
+
+/** application accepts the cookie "session". routes replaces the status and the body of a route. */
+async function application(t, routes = {}) {
+  const server = http.createServer((request, response) => {
+    const route = request.url.slice(1);
+    const login = request.headers.cookie?.includes("session=") ? [200, { user: "ada" }] : [401, { reason: "not logged in" }];
+    const [status, body] = routes[route] ?? (route === "connect" ? login : [200, {}]);
+    response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** serve starts skein serve, and returns its addresses and a function that runs a command there. */
+async function serve(t, { namespace, routes }) {
+  const handler = await application(t, routes);
+  const home = mkdtempSync(`${tmpdir()}/skein-doctor-`);
+  const [listen, api, grpc, presence, admin, dashboard] = await addresses(6);
+  writeFileSync(`${home}/skein.yaml`, JSON.stringify({
+    connect: "handler", connect_handler: handler, connect_cookies: ["session"], check_origin: [origin], rejection_delay: "0s",
+    namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],
+  }));
+  const ports = ["--listen", listen, "--http", api, "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];
+  const env = { HOME: home, SKEIN_HANDLER_SECRET: `whsec_${btoa("0123456789abcdefghijklmnopqrstuv")}` };
+  const child = spawn(skein, ["serve", "--config", `${home}/skein.yaml`, ...ports], { env, stdio: "ignore" });
+  t.after(() => {
+    child.kill("SIGKILL");
+    rmSync(home, { recursive: true, force: true });
+  });
+  await eventually("Skein is ready", () => fetch(`http://${admin}/readyz`).then(({ ok }) => ok, () => false));
+  const command = (...args) => new Promise((resolve) => {
+    execFile(skein, [...args, "--router", grpc, "--presence", presence], { env: { HOME: home }, signal: t.signal }, (_, out, err) => resolve(out + err));
+  });
+  return { listen, api, command };
+}
+
+/** use opens a page, and returns a function with which it pushes and the backend publishes. */
+function use(t, server, { port = "listen", path = "/socket", headers, topic = "room:1", payload = {}, publish = {} }) {
+  const transport = class extends WebSocket {
+    constructor(url) {
+      super(url, { headers: { origin, cookie: "session=private", ...headers } });
+    }
+  };
+  const socket = new Socket(`ws://${server[port]}${path}`, { transport, reconnectAfterMs: () => 100, rejoinAfterMs: () => 100 });
+  const channel = socket.channel(topic);
+  socket.connect();
+  channel.join();
+  t.after(() => {
+    channel.leave();
+    socket.disconnect();
+  });
+  return async () => {
+    if (channel.canPush()) channel.push("say", payload, 1000);
+    const body = publish.body ?? JSON.stringify({ topic: publish.topic ?? "room:1", event: "news", payload: {} });
+    const response = await fetch(`http://${server[publish.port ?? "api"]}${publish.path ?? "/v1/publish"}`, { method: "POST", body, headers: publish.headers });
+    await response.text();
+  };
+}
+
+/** says repeats the traffic until doctor prints the expected text. */
+async function says(t, server, expected, traffic = () => {}) {
+  let text = "";
+  await eventually(`doctor says ${expected}`, async () => {
+    for (let i = 0; i < 3; i++) await traffic();
+    text = await server.command("doctor", "--for", "0s");
+    return expected.test(text);
+  }).catch((error) => assert.fail(`${error.message}\n${text}`));
+  assert.doesNotMatch(text, /\b(edge|router|fleet)s?\b|private/i);
+}
+
+const cases = [
+  ["no mistake", {}, /^Nothing is wrong: checked Skein.*connect +1 +0.*join +1 +0.*push +[1-9]\d* +0.*publish +[1-9]\d* +0.*delivery +[1-9]/s],
+  ["another origin", { headers: { origin: "http://app.example" } }, /every connect fails.*http:\/\/app.example.*check_origin/s],
+  ["another cookie", { headers: { cookie: "sid=private" } }, /every connect fails.*passed \[\] of the cookies \["sid"\]/],
+  ["a URL with the transport", { path: "/socket/websocket" }, /every connect fails: path.*websocket\/websocket/],
+  ["a page at the port of the API", { port: "api" }, /every connect fails: wrong_port/],
+  ["a gateway before the handler", { routes: { connect: [403, {}] } }, /handler-rejects-all.*every connect fails/s],
+  ["a topic without a namespace", { topic: "rooms:1" }, /every join fails: unmatched topic: topic "rooms:1"/],
+  ["no join route", { routes: { join: [404, {}] } }, /404.*every join fails/s],
+  ["a join route that refuses", { routes: { join: [403, { reason: "no member" }] } }, /every join fails.*no member/],
+  ["pushes are denied", { namespace: { push: "deny" } }, /every push fails: push not allowed/],
+  ["an event that is not listed", { namespace: { client_events: ["typing"] } }, /every push fails.*"say".*client_events/s],
+  ["a string as the payload", { namespace: { push: "relay" }, payload: "hello" }, /every push fails: payload must be a JSON object/],
+  ["a push route that crashes", { routes: { push: [500, {}] } }, /500.*every push fails/s],
+  ["a form in place of JSON", { publish: { body: "topic=room:1" } }, /every publish fails: InvalidArgument/],
+  ["a batch without events", { publish: { path: "/v1/publish/batch", body: '{"messages":[{"topic":"room:1"}]}' } }, /every publish fails: InvalidArgument.*event/],
+  ["another path of the API", { publish: { path: "/api/publish" } }, /every publish fails.*\/api\/publish not found/],
+  ["a publish at the port for clients", { publish: { port: "listen" } }, /every publish fails: wrong_port/],
+  ["a publish from the page", { publish: { headers: { origin } } }, /every publish fails.*browsers/],
+  ["a publish to a pattern", { publish: { topic: "room:*" } }, /every publish fails.*not a pattern/],
+  ["a topic without subscribers", { publish: { topic: "room:2" } }, /^Nothing is wrong.*"room:2" had no subscriber.*"room:1"/s],
+];
+
+describe("doctor follows a message", { concurrency: 2 }, () => {
+  for (const [name, mistake, expected] of cases) {
+    test(name, async (t) => {
+      const server = await serve(t, mistake);
+      await says(t, server, expected, use(t, server, mistake));
+    });
+  }
+
+  test("a topic without a namespace fails over gRPC, until a backend subscribes", async (t) => {
+    const server = await serve(t, {});
+    const publish = () => server.command("publish", "jobs", "new");
+    await says(t, server, /every publish fails.*no namespace/, publish);
+    server.command("tail", "jobs");
+    await says(t, server, /^Nothing is wrong/, publish);
+  });
+
+  test("binary messages for a client of the first serializer", async (t) => {
+    const server = await serve(t, {});
+    const socket = new WebSocket(`ws://${server.listen}/socket/websocket?vsn=1.0.0`, { headers: { cookie: "session=private" } });
+    await once(socket, "open");
+    socket.send(JSON.stringify({ topic: "room:1", event: "phx_join", payload: {}, ref: "1" }));
+    const body = JSON.stringify({ topic: "room:1", event: "news", binary: "AQID" });
+    await says(t, server, /every delivery fails: binary_unfit/, () => fetch(`http://${server.api}/v1/publish`, { method: "POST", body }));
+  });
+
+  test("a scanner raises no alarm", async (t) => {
+    const server = await serve(t, {});
+    await says(t, server, /^Nothing is wrong.*No client has connected yet/s, async () => {
+      for (const path of ["/.env", "/ws", "/socket/websocket", "/socket/longpoll"]) {
+        await fetch(`http://${server.listen}${path}`);
+        await fetch(`http://${server.api}${path}`);
+        await assert.rejects(fetch(`https://${server.listen}${path}`));
+        await once(new WebSocket(`ws://${server.listen}${path}`), "error");
+      }
+    });
+  });
+});
