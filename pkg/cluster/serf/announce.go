@@ -2,6 +2,7 @@ package serf
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -19,8 +20,8 @@ const (
 
 // peer is what this member knows about its path to another one.
 type peer struct {
-	told    uint64 // the latest change of this member that has had a way to the peer
-	lost    int    // pings in a row
+	told    map[string]string // the latest tags of this member that have had a way to the peer
+	lost    int               // pings in a row
 	onlyTCP bool
 }
 
@@ -38,6 +39,9 @@ func (s *Serf) announce(ctx context.Context, agent *gossip.Serf) {
 		case <-tick.C:
 		case <-s.news:
 		}
+		if agent.State() != gossip.SerfAlive { // serf forgets a member that has left, even its own
+			return
+		}
 		peers = s.visit(agent, peers, turn)
 	}
 }
@@ -45,8 +49,8 @@ func (s *Serf) announce(ctx context.Context, agent *gossip.Serf) {
 // visit pings the members that have news or have lost a ping, and one of the others in turn. It
 // returns the current peers by name.
 func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[string]*peer {
-	self, change := nodeName(s.Self()), s.states.Load()+1 // the start is the first change
-	others := slices.DeleteFunc(agent.Members(), func(m gossip.Member) bool { return m.Status != gossip.StatusAlive || m.Name == self })
+	self := agent.LocalMember()
+	others := slices.DeleteFunc(agent.Members(), func(m gossip.Member) bool { return m.Status != gossip.StatusAlive || m.Name == self.Name })
 	slices.SortFunc(others, func(a, b gossip.Member) int { return strings.Compare(a.Name, b.Name) })
 	peers := map[string]*peer{}
 	var pings sync.WaitGroup
@@ -56,8 +60,8 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 			p = &peer{}
 		}
 		peers[m.Name] = p
-		if p.told != change || p.lost > 0 || i == turn%len(others) {
-			pings.Go(func() { p.reach(agent, m, change) })
+		if !maps.Equal(p.told, self.Tags) || p.lost > 0 || i == turn%len(others) {
+			pings.Go(func() { p.reach(agent, m, self.Tags) })
 		}
 	}
 	pings.Wait()
@@ -73,19 +77,21 @@ func (s *Serf) visit(agent *gossip.Serf, before map[string]*peer, turn int) map[
 	return peers
 }
 
-// reach pings a member. Without a response, it exchanges the full state if there is news, or to
-// tell a blocked port from a process that has ended.
-func (p *peer) reach(agent *gossip.Serf, m gossip.Member, change uint64) {
-	if _, err := agent.Memberlist().Ping(m.Name, &net.UDPAddr{IP: m.Addr, Port: int(m.Port)}); err == nil {
-		*p = peer{told: change}
-		return
+// reach pings a member. Where UDP fails, it exchanges the full state if there is news, or to tell a
+// blocked port from a process that has ended.
+func (p *peer) reach(agent *gossip.Serf, m gossip.Member, tags map[string]string) {
+	news := !maps.Equal(p.told, tags)
+	p.told = tags
+	if !news || p.lost == 0 { // news must not wait for a ping that will probably be lost
+		if _, err := agent.Memberlist().Ping(m.Name, &net.UDPAddr{IP: m.Addr, Port: int(m.Port)}); err == nil {
+			p.lost, p.onlyTCP = 0, false
+			return
+		}
+		p.lost++
 	}
-	p.lost++
 	unexplained := p.lost%blockedPings == 0 && !p.onlyTCP
-	if p.told == change && !unexplained || agent.State() != gossip.SerfAlive {
-		return
+	if (news || unexplained) && agent.State() == gossip.SerfAlive {
+		_, err := agent.Memberlist().Join([]string{address(m)}) // memberlist logs a failure, and the periodic exchange follows
+		p.onlyTCP = err == nil && p.lost >= blockedPings
 	}
-	_, err := agent.Memberlist().Join([]string{address(m)}) // memberlist logs a failure, and the periodic exchange follows
-	p.told = change
-	p.onlyTCP = err == nil && p.lost >= blockedPings
 }

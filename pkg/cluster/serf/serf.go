@@ -63,8 +63,7 @@ type Serf struct {
 	created chan struct{} // closed once agent is set
 	foreign chan error    // receives the reason why this member must not join the fleet
 
-	joined atomic.Bool   // a seed was reached, or there are no seeds
-	states atomic.Uint64 // changes of the own state that serf has received
+	joined atomic.Bool // a seed was reached, or there are no seeds
 
 	tags     sync.Mutex // held while tags are sent, so that they are sent in order
 	rotating sync.Mutex // held while this member rotates the keys of the fleet
@@ -221,8 +220,6 @@ func (s *Serf) SetState(state cluster.State) error {
 	if err := agent.SetTags(encodeTags(next)); err != nil {
 		s.config.Log.Warn("gossip: new state is sent late", "state", state, "error", err)
 	}
-	s.states.Add(1)
-	wait.Wake(s.news)
 	return nil
 }
 
