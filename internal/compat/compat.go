@@ -5,6 +5,7 @@ package compat
 import (
 	"fmt"
 	"net/http"
+	"slices"
 )
 
 // Level is the release whose behaviour a process keeps. Empty is the current one.
@@ -14,8 +15,7 @@ const v03 Level = "0.3"
 
 // Validate returns an error for an unknown level.
 func (l Level) Validate() error {
-	switch l {
-	case "", v03, "0.4", "0.5":
+	if slices.Contains([]Level{"", v03, "0.4", "0.5"}, l) {
 		return nil
 	}
 	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4 and 0.5; use 0.3 for earlier releases too", string(l))

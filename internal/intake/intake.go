@@ -36,15 +36,15 @@ type room struct {
 	maxWaiting int64
 }
 
-// New returns the budget of a process with a memory limit, which is 0 if it is unknown. The shares
-// are small, because decoding and publishing copy a request several times.
+// New returns the budget of a process with a memory limit, which is 0 if it is unknown. The share of
+// admitted requests is small, because decoding and publishing copy each several times.
 func New(memory uint64) *Budget {
 	bytes := int64(cmp.Or(memory, 1<<30)) //nolint:gosec // the memory of a machine
-	b := new(Budget)
-	for _, r := range []*room{&b.medium, &b.large} {
-		r.admitted, r.maxWaiting = semaphore.NewWeighted(max(bytes/16, limits.Request)), bytes/8
+	admitted := max(bytes/16, limits.Request)
+	return &Budget{
+		medium: room{admitted: semaphore.NewWeighted(admitted), maxWaiting: bytes / 4},
+		large:  room{admitted: semaphore.NewWeighted(admitted), maxWaiting: bytes / 8},
 	}
-	return b
 }
 
 func (r *room) enter(ctx context.Context, size, buffered int64) error {
