@@ -201,3 +201,25 @@ func FuzzRate(f *testing.F) {
 		}
 	})
 }
+
+func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
+	status := &fleetv1.Status{
+		Phase: fleetv1.Phase_PHASE_WAITING, Gates: []*fleetv1.Gate{{Name: "effect", Reason: "40 moves changed nothing"}},
+		Overrides: &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}},
+	}
+	a := &app{common: defaults()}
+	a.Stdout, a.Getenv = &strings.Builder{}, func(string) string { return "" }
+	a.common.Presence = []string{planned(t, &fakePlanner{statuses: []*fleetv1.Status{status}, fleets: [][]*fleetv1.Edge{blueGreen(10)}})["SKEIN_PRESENCE"]}
+	for _, update := range []func(context.Context, fleetClient) (progressUpdate, error){
+		func(ctx context.Context, c fleetClient) (progressUpdate, error) {
+			return new(planWatch).update(ctx, a, c)
+		},
+		func(ctx context.Context, c fleetClient) (progressUpdate, error) {
+			return a.watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
+		},
+	} {
+		if err := a.follow(t.Context(), 0, "", update); err == nil || !strings.Contains(err.Error(), "changed nothing. Turn off sticky sessions") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
