@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/forwarded"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/web"
@@ -94,6 +95,13 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 	if s == nil && l.open != "" {
 		token = derive(l.open)
 		s = l.sessions.byToken(token)
+	}
+	// With a URL or an exposed port, only the option insecure allows a dashboard without a login.
+	if err := forwarded.Check(r.Header); err != nil && s != nil && s.anonymous && l.options.URL == "" && !forwarded.Exposed(l.deps.Listener) {
+		reason := err.Error() + "; set api-keys or dashboard-oidc-issuer for a login, or open the dashboard without the proxy"
+		l.deps.Security.Refusals().Add(r.Context(), refusal.NoKey, r.RemoteAddr, "dashboard login refused", "error", reason)
+		respond(w, http.StatusUnauthorized, sessionInfo{Reason: reason})
+		return
 	}
 	if s == nil {
 		reason := ""

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"net"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -66,7 +67,7 @@ func Secure(s SecuritySettings, tel *telemetry.Telemetry) (Security, error) {
 // Server returns the options of a server whose calls have rules. With TLS and without API
 // keys, a client needs a certificate to connect.
 func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
-	options := append(s.Gate(rules), s.cluster.server()...)
+	options := slices.Concat(s.Gate(rules), s.localOnly(), s.cluster.server())
 	if s.tls != nil {
 		options = append(options, grpc.Creds(byKeys{s.tls.ServerCredentials(true, s.refusals), s.tls.ServerCredentials(false, s.refusals), s.keys}))
 	}

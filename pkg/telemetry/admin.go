@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/skein-mesh/skein/internal/forwarded"
 )
 
 // Admin serves /healthz, /readyz, /metrics and /debug/pprof to operators and monitoring
@@ -47,12 +49,24 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	return &Admin{listener, mux, &http.Server{
-		Handler:           t.Hosts.Handler(mux),
+		Handler:           t.Hosts.Handler(localOnly(listener, mux)),
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    32 << 10,
 		ErrorLog:          slog.NewLogLogger(t.Log.Handler(), slog.LevelWarn),
 	}}
+}
+
+// localOnly lets a proxy reach only the health checks and the metrics of a port on loopback.
+func localOnly(listener net.Listener, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		monitors := r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics"
+		if err := forwarded.Check(r.Header); err != nil && !monitors && !forwarded.Exposed(listener) {
+			http.Error(w, err.Error()+"; call the admin port without the proxy", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // alive returns an error if a loop is stuck. It logs this, because a restart usually follows.

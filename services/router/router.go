@@ -158,7 +158,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.serveOutboxReaders(public, cfg)
 	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
-		services := httpapi.Services{Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests, Compatibility: new(r.compatibility)}
+		services := httpapi.Services{Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests, LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility)}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
 			return nil, err
 		}

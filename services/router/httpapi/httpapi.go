@@ -109,7 +109,7 @@ func New(listener net.Listener, services Services, tel *telemetry.Telemetry, acc
 	if s.routes, err = s.newHandler(s.conn); err != nil {
 		return nil, err
 	}
-	s.screen = &screen{steps: services.Steps, next: traced(s.routes, tel), access: access, hosts: tel.Hosts, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
+	s.screen = &screen{steps: services.Steps, next: traced(s.routes, tel), access: access, hosts: tel.Hosts, local: services.LocalOnly, budget: services.Requests, large: semaphore.NewWeighted(largeBodies)}
 	s.lanes = newLanes(s.screen, listener.Addr())
 	s.http = &http.Server{
 		Handler:           s.screen,

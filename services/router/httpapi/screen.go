@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/forwarded"
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
@@ -22,6 +23,7 @@ type screen struct {
 	access Access
 	steps  *steps.Recent
 	hosts  hostcheck.Names     // allowed Host headers if no API keys are configured
+	local  bool                // without API keys, only this machine is trusted
 	budget *intake.Budget      // for the bodies of known callers
 	large  *semaphore.Weighted // bytes of the large requests that are being handled
 }
@@ -39,6 +41,10 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if fromPage(r) {
 		fail(w, r, s.steps, status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend"))
+		return
+	}
+	if err := forwarded.Check(r.Header); err != nil && s.local && s.access.Open() {
+		fail(w, r, s.steps, status.Errorf(codes.Unauthenticated, "%v; %s", err, forwarded.NeedsKey))
 		return
 	}
 	if err := s.hosts.Check(r.Host); err != nil && s.access.Open() {

@@ -17,4 +17,5 @@ type Services struct {
 	Steps         *steps.Recent        // counts the requests that fail; may be nil
 	Requests      *intake.Budget       // shared with gRPC; nil for no limit
 	Compatibility *func() compat.Level // may be nil; a pointer keeps the type comparable
+	LocalOnly     bool                 // without API keys, requests that a proxy has forwarded are refused
 }

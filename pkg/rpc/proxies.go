@@ -1,0 +1,49 @@
+package rpc
+
+import (
+	"context"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/forwarded"
+	"github.com/skein-mesh/skein/pkg/refusal"
+)
+
+// localOnly returns the options of a server that trusts its callers only because it listens on loopback.
+func (s Security) localOnly() []grpc.ServerOption {
+	if s.refusals == nil || s.tls != nil || s.insecure {
+		return nil
+	}
+	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if err := s.checkLocal(ctx, info.FullMethod); err != nil {
+			return nil, err
+		}
+		return handle(ctx, req)
+	}
+	stream := func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if err := s.checkLocal(stream.Context(), info.FullMethod); err != nil {
+			return err
+		}
+		return handle(service, stream)
+	}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream)}
+}
+
+// checkLocal refuses a forwarded call without a key. Health checks and xDS are calls of the proxy itself.
+func (s Security) checkLocal(ctx context.Context, method string) error {
+	headers, _ := metadata.FromIncomingContext(ctx)
+	err := forwarded.CheckCall(headers)
+	if err == nil || !strings.HasPrefix(method, "/skein.") || s.Knows(strings.Join(headers.Get("authorization"), ",")) {
+		return nil
+	}
+	text := err.Error() + "; " + forwarded.NeedsKey
+	if from, ok := peer.FromContext(ctx); ok {
+		s.refusals.Add(ctx, refusal.NoKey, from.Addr.String(), "call refused", "method", method, "error", text)
+	}
+	return status.Error(codes.Unauthenticated, text)
+}
