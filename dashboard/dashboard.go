@@ -19,10 +19,12 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -78,8 +80,12 @@ func New(o settings.Dashboard, deps Deps) (*Dashboard, error) {
 	return d, nil
 }
 
+// stopPatience is short, because a page loses nothing if it misses the close.
+const stopPatience = 200 * time.Millisecond
+
 // Run serves until ctx ends.
 func (d *Dashboard) Run(ctx context.Context) error {
+	ctx = solo.With(ctx, &solo.Stop{Patience: stopPatience, CloseWait: stopPatience}) // for the private edge and router
 	server := rpc.NewServer(telemetry.Nop(), d.deps.Log, grpc.MaxRecvMsgSize(rpc.MaxMessageSize))
 	handlerv1.RegisterChannelHandlerServer(server, &handler{Dashboard: d})
 	backend := lifecycle.Func(func(ctx context.Context) error { return rpc.Serve(ctx, server, d.memory) })

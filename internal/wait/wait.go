@@ -29,21 +29,3 @@ func Wake(c chan<- struct{}) {
 	default:
 	}
 }
-
-type patienceKey struct{}
-
-// WithPatience limits how long components wait for their clients after ctx has ended.
-func WithPatience(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, patienceKey{}, d)
-}
-
-// AfterPatience calls f when ctx has ended and the time of [WithPatience] has passed. Without such
-// a time, it never does.
-func AfterPatience(ctx context.Context, f func()) {
-	if d, ok := ctx.Value(patienceKey{}).(time.Duration); ok {
-		context.AfterFunc(ctx, func() { time.AfterFunc(d, f) })
-	}
-}
-
-// Impatient reports whether ctx comes from [WithPatience].
-func Impatient(ctx context.Context) bool { return ctx.Value(patienceKey{}) != nil }

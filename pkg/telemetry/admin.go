@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/skein-mesh/skein/internal/forwarded"
+	"github.com/skein-mesh/skein/internal/solo"
 )
 
 // Admin serves /healthz, /readyz, /metrics and /debug/pprof to operators and monitoring
@@ -98,7 +99,7 @@ func respond(w http.ResponseWriter, problem error) {
 	_, _ = w.Write([]byte(text)) // the client has disconnected
 }
 
-// Run serves until ctx ends. Requests in flight then have one second to finish.
+// Run serves until ctx ends. Requests in flight then have up to one second to finish.
 func (a *Admin) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- a.server.Serve(a.listener) }()
@@ -107,10 +108,10 @@ func (a *Admin) Run(ctx context.Context) error {
 		return fmt.Errorf("admin server: %w", err)
 	case <-ctx.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), solo.Patience(ctx, time.Second))
 	defer cancel()
 	if a.server.Shutdown(ctx) != nil {
-		_ = a.server.Close() // it only reports that the second has passed
+		_ = a.server.Close() // it only reports that the time has passed
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin server: %w", err)

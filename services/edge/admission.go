@@ -109,13 +109,17 @@ func (p *mountServer) recordTooMany(ctx context.Context, user string) {
 type countedOccupants struct {
 	session.Occupants
 
-	users *userlimit.Table
+	users   *userlimit.Table
+	clients *clients
 }
 
 // Leave implements [session.Occupants].
 func (o countedOccupants) Leave(who any, returns bool) {
 	if s, ok := who.(*session.Session); ok {
 		o.users.Leave(s.ConnectionID())
+	}
+	if returns && o.clients.restarting.Load() {
+		return // Grace times end with the process, so the client would be reported as offline.
 	}
 	o.Occupants.Leave(who, returns)
 }

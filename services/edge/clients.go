@@ -2,16 +2,20 @@ package edge
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
-// clients has the connections of all transports. Its fields are static after [New].
+// clients has the connections of all transports.
 type clients struct {
+	// Static after [New].
 	sockets *socket.Server
 	mounts  []*mountServer
+
+	restarting atomic.Bool // the only edge is closing all connections, and their clients wait for the next process
 }
 
 // httpServers yields the HTTP transports of all mounts.
@@ -79,7 +83,11 @@ func (cs *clients) connsByUser(yield func(string, transport.Conn) bool) {
 // movable yields every connection for package drain.
 func (cs *clients) movable(yield func(drain.Conn) bool) {
 	for c := range cs.conns {
-		if !yield(c) {
+		var next drain.Conn = c
+		if cs.restarting.Load() {
+			next = restartingConn{c}
+		}
+		if !yield(next) {
 			return
 		}
 	}

@@ -39,6 +39,17 @@ func (c conn) Move(reason string) bool {
 	return c.Close(wsframe.CodeRestart, reason)
 }
 
+// restartingConn is a connection that may delay a restart only for its requests, and not because its
+// client reads slowly. The close follows the frames in its outbox anyway.
+type restartingConn struct{ conn }
+
+// Info implements [drain.Conn].
+func (c restartingConn) Info() transport.Info {
+	i, s := c.Conn.Info(), c.session()
+	i.NoPending = s == nil || s.NoPending()
+	return i
+}
+
 // finishing returns the sessions that handle messages without a connection: those of closed
 // connections, and those of HTTP requests. A session enters this list before its connection
 // leaves [clients.conns].

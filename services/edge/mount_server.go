@@ -71,7 +71,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	}
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users}, Tracer: tracesOf(tel.Tracer), Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: tracesOf(tel.Tracer), Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: observers{e.endings, e.rejected},

@@ -3,7 +3,7 @@ package edge
 import (
 	"context"
 
-	"github.com/skein-mesh/skein/internal/wait"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 )
 
@@ -11,7 +11,10 @@ import (
 // the drain is the first. So all connections are closed, and their calls are complete,
 // before anything else stops.
 func (e *Edge) serve(ctx context.Context) error {
-	wait.AfterPatience(ctx, func() { close(e.impatient) })
+	if stop := solo.From(ctx); stop != nil {
+		stop.Closing.Add(func() { e.clients.restarting.Store(true) })
+		defer stop.Closed.Run()
+	}
 	components := []lifecycle.Component{e.clients.sockets} // stops last, because it serves the requests of the other transports, too
 	for s := range e.clients.httpServers {
 		components = append(components, s)

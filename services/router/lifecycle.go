@@ -9,6 +9,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -135,10 +136,16 @@ func (r *Router) leave(ctx context.Context) error {
 	log := r.deps.Telemetry.Log
 	began := time.Now()
 	last := r.exchange.Stats().Routers <= 1
-	if last { // no other router can order the broadcasts of handlers and backends
+	switch {
+	case r.inner != nil: // closeAPI has given the backends their time
+		r.server.Stop()
+		r.handlers.Finish()
+	case solo.From(ctx) != nil: // the only edge has stopped
+		r.handlers.Finish()
+	case last: // no other router can order the broadcasts of handlers and backends
 		r.handlers.Finish()
 		r.awaitEdges(ctx)
-		r.dismissCallers(ctx)
+		r.dismissCallers(ctx, dismissTime)
 	}
 	r.edges.Leave()
 	if err := r.become(cluster.StateLeaving); err != nil {
@@ -149,7 +156,7 @@ func (r *Router) leave(ctx context.Context) error {
 	r.awaitHistories(ctx)
 	// An edge that has detached gets the time to return for its last messages, unless the port is closed. Only attached edges have a queue.
 	canLeave := func() bool {
-		return r.exchange.CanLeave() || (last || wait.Impatient(ctx)) && len(r.edges.Queued()) == 0
+		return r.exchange.CanLeave() || last && len(r.edges.Queued()) == 0
 	}
 	if r.await(ctx, LeaveTime, canLeave) {
 		log.InfoContext(ctx, "router left", "after", time.Since(began))
@@ -158,7 +165,7 @@ func (r *Router) leave(ctx context.Context) error {
 	}
 	r.handlers.Finish()
 	if !last {
-		r.dismissCallers(ctx)
+		r.dismissCallers(ctx, dismissTime)
 	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
@@ -177,9 +184,6 @@ func (r *Router) leave(ctx context.Context) error {
 // awaitEdges waits until each edge that has topics responds. An edge with a broken stream must
 // return for its last messages before the port closes.
 func (r *Router) awaitEdges(ctx context.Context) {
-	if wait.Impatient(ctx) {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, LeaveTime)
 	defer cancel()
 	absent := func(e exchange.EdgeInfo) bool {
@@ -195,15 +199,12 @@ func (r *Router) awaitEdges(ctx context.Context) {
 // dismissCallers closes the gRPC port and sends GOAWAY, after which every gRPC library makes its
 // calls elsewhere. The router serves all calls that still arrive, until the callers have
 // disconnected. The streams of edges and routers stay open.
-func (r *Router) dismissCallers(ctx context.Context) {
-	if wait.Impatient(ctx) {
-		return
-	}
+func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 	r.draining.Go(r.server.GracefulStop)
 	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
-	for end := time.Now().Add(dismissTime); !r.await(ctx, goAwayTime, r.callers.gone); r.callers.streams.End(errLeaving) {
+	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, r.callers.gone); r.callers.streams.End(errLeaving) {
 		if time.Now().After(end) {
-			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", dismissTime)
+			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", limit)
 			return
 		}
 	}
@@ -218,6 +219,9 @@ func (r *Router) setReady(yes bool) {
 		status = healthv1.HealthCheckResponse_SERVING
 	}
 	r.health.SetServingStatus("", status)
+	if r.inner != nil {
+		r.inner.health.SetServingStatus("", status)
+	}
 }
 
 // stateInView returns the state of this router in the view of the exchange.

@@ -67,7 +67,7 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 // registerProxy adds the services with which edges and presence instances reach backends.
 func (r *Router) registerProxy() {
 	var unlimited *intake.Budget // the queues of handlers count these calls, so it only keeps strangers out
-	server := unlimited.Registrar(r.server)
+	server := unlimited.Registrar(servers{r})
 	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))
 	handlerv1.RegisterChannelHandlerServer(server, r.handlers)
 	handlerv1.RegisterEventServiceServer(server, r.handlers)

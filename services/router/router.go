@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
-	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -83,6 +83,7 @@ type Router struct {
 	handlers *handlers.Proxy
 	sites    *otherSites // nil if there is only one
 	server   *grpc.Server
+	inner    *innerServer    // nil unless the other services are in this process
 	http     *httpapi.Server // nil without a listener
 	health   *health.Server
 	ready    atomic.Bool
@@ -134,18 +135,20 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		grpc.ChainUnaryInterceptor(r.awaitFleet), grpc.NumStreamWorkers(callWorkers),
 	}
 	requests := intake.New(resources.MemoryLimit())
-	followed := []grpc.ServerOption{requests.Streams(), grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
+	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
 	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
 	counting := []grpc.ServerOption{grpc.ChainUnaryInterceptor(publishes.unary)}
-	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(counting, deps.Security.Server(access()), further, followed)...)
-	r.health.SetServingStatus("", healthv1.HealthCheckResponse_NOT_SERVING)
+	common := slices.Concat(counting, deps.Security.Server(access()), further, []grpc.ServerOption{requests.Streams()})
+	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
+	r.inner = newInnerServer(deps, common)
+	r.setReady(false)
 	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
 	deps.backends, deps.edges, deps.routes = r.backends, edges, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
 		return nil, err
 	}
-	public := requests.Registrar(r.server)
+	public := requests.Registrar(servers{r})
 	routerv1.RegisterRouterServiceServer(public, r.backends)
 	routerv1.RegisterOutboxServiceServer(public, r.backends.Outbox())
 	r.presence = presence.New(deps.Membership.Members, deps.Dial).WithCurrentRules(r.presenceRules)
@@ -268,6 +271,10 @@ func (r *Router) Run(ctx context.Context) error {
 	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
 	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
+	if stop := solo.From(ctx); stop != nil && r.inner != nil {
+		stop.Closing.Add(func() { r.closeAPI(ctx, stop.Patience) })
+		components = append(components, r.inner)
+	}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))
 	}
@@ -288,7 +295,13 @@ func (r *Router) Ready() error {
 	return nil
 }
 
-func (r *Router) serve(ctx context.Context) error { return rpc.Serve(ctx, r.server, r.callers) }
+func (r *Router) serve(ctx context.Context) error {
+	err := rpc.Serve(ctx, r.server, r.callers)
+	if err == nil {
+		<-ctx.Done() // the router outlives the dismissal of its callers
+	}
+	return err
+}
 
 // clock calls Tick of the exchange.
 func (r *Router) clock(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/tests/redistest"
 	"github.com/skein-mesh/skein/tests/wsclient"
@@ -65,6 +66,19 @@ func TestWhatARestartOfOneServerCosts(t *testing.T) {
 		}
 		client.Close()
 		server.end(syscall.SIGTERM)
+	}
+}
+
+func TestRowsWaitForTheClientsOfARestartedServer(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t)
+	d.insert("room:1", 1, 1)
+	began := time.Now()
+	serve(t, "skein", "serve", "--listen", address(), "--grpc", address(), "--presence-grpc", address(), "--http", address(), "--dashboard", address(),
+		"--database", readerURL(d.address), "--namespaces", `[{topics: "room:*"}]`).ready()
+	d.awaitNone("true")
+	if waited := time.Since(began); waited < 5*time.Second {
+		t.Errorf("the row was published after %s, but phoenix.js pauses for up to 5s", waited)
 	}
 }
 

@@ -95,7 +95,7 @@ func (s *Server) enter() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refusing {
-		return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router").Err()
+		return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
 	}
 	s.inFlight++
 	return nil

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -175,7 +176,7 @@ func (s *Server) serve(ctx context.Context) error {
 	tasks.Go(func() error { return s.accept(s.listener) })
 	tasks.Go(func() error { return s.accept(s.lanes) })
 	<-ctx.Done()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), solo.Patience(ctx, stopTime))
 	defer cancel()
 	tasks.Go(func() error {
 		s.lanes.stop(ctx)

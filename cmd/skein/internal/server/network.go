@@ -50,6 +50,9 @@ func (n *network) listen(ctx context.Context, p *plan) error {
 		}
 		n.opened = append(n.opened, *l.to)
 	}
+	if presencePort != nil { // presence stops last, when its callers have nothing left to learn
+		presencePort = newAbruptListener(ctx, presencePort)
+	}
 	n.router, n.presence = newPort(p.id("router"), routerPort, p.production), newPort(p.id("presence"), presencePort, p.production)
 	return nil
 }
@@ -116,6 +119,8 @@ type port struct {
 	tcp     net.Listener // nil for none
 	guarded bool         // callers over TCP cannot act as services without a certificate
 
+	split bool // the service has taken [port.Inner]; static after its construction
+
 	start    sync.Once
 	accepted chan accepted
 	closed   chan struct{}
@@ -141,10 +146,30 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 	return p
 }
 
+// Inner takes the connections in memory out of the port, for a service that serves them separately.
+func (p *port) Inner() net.Listener {
+	p.split = true
+	return ownListener{p.memory}
+}
+
+// ownListener accepts the other services of the process.
+type ownListener struct{ net.Listener }
+
+// Accept implements [net.Listener].
+func (l ownListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return meshcall.MarkOwn(conn), nil
+}
+
 // Accept implements [net.Listener].
 func (p *port) Accept() (net.Conn, error) {
 	p.start.Do(func() {
-		go p.forward(p.memory, meshcall.MarkOwn)
+		if !p.split {
+			go p.forward(p.memory, meshcall.MarkOwn)
+		}
 		if p.guarded && p.tcp != nil {
 			go p.forward(p.tcp, meshcall.MarkBackend)
 		} else if p.tcp != nil {
@@ -180,7 +205,10 @@ func (p *port) forward(from net.Listener, mark func(net.Conn) net.Conn) {
 // Close implements [net.Listener].
 func (p *port) Close() error {
 	p.stop()
-	err := p.memory.Close()
+	var err error
+	if !p.split {
+		err = p.memory.Close()
+	}
 	if p.tcp != nil {
 		return p.tcp.Close()
 	}

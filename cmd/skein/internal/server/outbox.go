@@ -4,17 +4,23 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
 // outboxTimeout limits a call of the router, as the default of --timeout does for skein outbox.
 const outboxTimeout = 5 * time.Second
+
+// returnTime is how long rows wait after the start of skein serve, because the clients of the previous process
+// would miss them. phoenix.js tries to connect at least every 5 s, and then has to join.
+const returnTime = 6 * time.Second
 
 // addOutbox adds the reader of the table, if there is a database. It stops before the edge drains,
 // so that later rows wait for the next process. Its state does not count for /readyz, because clients
@@ -34,9 +40,10 @@ func (s *server) addOutbox(ctx context.Context) error {
 		return err
 	}
 	s.outbox = reader
+	var reading atomic.Bool
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
 		problem := reader.Ready(ctx)
-		if problem == nil || ctx.Err() != nil {
+		if problem == nil || !reading.Load() || ctx.Err() != nil {
 			return nil
 		}
 		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
@@ -53,6 +60,11 @@ func (s *server) addOutbox(ctx context.Context) error {
 	s.components = slices.Insert(s.components, slices.Index(s.components, lifecycle.Component(s.router))+1, claim)
 	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
 		s.awaitEdge(ctx) // an earlier row would reach no client
+		if s.plan.production {
+			s.tel.Log.InfoContext(ctx, "the outbox waits for clients to return", "wait", returnTime)
+			wait.Sleep(ctx, returnTime)
+		}
+		reading.Store(true)
 		return reader.Run(ctx)
 	}))
 	return nil

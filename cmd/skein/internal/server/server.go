@@ -14,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
@@ -30,9 +31,22 @@ import (
 	"github.com/skein-mesh/skein/services/router"
 )
 
-// devPatience is how long a stopping skein dev waits for clients. Tests often leave a socket open
-// that nobody reads.
-const devPatience = 200 * time.Millisecond
+// How long a stop waits for a peer that does not respond.
+const (
+	servePatience = 500 * time.Millisecond // a round trip in a mobile network
+	devPatience   = 200 * time.Millisecond // tests often leave a socket open that nobody reads
+)
+
+// stop returns the times of a stop. The default of drain-wait is meant for an edge whose clients have another one.
+func (p *plan) stop() *solo.Stop {
+	switch {
+	case !p.production:
+		return &solo.Stop{Patience: devPatience, CloseWait: devPatience}
+	case p.edge.Wait == edge.Default().Wait:
+		return &solo.Stop{Patience: servePatience, CloseWait: servePatience}
+	}
+	return &solo.Stop{Patience: servePatience, CloseWait: max(p.edge.Wait, devPatience)}
+}
 
 // Run serves until ctx ends. It writes the banner to out when all services are ready.
 func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
@@ -152,11 +166,12 @@ func (s *server) run(ctx context.Context, out io.Writer, further ...lifecycle.Co
 		return nil
 	})
 	components := slices.Concat(s.components, []lifecycle.Component{greet}, further)
+	ctx = solo.With(ctx, s.plan.stop())
 	if s.plan.production {
 		resources.LimitHeap(resources.MemoryLimit())
 		return lifecycle.Run(ctx, slices.Insert(components, 0, lifecycle.Component(lifecycle.Func(proc.ReclaimMemory)))...)
 	}
-	err := lifecycle.Run(wait.WithPatience(ctx, devPatience), components...)
+	err := lifecycle.Run(ctx, components...)
 	if err == nil && s.plan.Output != outputJSON {
 		fmt.Fprintln(out, "Stopped.")
 	}
@@ -179,7 +194,7 @@ func await(ctx context.Context, done func() bool) bool {
 
 // greet reports the addresses as soon as the edge accepts clients, and the outbox will not end the process.
 func (s *server) greet(ctx context.Context, out io.Writer) {
-	if !s.awaitEdge(ctx) || s.outbox != nil && !await(ctx, s.outbox.Tried) {
+	if !s.awaitEdge(ctx) || s.outbox != nil && !s.plan.production && !await(ctx, s.outbox.Tried) {
 		return
 	}
 	for _, w := range s.plan.unsigned() {

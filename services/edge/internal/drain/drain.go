@@ -41,6 +41,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -91,6 +92,7 @@ type Deps struct {
 	Work          func() int                                            // returns the number of calls and closed sessions that are not complete; may be nil
 	MoveTarget    func(now time.Time) (movedUntil uint64, rate float64) // returns how many connections hints want to move in total, and the rate; rate 0 stops moves
 	Admit         func(Conn) (handler string, ok bool)                  // reports whether the handlers have room for a client, or else names one that has none; may be nil
+	Abandon       func()                                                // ends the wait for closing connections; only a [solo.Stop] needs it
 	Changed       func()                                                // called after a drain has started or was cancelled
 	Log           *slog.Logger
 	Meter         metric.Meter
@@ -140,6 +142,7 @@ type Drain struct {
 	empty    bool      // the drain is complete
 	closed   bool      // the listener is closed
 	noted    time.Time // last time when the progress was logged
+	solo     soloStop
 }
 
 // New returns the drain of a serving edge. cfg must be valid.
@@ -221,14 +224,15 @@ func (d *Drain) Run(ctx context.Context) error {
 		select {
 		case <-stop:
 			d.Set(Stop, true)
-			stop = nil
+			stop, d.solo.Stop = nil, solo.From(ctx)
 			if d.empty {
 				d.emptied = time.Time{} // the time of an earlier drain does not count
 			}
 		case <-d.wake:
 		case <-next.C:
 		}
-		wait := d.step(time.Now())
+		wait := d.step(d.prepareSolo())
+		d.limitCloseWait()
 		if stop == nil && d.empty {
 			return nil
 		}
@@ -263,7 +267,7 @@ func (d *Drain) stepMoves(now time.Time) time.Duration {
 }
 
 func (d *Drain) admit(c Conn) (handler string, ok bool) {
-	if d.deps.Admit == nil {
+	if d.deps.Admit == nil || d.solo.prepared { // no client returns to this process
 		return "", true
 	}
 	return d.deps.Admit(c)
@@ -359,7 +363,11 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 	for c := range d.deps.Conns {
 		all = append(all, c)
 	}
-	return newSweep(all, cfg, now)
+	s := newSweep(all, cfg, now)
+	if d.solo.prepared && !cfg.Even {
+		s.first, s.eager = 0, true
+	}
+	return s
 }
 
 // finish ends a drain that is complete or has reached its timeout.

@@ -23,6 +23,7 @@ type sweep struct {
 	first  time.Duration // time until all connections were checked once
 	middle time.Duration // time until busy connections may complete their requests
 	total  time.Duration // time until all connections are closed
+	eager  bool          // each connection is closed as soon as it is idle
 
 	slack   time.Duration // time that the sweep may still wait
 	waiting time.Time     // when the last step had to wait; zero if it did not
@@ -85,6 +86,9 @@ func (s *sweep) closeIdle(spent time.Duration, end func(Conn) bool) bool {
 
 // closeBusy closes the connections that were busy at the first check. It returns false if one must wait.
 func (s *sweep) closeBusy(spent time.Duration, end func(Conn) bool) bool {
+	if s.eager {
+		s.checkAgain(len(s.busy), end)
+	}
 	if spent < s.middle {
 		_, ok := s.checkAgain(1+int(int64(len(s.busy))*int64(tick)/int64(s.middle-spent)), end)
 		return ok

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -29,11 +30,13 @@ import (
 
 // Intervals and timeouts.
 const (
-	tickInterval = 200 * time.Millisecond
-	storeTime    = 100 * time.Millisecond
-	listTimeout  = time.Second
-	sendTimeout  = 12 * time.Second // longer than the timeout of the router, whose error says more
-	lingerTime   = time.Second
+	tickInterval  = 200 * time.Millisecond
+	storeTime     = 100 * time.Millisecond
+	listTimeout   = time.Second
+	sendTimeout   = 12 * time.Second // longer than the timeout of the router, whose error says more
+	lingerTime    = time.Second
+	flushTime     = 5 * time.Second
+	flushInterval = 20 * time.Millisecond
 )
 
 // Deps are the dependencies of a sender.
@@ -80,7 +83,27 @@ func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
 // Run creates and sends events until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
+	if stop := solo.From(ctx); stop != nil {
+		stop.Closed.Add(func() { s.flush(ctx) })
+		return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send))
+	}
 	return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send), lifecycle.Func(s.linger))
+}
+
+// flush sends the events that no other process would. Clients are waiting for the next process, so a
+// backend that fails gets less time than a slow one.
+func (s *Sender) flush(ctx context.Context) {
+	for began := time.Now(); wait.Sleep(ctx, flushInterval); wait.Wake(s.ticked) {
+		var done bool
+		s.Do(func(c *census.Census, now time.Time) { done = c.Conclude(now) })
+		if done {
+			return
+		}
+		if stats, spent := s.stats(), time.Since(began); spent > flushTime || stats.Failed > 0 && spent > lingerTime {
+			s.deps.Log.WarnContext(ctx, "stopping before the backend has acknowledged all events; check events-handler", "events", stats.Queued)
+			return
+		}
+	}
 }
 
 // linger delays the stop until the edges have changed to other instances. An edge that stops at

@@ -43,6 +43,7 @@ type Census struct {
 	changed map[*entry]struct{} // keys for the next tick
 	ended   list.List           // of *entry without clients and queued events, the oldest first
 	stats   Stats
+	final   bool // grace times no longer apply
 }
 
 // Stats are the metrics of a census.
@@ -190,6 +191,14 @@ func (c *Census) Tick(now time.Time) {
 	}
 }
 
+// Conclude is [Census.Tick] for a fleet that is about to end, so that no grace time can pass. It reports
+// whether the backend has all events.
+func (c *Census) Conclude(now time.Time) bool {
+	c.final = true
+	c.Tick(now)
+	return len(c.keys) == 0 || c.Complete(now) == nil && c.queue.events == 0
+}
+
 // update processes a changed key. The key stays changed while it waits for the end of its grace
 // time, for room in the queue, or for an edge that stores its event.
 func (c *Census) update(k *entry, now time.Time) {
@@ -212,7 +221,7 @@ func (c *Census) update(k *entry, now time.Time) {
 
 // decide creates the next event of a key, if one is due.
 func (c *Census) decide(k *entry, present bool, now time.Time) {
-	gone := !present && !now.Before(k.until) && !c.fleet.recovers(now)
+	gone := !present && (c.final || !now.Before(k.until) && !c.fleet.recovers(now))
 	begins, ends := !k.last.Present && (present || k.visited), k.last.Present && gone
 	switch {
 	case !begins && !ends:

@@ -1,0 +1,62 @@
+package drain
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/pkg/bubble"
+)
+
+func TestTheOnlyEdgeWaitsOnlyForRequests(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const delay, request, closeWait = 3 * time.Second, 2 * time.Second, 500 * time.Millisecond
+		e, began := newEdge(t, Config{Delay: delay, Spread: 5 * time.Second, Timeout: 5 * time.Second, Wait: time.Minute}), time.Now()
+		e.slowDown(time.Second)
+		conns := e.add(5000)
+		conns[0].unresponsive = true
+		for _, c := range conns[1:1001] {
+			c.busy = true
+			time.AfterFunc(delay+request, func() { c.set(func(c *conn) { c.busy = false }) })
+		}
+		e.deps.Abandon = func() { conns[0].set(func(c *conn) { c.unresponsive = false }) }
+		stop := &solo.Stop{CloseWait: closeWait}
+		var prepared atomic.Int32
+		stop.Closing.Add(func() {
+			prepared.Add(1)
+			if time.Since(began) != delay || e.open() != len(conns) {
+				t.Errorf("prepared after %s, with %d connections", time.Since(began), e.open())
+			}
+		})
+		time.AfterFunc(delay+tick, func() {
+			if e.open() != 1000 {
+				t.Errorf("%d connections are open, want only the busy ones", e.open())
+			}
+		})
+		stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
+		cancel()
+		err := e.Run(stopped)
+		if late := time.Since(began) - delay - request - closeWait; err != nil || late < 0 || late > 2*tick || prepared.Load() != 1 {
+			t.Errorf("returned %v after %s and %d preparations", err, time.Since(began), prepared.Load())
+		}
+	})
+}
+
+func TestTheOnlyEdgeLetsShortCallsPublishBeforeItCloses(t *testing.T) {
+	for call, want := range map[time.Duration]time.Duration{0: 0, 10 * tick: 10 * tick, time.Hour: time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			e, began := newEdge(t, Config{}), time.Now()
+			e.deps.Abandon = func() {}
+			e.deps.Work = func() int { return int(max(call-time.Since(began), 0) / tick) }
+			stop, got := &solo.Stop{Patience: time.Second}, time.Duration(-1)
+			stop.Closing.Add(func() { got = time.Since(began) })
+			stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
+			cancel()
+			if err := e.Run(stopped); err != nil || got != want {
+				t.Errorf("a call of %s: began to close after %s, want %s: %v", call, got, want, err)
+			}
+		})
+	}
+}
