@@ -1,3 +1,115 @@
+/** Parameters of a connection or a join. A function is called for each attempt. */
+export type Params = object | (() => object);
+
+/** `closed` is the state before `connect` and after `disconnect`; `waiting` is the pause before the next attempt. */
+export type ConnectionState = "closed" | "connecting" | "open" | "waiting";
+
+/** A `waiting` channel joins when the connection is open and its pause is over. A `closed` one never joins again. */
+export type ChannelStatus = "waiting" | "joining" | "joined" | "closed";
+
+export interface ClientOptions {
+  /** Requests a token from your backend. It is called again when the token expires or is refused, and after a failure. */
+  getToken?: () => string | Promise<string>;
+  /** Keeps unsent messages and cursors across a reload, such as `localStorage`. */
+  store?: Store;
+  /** The parameters of the URL, for your connect handler. */
+  params?: Params;
+  /** Receives the errors of your functions and of the store, rejected joins, and gaps without `onLoad`. The default prints them. */
+  onError?: (error: unknown) => void;
+  /** The URL parameter for the token. By default, the token is in a header. */
+  param?: string;
+  /** The beginning of the keys in the store. The default is `skein`. */
+  prefix?: string;
+  /** The class of the WebSocket, for a platform without a global one. */
+  transport?: new (url: string, protocols?: string[]) => unknown;
+  /** The time between two heartbeats, and the time within which a frame must follow one. The default is 30,000. */
+  heartbeatIntervalMs?: number;
+}
+
+/** SkeinClient keeps one connection to Skein, and the channels on it. */
+export class SkeinClient {
+  /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. For long-poll, pass a Socket of phoenix.js instead. */
+  constructor(url: string | { channel(topic: string, params?: object): unknown }, options?: ClientOptions);
+  readonly state: ConnectionState;
+  /** Calls the listener after each change of `state`. The result removes it. */
+  onState(listener: (state: ConnectionState) => void): () => void;
+  /** Stays connected until `disconnect`. Messages and cursors belong to the user, whose default is the claim `sub` of the token. */
+  connect(user?: string | number | null): void;
+  /** Ends the connection, and drops its token. Channels and unsent messages continue after the next `connect` of the same user. */
+  disconnect(): void;
+  /** Ends the client for good, and waits for its writes. Unsent messages fail with `client closed`, and stay in the store. */
+  close(): Promise<void>;
+  /** Skips the pause before the next attempt, or checks the open connection. In a browser, the client does that itself. */
+  networkAvailable(): void;
+  /** Gets a new token now, for example after the user's rights have changed. The result is false if there is none. */
+  refreshToken(): Promise<boolean>;
+  /** Stays joined to a topic until `leave`. Each call returns its own handle, and all handles of a topic share one channel. */
+  join(topic: string, options?: JoinOptions): SkeinChannel;
+}
+
+export interface JoinOptions {
+  /** The parameters of the join. Those of the topic's first handle apply. */
+  params?: Params;
+  /**
+   * Loads the state from your backend: after the first join, unless there is a cursor, and whenever
+   * messages are missing. Messages wait while it runs. If it fails or takes too long, its signal
+   * aborts, and it is called again.
+   */
+  onLoad?: (signal: AbortSignal) => unknown;
+  /** Like `onLoad`, but it is called only if messages may be missing. */
+  onGap?: (signal: AbortSignal) => unknown;
+  /** Called for each message that the user has left unsent in an earlier page or handle, for example to show it. */
+  onRestore?: (message: RestoredMessage) => void;
+  /** Receives the errors of this handle instead of `onError` of the client. */
+  onError?: (error: unknown) => void;
+  /** Set it to false if the page does not keep its own state, and so needs `onLoad` at each start. The default is true. */
+  storeCursor?: boolean;
+  /** The position of the state that the page already has. */
+  since?: string | null;
+}
+
+/** SkeinChannel is the handle of one screen for a topic. */
+export interface SkeinChannel {
+  readonly topic: string;
+  readonly state: ChannelStatus;
+  /** The response to a rejected join, or the payload with which the server closed the channel. */
+  readonly error: { readonly reason?: string; readonly [field: string]: unknown } | null;
+  /** The response to the latest join that succeeded, or null. */
+  readonly response: any;
+  /** The presence list. Each change makes a new array. */
+  readonly presence: readonly PresenceEntry[];
+  /** The position up to which the screen has handled or loaded all messages. */
+  readonly cursor: string | null;
+  /** Adds a listener; the result removes it. If the listener returns a promise, the next message of this handle waits for it. */
+  on<Payload = any>(event: string, listener: (payload: Payload, cursor: string | null) => unknown): () => void;
+  /** Calls the listener soon after `join`, and after each change of `state`, `error` or `presence`. The result removes it. */
+  onChange(listener: () => void): () => void;
+  /** Repeats a push until it has a final reply, and returns its response. Messages keep their order. It rejects with a SendError. */
+  send<Response = any>(event: string, payload?: object, options?: SendOptions): Promise<Response>;
+  /** Like `send`, but the caller can also wait for the store. It throws a TypeError for an invalid message. */
+  enqueue<Response = any>(event: string, payload?: object, options?: SendOptions): OutgoingMessage<Response>;
+  /** Pushes an event once, and ignores the reply. It returns false and sends nothing if the channel is not joined. */
+  push(event: string, payload?: object): boolean;
+  /** Closes this handle. The unsent messages of the topic are still sent, unless `discard` deletes them. */
+  leave(options?: { discard?: boolean }): void;
+}
+
+export interface OutgoingMessage<Response = any> {
+  readonly key: string;
+  /** Resolves when the message is in the store or has arrived, and at once without a store. After an error of the store, the message is still sent. */
+  readonly stored: Promise<void>;
+  /** Settles like the promise of `send`. */
+  readonly response: Promise<Response>;
+  /** Ends the attempts with an error named `AbortError`. A message that was sent already can still arrive. */
+  cancel(): void;
+}
+
+/** One user of a presence list, with one element in `metas` for each of the user's channels. */
+export interface PresenceEntry<Meta = Record<string, unknown>> {
+  readonly key: string;
+  readonly metas: readonly (Meta & { readonly phx_ref: string })[];
+}
+
 /** ResumableChannel is the part of a Channel of phoenix.js that resume needs. */
 export interface ResumableChannel {
   join(timeout?: number): unknown;
@@ -21,7 +133,7 @@ export interface ResumeOptions {
    * set, and after each gap. If it throws or its promise rejects, it is called again.
    */
   onLoad?: () => unknown;
-  /** Receives the errors of `onLoad` and `onGap`. The default is `console.error`. */
+  /** Receives the errors of listeners, `onLoad` and `onGap`, and gaps without these two. The default prints them. */
   onError?: (error: unknown) => void;
 }
 
@@ -59,7 +171,7 @@ export function send<Response = any>(channel: ResumableChannel, event: string, p
 /** The error of `send` after a final error, or if the message cannot be sent. */
 export class SendError extends Error {
   private constructor();
-  /** The `reason` of the reply or else its status, or one of `queue full`, `channel closed`, `user changed` and `message too large`. */
+  /** The `reason` of the reply or else its status, or one of `queue full`, `channel closed`, `client closed`, `user changed` and `message too large`. */
   readonly reason: string;
   /** The status of the reply, if there is one. */
   readonly status?: string;

@@ -5,10 +5,11 @@
 
 // The times between attempts.
 
+const longestPause = 10_000;
 const maxRetryTime = 60_000;
 
 // After n failed attempts, clients wait up to 1, 2, 4, 8, and then 10 seconds.
-const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), 10_000);
+const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
 
 export const backoff = {
   reconnectAfterMs: (tries) => longestWait(tries) * Math.random(),
@@ -23,46 +24,36 @@ function retryTime(refusal) {
 }
 
 class Hold {
-  constructor(timer) {
-    const { timerCalc } = timer;
+  constructor() {
     this.until = 0;
-    this.refusals = 0; // in a row; phoenix.js forgets its attempts when a refused socket opens
-    timer.timerCalc = (tries) => Math.max(timerCalc(Math.max(tries, this.refusals)), Math.min(this.until - Date.now(), 2 * maxRetryTime));
   }
 
   refused(refusal) {
-    this.until = Date.now() + retryTime(refusal);
-    this.refusals++;
+    const time = retryTime(refusal);
+    this.until = time > 0 ? Date.now() + time : 0;
   }
 
   release() {
-    [this.until, this.refusals] = [0, 0];
+    this.until = 0;
+  }
+
+  extend(pause) {
+    return Math.max(pause, Math.min(this.until - Date.now(), 2 * maxRetryTime));
   }
 }
 
-// src/callback.js
+class TokenPace {
+  constructor() {
+    this.tries = 0;
+    this.notBefore = 0;
+  }
 
-// Functions of the application can throw, and can take forever.
-
-function reporter(onError) {
-  return (error) => {
-    try {
-      (onError ?? console.error)(error);
-    } catch (thrown) {
-      console.error(thrown);
-    }
-  };
-}
-
-async function within(milliseconds, name, result) {
-  let timer;
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(reject, milliseconds, new Error(`${name} took more than ${milliseconds} ms`));
-  });
-  try {
-    return await Promise.race([result, late]);
-  } finally {
-    clearTimeout(timer);
+  take() {
+    const now = Date.now();
+    if (now < this.notBefore) return false;
+    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
+    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
+    return true;
   }
 }
 
@@ -89,12 +80,107 @@ function fromBase64(text) {
   });
 }
 
+// src/callback.js
+
+// Functions of the application can throw, and can take forever.
+
+const patience = 10_000; // milliseconds
+
+const isPromise = (value) => typeof Object(value).then === "function";
+
+const tooSlow = (name, milliseconds) => new Error(`${name} took more than ${milliseconds} ms`);
+
+function checkFunctions(caller, options) {
+  for (const [name, value] of Object.entries(options)) {
+    if (value !== undefined && value !== null && typeof value !== "function") throw new TypeError(`${caller}: ${name} must be a function`);
+  }
+}
+
+function guarded(report, action) {
+  try {
+    return action();
+  } catch (error) {
+    report(error);
+    return undefined;
+  }
+}
+
+function callListener(report, listener) {
+  const result = guarded(report, listener);
+  if (isPromise(result)) result.then(null, report);
+}
+
+const logError = (error) => console[Object(error).name === "GapError" ? "warn" : "error"](error);
+
+function reporter(onError) {
+  return (error) => callListener(logError, () => (onError ?? logError)(error));
+}
+
+function reportIfSlow(report, name, result) {
+  const timer = setTimeout(() => report(tooSlow(name, patience)), patience);
+  return result.finally(() => clearTimeout(timer));
+}
+
+async function within(milliseconds, name, result) {
+  let timer;
+  const late = new Promise((_, reject) => {
+    timer = setTimeout(reject, milliseconds, tooSlow(name, milliseconds));
+  });
+  try {
+    return await Promise.race([result, late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+// src/frame.js
+
+// The frames of version 2 of the Phoenix protocol.
+
+// The first byte of a binary frame from the edge selects its fields: a push, a reply or a broadcast.
+const binaryFields = [["join_ref", "topic", "event"], ["join_ref", "ref", "topic", "status"], ["topic", "event"]];
+
+const utf8 = (text) => encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+
+const bytesOf = (text) => Uint8Array.from(utf8(text), (byte) => byte.charCodeAt(0));
+
+const textOf = (bytes) => decodeURIComponent(Array.from(bytes, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join(""));
+
+function encodeFrame({ join_ref, ref, topic, event, payload }) {
+  if (!(payload instanceof ArrayBuffer)) return JSON.stringify([join_ref, ref, topic, event, payload]);
+  const fields = [join_ref, ref, topic, event].map((field) => Array.from(bytesOf(field ?? "")));
+  if (fields.some(({ length }) => length > 255)) throw new TypeError(`send "${event}": the topic of a binary message must have at most 255 bytes`);
+  const header = [0, ...fields.map(({ length }) => length), ...fields.flat()];
+  const bytes = new Uint8Array(header.length + payload.byteLength);
+  bytes.set(header);
+  bytes.set(new Uint8Array(payload), header.length);
+  return bytes.buffer;
+}
+
+function decodeFrame(data) {
+  if (typeof data === "string") {
+    const [join_ref, ref, topic, event, payload] = JSON.parse(data);
+    return { join_ref, ref, topic, event, payload };
+  }
+  const bytes = new Uint8Array(data);
+  const names = binaryFields[bytes[0]];
+  const fields = {};
+  let start = 1 + names.length;
+  for (const [i, name] of names.entries()) {
+    const end = start + bytes[1 + i];
+    fields[name] = textOf(bytes.subarray(start, end));
+    start = end;
+  }
+  const { join_ref = null, ref = null, topic, event = "phx_reply", status } = fields;
+  const body = data.slice(start);
+  return { join_ref, ref, topic, event, payload: status === undefined ? body : { status, response: body } };
+}
+
 // src/token.js
 
 function claimsOf(token) {
   try {
-    const escaped = Array.from(fromBase64(token.split(".")[1]), (byte) => `%${byte.toString(16).padStart(2, "0")}`);
-    const claims = JSON.parse(decodeURIComponent(escaped.join("")));
+    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
     return typeof claims === "object" ? claims : null;
   } catch {
     return null;
@@ -112,6 +198,7 @@ class Token {
     this.request = request;
     this.text = "";
     this.expires = 0; // by the clock of this device
+    this.doubted = false; // the next connection asks for a new token, and uses this one only if that fails
     this.renewal = (null);
   }
 
@@ -123,6 +210,19 @@ class Token {
     this.expires = 0;
   }
 
+  doubt() {
+    this.doubted = true;
+  }
+
+  trust() {
+    this.doubted = false;
+  }
+
+  async prepare() {
+    if (!this.doubted && !this.expired) return true;
+    return (await this.renew()) || !this.expired;
+  }
+
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
   }
@@ -131,7 +231,7 @@ class Token {
     const renewal = (this.renewal ??= this.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
-      if (text !== "") [this.text, this.expires] = [text, expiryOf(text)];
+      if (text !== "") [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
       return text !== "";
     }));
     return renewal;
@@ -148,43 +248,27 @@ function expiryOf(token) {
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
 class Authenticator {
-  constructor(owner, getToken, { param, onError }) {
+  constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    this.token = new Token(() => this.request(getToken, reporter(onError)));
+    this.report = report;
+    this.token = new Token(() => this.request(caller, getToken));
     this.inherited = ""; // the token of the connection, which a join without a token uses
-    this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
     this.obtaining = (null);
     this.wake = () => {}; // ends the pause between two requests
-
-    const { socket } = owner;
-    const { params } = socket;
-    const current = () => (this.inherited = this.token.text);
-    if (!param && "authToken" in socket) {
-      // The first versions of 1.8 expect a string, later ones a function.
-      socket.authToken = Object.assign(() => current(), { toString: current });
-    } else {
-      socket.params = () => ({ ...params(), [param ?? "token"]: current() });
-    }
-  }
-
-  judged(accepted) {
-    this.accepted = accepted;
+    owner.wire.useToken(() => this.token.text, param);
   }
 
   forget() {
-    this.accepted = false;
     this.token.forget();
     this.wake();
   }
 
-  async prepare() {
-    const { token, accepted } = this;
-    this.accepted = false;
-    const ready = (accepted && !token.expired) || (await token.renew()) || !token.expired;
-    this.validAtDial = !token.expired;
-    return ready;
+  dialed() {
+    const { token } = this;
+    [this.inherited, this.validAtDial] = [token.text, !token.expired];
+    token.doubt(); // until the socket opens, because browsers do not reveal why a handshake has failed
   }
 
   expiredInHandshake() {
@@ -205,15 +289,14 @@ class Authenticator {
   }
 
   async persevere() {
-    const { token } = this;
-    const { socket, logins } = this.owner;
+    const { token, owner } = this;
     const old = token.text;
-    for (let tries = 1; logins.active && socket.isConnected(); tries++) {
+    for (let tries = 1; owner.isOpen; tries++) {
       if ((token.text !== old && !token.expired) || (await token.renew())) {
         this.obtained = Date.now();
         return true;
       }
-      if (logins.active) await this.pause(backoff.rejoinAfterMs(tries));
+      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
     }
     return false;
   }
@@ -232,27 +315,89 @@ class Authenticator {
     return true;
   }
 
-  async request(getToken, onError) {
+  async request(caller, getToken) {
     const { owner } = this;
     const login = owner.logins.current;
-    login.asking = true;
+    const request = {};
+    login.asking = request;
     try {
-      const text = await requestToken("authenticate", getToken, owner.socket.timeout);
-      owner.learn(login, text);
+      const text = await requestToken(caller, getToken, owner.wire.timing.timeout);
+      if (login.asking === request) owner.learn(login, text); // otherwise a later request knows better
       return text;
     } catch (error) {
-      onError(error);
+      this.report(error);
       return "";
     } finally {
-      login.asking = false;
+      if (login.asking === request) login.asking = undefined;
       owner.identified();
     }
   }
 }
 
+// src/item.js
+
+const latestTasks = new WeakMap();
+
+function checkStore(caller, store) {
+  if (typeof store?.getItem !== "function") throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+}
+
+const writesOf = (store) => Promise.all(latestTasks.get(store)?.values() ?? []);
+
+class Item {
+  constructor(store, key, report) {
+    this.store = store;
+    this.key = key;
+    this.report = report;
+    this.next = (null);
+  }
+
+  async read() {
+    const text = await this.store.getItem(this.key);
+    try {
+      return JSON.parse(text ?? "null");
+    } catch (error) {
+      this.report(error);
+      return null;
+    }
+  }
+
+  async write(value) {
+    await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
+  }
+
+  load() {
+    return this.inTurn(() => this.read());
+  }
+
+  save(value) {
+    this.plan(() => this.write(value));
+  }
+
+  plan(task) {
+    if (!this.next) {
+      void this.inTurn(async () => {
+        const { next } = this;
+        this.next = null;
+        await next?.();
+      });
+    }
+    this.next = task;
+  }
+
+  inTurn(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const turn = Promise.resolve(tasks.get(key)).then(task).catch(this.report);
+    latestTasks.set(store, tasks.set(key, turn));
+    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
+    return turn;
+  }
+}
+
 // src/message.js
 
-// What send accepts, and how it is written.
+// What send accepts, and what it keeps of a message.
 
 const maxKey = 128; // bytes
 const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
@@ -260,7 +405,7 @@ const maxDepth = 512; // levels of a JSON payload
 
 export class SendError extends Error {
   constructor(event, reason, reply) {
-    super(`send "${event}": ${reason}`);
+    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
     this.name = "SendError";
     this.reason = reason;
     this.status = reply?.status;
@@ -282,12 +427,19 @@ function checkedMessage(event, key, payload) {
   return { event, key, ...copy };
 }
 
-function wireText(socket, payload, text) {
-  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (frame) => frame.byteLength);
-  return payload instanceof ArrayBuffer && utf8(text) !== text && size("\u00e9") === size("e") ? utf8(text) : text;
+function outgoing(content, login) {
+  const [reply, stored] = [outcome(), outcome()];
+  // A message with a final reply needs no store, and that of a closed client is still written.
+  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
+  return { ...content, login, reply, stored, refs: [], suspicion: 0 };
 }
 
-const utf8 = (text) => encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+function outcome() {
+  const settlers = { resolve() {}, reject() {} };
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  promise.catch(() => {}); // the application need not wait for it
+  return { promise, ...settlers };
+}
 
 function snapshot(payload) {
   if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
@@ -307,258 +459,109 @@ function checkJSON(value, name, level = 1) {
   }
 }
 
-// src/outbox.js
+// src/device.js
 
-const maxQueued = 5000; // messages of one channel
-const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
-const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
-const maxInFlightSize = 64 * 2 ** 10;
-const temporaryReasons = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
+// What a browser reports about its page and its network. Other platforms have none of these events.
 
-const isTemporary = (reason) => temporaryReasons.includes(String(reason));
-
-const numberOf = (ref) => String(ref).split(";")[0];
-
-class Outbox {
-  constructor(owner) {
-    this.owner = owner;
-    this.queue = (new Set());
-    this.size = 0;
-    this.attempts = (new Map()); // of all rounds, by the number in the ref
-    this.round = (new Set()); // the beginning of the queue, which is in transit
-    this.failures = 0; // since the last final reply
-    this.pause = (undefined); // before the next round
-  }
-
-  get next() {
-    const { channel, socket } = this.owner;
-    const ready = channel.canPush() && this.pause === undefined && socket.logins.compare(socket.logins.connected) === "same";
-    return ready ? this.queue.values().next().value : undefined;
-  }
-
-  find(ref) {
-    return this.attempts.get(numberOf(ref));
-  }
-
-  add(message) {
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) throw new SendError(message.event, "queue full");
-    message.abort = () => this.fail(message, message.signal?.reason);
-    message.signal?.addEventListener("abort", message.abort);
-    this.queue.add(message);
-    this.size += message.size;
-    this.owner.store?.saveMessages();
-    this.flush();
-  }
-
-  prepend(messages) {
-    this.queue = new Set([...messages, ...this.queue]);
-    for (const { size } of messages) this.size += size;
-  }
-
-  remove(message) {
-    if (message.abort) message.signal?.removeEventListener("abort", message.abort);
-    for (const ref of message.refs) this.attempts.delete(ref);
-    this.round.delete(message);
-    this.queue.delete(message);
-    this.size -= message.size;
-    if (this.queue.size === 0) this.endPause();
-    this.owner.socket.sizes.passed(message);
-    this.owner.store?.saveMessages({ removal: true });
-  }
-
-  fail(message, error) {
-    this.remove(message);
-    message.reject(error);
-    this.flushSoon(); // the same signal may abort further messages
-  }
-
-  giveUp(message, reason) {
-    this.fail(message, new SendError(message.event, reason));
-  }
-
-  dismissOtherUsers() {
-    for (const message of this.queue) {
-      if (this.owner.socket.logins.compare(message.login) === "other") this.giveUp(message, "user changed");
-    }
-    this.flushSoon();
-  }
-
-  close() {
-    for (const message of this.queue) this.giveUp(message, "channel closed");
-  }
-
-  interrupt() {
-    this.round.clear();
-    this.owner.socket.sizes.passed();
-  }
-
-  endPause() {
-    clearTimeout(this.pause);
-    this.pause = undefined;
-  }
-
-  flushSoon() {
-    void Promise.resolve().then(() => this.flush());
-  }
-
-  flush() {
-    if (!this.next) return;
-    const { round } = this;
-    const { logins, sizes } = this.owner.socket;
-    let size = 0;
-    for (const message of this.queue) {
-      size += message.size;
-      if (round.has(message)) continue;
-      // After a failure, one message finds out whether the next attempt succeeds.
-      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
-      if (logins.compare(message.login) !== "same" || !sizes.admits(message)) return;
-      this.transmit(message);
-    }
-  }
-
-  transmit(message) {
-    const { channel, cursor } = this.owner;
-    const { socket } = channel;
-    const { payload } = message;
-    const [topic, event, key] = [channel.topic, message.event, message.key].map((text) => wireText(socket, payload, text));
-    const number = socket.makeRef();
-    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
-    this.round.add(message);
-    message.refs.push(number);
-    this.attempts.set(number, message);
-    cursor?.expectJump();
-    try {
-      socket.push({ topic, event, payload, ref, join_ref: channel.joinRef() }, channel);
-    } catch (error) {
-      this.fail(message, error); // it cannot be encoded
-    }
-  }
-
-  replied(reply, ref) {
-    const message = this.find(ref);
-    if (!message) return;
-    const reason = reply.response?.reason;
-    if (reply.status === "error" && isTemporary(reason)) {
-      if (this.round.has(message) && message.refs.at(-1) === numberOf(ref)) this.postpone(message, reply); // otherwise of an earlier round
-      return;
-    }
-    this.failures = 0;
-    this.remove(message);
-    if (reply.status === "ok") message.resolve(reply.response);
-    else message.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
-    this.flush();
-  }
-
-  postpone(message, reply) {
-    this.round.clear();
-    this.owner.socket.sizes.passed(message);
-    this.pause = setTimeout(() => {
-      this.endPause();
-      this.flush();
-    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
-  }
+function watchDevice(listener) {
+  const scope = globalThis.window ?? globalThis; // a worker has no window
+  const { document } = scope;
+  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
+  const events = [
+    [scope, "online", () => listener.wake(true)],
+    [scope, "pagehide", () => listener.suspend()],
+    [scope, "pageshow", () => listener.wake(false)],
+    [document, "visibilitychange", shown],
+    [document, "resume", shown],
+  ];
+  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
+  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
 }
 
-// src/renewal.js
+function pageIsHiding() {
+  return globalThis.window?.event?.type === "pagehide";
+}
 
-const tokenExpired = "token expired";
-const unauthorized = "unauthorized"; // the default reason of handlers
-// Another token can help after these errors of a join.
-const tokenReasons = [tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized];
+// src/connector.js
 
-class Renewal {
-  constructor(owner) {
-    this.owner = owner;
-    this.inherits = false; // joins carry no token, because perhaps only the connect handler can verify it
-    this.tries = 0; // requests that errors of this channel have caused
-    this.notBefore = 0;
-    this.waiting = false; // for the authenticator
-    this.timer = (undefined);
+class Connector {
+  constructor(line) {
+    this.line = line;
+    this.state = ("closed");
+    this.listeners = (new Set());
+    this.transitions = 0; // a token that arrives after a further one begins no connection
+    this.failures = 0; // in a row
+    this.hold = new Hold();
+    this.timer = (undefined); // ends with its state
+    this.unwatch = () => {};
   }
 
-  get authenticator() {
-    const { socket, channel } = this.owner;
-    const params = socket.authenticator && channel.params();
-    return params?.token || params?.access_token ? null : socket.authenticator;
+  get busy() {
+    return this.state === "connecting" || this.state === "open";
   }
 
-  params() {
-    const { authenticator } = this;
-    // A join that waits in a buffer of phoenix.js could reach the connection of another user.
-    if (!authenticator || this.inherits || !this.owner.channel.socket.isConnected()) return {};
-    const text = authenticator.joinToken();
-    return text === "" ? {} : { token: text };
-  }
-
-  joined() {
-    if (!this.inherits) [this.tries, this.notBefore] = [0, 0];
-  }
-
-  expired() {
-    void this.renew(true);
-  }
-
-  joinRejected(reason) {
-    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
-    this.inherits = reason === "token invalid";
-    this.renewIfDue(reason);
-  }
-
-  channelFailed(reason) {
-    this.cancel();
-    if (reason === tokenExpired) this.renewIfDue(reason);
-  }
-
-  pushRejected(reason) {
-    if (reason === tokenExpired || reason === unauthorized) this.renewWhenDue(reason);
-  }
-
-  renewIfDue(reason) {
-    const now = Date.now();
-    if (now < this.notBefore || this.waiting) return;
-    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
-    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
-    void this.renew(reason === tokenExpired);
-  }
-
-  renewWhenDue(reason) {
-    if (!this.authenticator || this.waiting || !this.owner.channel.isJoined()) return;
-    const wait = this.notBefore - Date.now();
-    this.cancel();
-    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
-    else this.renewIfDue(reason);
-  }
-
-  cancel() {
+  enter(state) {
     clearTimeout(this.timer);
+    this.transitions++;
+    if (state === this.state) return;
+    if (this.state === "closed") this.unwatch = watchDevice(this);
+    if (state === "closed") this.unwatch();
+    this.state = state;
+    // A listener may connect or disconnect, so it runs after the transition.
+    for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
   }
 
-  async renew(expired) {
-    const { authenticator } = this;
-    if (!authenticator || this.waiting) return;
-    this.waiting = true;
-    const obtained = await authenticator.obtain(expired).finally(() => (this.waiting = false));
-    if (obtained) await this.push();
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(action, milliseconds);
   }
 
-  async refresh() {
-    if (this.authenticator) this.owner.joinNow();
-    await this.push();
+  async start() {
+    if (this.state === "closed") await this.attempt();
   }
 
-  async push() {
-    const { channel } = this.owner;
-    const token = this.authenticator?.token.text;
-    if (!token || !channel.canPush()) return;
-    const push = channel.push("skein:token", { token })
-      .receive("ok", () => this.cancel())
-      .receive("error", (response) => isTemporary(response?.reason) && this.renewWhenDue(response?.reason));
-    let binding = 0;
-    await new Promise((resolve) => {
-      binding = channel.onError(resolve);
-      for (const status of ["ok", "error", "timeout"]) push.receive(status, resolve);
+  stop() {
+    this.failures = 0;
+    this.enter("closed");
+  }
+
+  async attempt() {
+    this.enter("connecting");
+    const { line, transitions } = this;
+    try {
+      const preparing = line.prepare();
+      const ready = preparing === true || (await preparing);
+      if (transitions !== this.transitions) return;
+      if (ready) line.dial();
+      else this.fail();
+    } catch (error) {
+      this.fail();
+      line.report(error);
+    }
+  }
+
+  fail() {
+    if (this.busy) this.wait(this.line.pauseAfter(++this.failures));
+  }
+
+  wait(pause) {
+    this.enter("waiting");
+    this.after(this.hold.extend(pause), () => {
+      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
+      this.line.redial();
     });
-    channel.off("phx_error", binding);
+  }
+
+  wake(networkChanged) {
+    if (networkChanged) this.failures = 0;
+    if (this.state === "waiting") this.wait(0);
+    if (this.busy) this.line.probe(networkChanged);
+  }
+
+  suspend() {
+    if (this.state === "closed") return;
+    this.wait(longestPause);
+    this.line.suspend();
   }
 }
 
@@ -600,6 +603,8 @@ class Logins {
   }
 }
 
+const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
+
 function userOf(credentials) {
   const claims = claimsOf(credentials);
   if (claims?.sub !== undefined) return { user: String(claims.sub), named: true };
@@ -624,8 +629,9 @@ class SizeGuard {
     this.largest = { ref: "", size: 0 };
   }
 
-  written(ref, size) {
-    if (size > this.largest.size) this.largest = { ref, size };
+  written(ref, data) {
+    const size = typeof data === "string" ? data.length : data.byteLength;
+    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
   }
 
   refused() {
@@ -662,95 +668,140 @@ class SizeGuard {
   }
 }
 
-// src/socket.js
+// src/connection.js
 
 const closeNormal = 1000;
+const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
+const closeKicked = 1001;
+const closePolicy = 1008;
 const closeTooLarge = 1009;
 const closeRefused = 4429; // the reason is JSON with the time to wait
-const closeSessionGone = 3410; // long-poll
-const closeKicked = [1001, 1008, closeSessionGone]; // a new token may let the client return
+const longestHandshake = 80_000;
 
-const socketStates = new WeakMap();
-
-class SocketState {
-  static of(socket) {
-    return socketStates.get(socket) ?? new SocketState(socket);
-  }
-
-  constructor(socket) {
-    this.socket = socket;
+class Connection {
+  constructor(wire) {
+    this.wire = wire;
+    this.connector = new Connector(this);
     this.channels = (new Set());
-    this.hold = new Hold(socket.reconnectTimer);
     this.logins = new Logins();
     this.sizes = new SizeGuard(this.channels);
-    this.authenticator = (null); // with authenticate
-    this.attempts = 0; // calls of connect and disconnect; each one cancels those that wait
-    this.dial = (null); // of the latest connect, until a disconnect
-    this.opened = socket.isConnected() ? socket.conn : null;
-    this.abandoned = (null); // the latest connection that open has closed
-
-    socketStates.set(socket, this);
-    if (socket.conn || socket.establishedConnections > 0) {
-      this.logins.begin();
-      this.logins.learn(this.logins.current, this.credentials());
-    }
-    this.hook();
+    this.authenticator = (null); // with getToken
+    this.report = reporter(undefined);
+    this.handshakeTime = patience; // it doubles after each timeout, so that a slow connect handler still succeeds
+    this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
   }
 
-  hook() {
-    const { socket } = this;
-    const { connect, disconnect, encode, endPointURL, transportConnect } = socket;
-    socket.connect = (...args) => this.connect(() => connect.apply(socket, args), args[0]);
-    socket.disconnect = (callback, ...args) => {
-      this.attempts++;
-      this.dial = null;
-      this.logins.end();
-      this.authenticator?.forget(); // the next connect may be that of another user
-      disconnect.call(socket, () => {
-        if (!socket.conn) this.dial?.(); // older versions of phoenix.js ignore a connect while they close a connection
-        callback?.();
-      }, ...args);
-    };
-    // Browsers hide the response to a handshake. With this parameter, a refusal is a close frame instead.
-    socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
-    socket.transportConnect = () => {
-      this.logins.connected = this.logins.current;
-      clearTimeout(socket.reconnectTimer.timer); // older versions of phoenix.js would tear down the new connection, and lose its token
-      transportConnect.call(socket);
-      this.watchPolls(socket.conn);
-    };
-    socket.encode = (message, callback) => encode.call(socket, message, (frame) => {
-      this.sizes.written(message.ref, typeof frame === "string" ? frame.length : frame.byteLength);
-      return callback(frame);
-    });
-    this.watchPolls(socket.conn);
-    socket.onOpen(() => this.open());
-    socket.onClose((event) => this.closed(event ?? {}));
-    socket.onMessage(() => this.hold.release());
+  get isOpen() {
+    return this.connector.state === "open";
   }
 
-  connect(dial, params) {
-    const { authenticator, logins } = this;
-    const attempt = ++this.attempts;
-    logins.begin();
-    this.learn(logins.current, authenticator ? null : this.credentials(params));
-    if (attempt !== this.attempts) return; // the user has changed, and another attempt follows
-    const proceed = () => {
-      this.dial = dial;
-      dial();
-    };
-    if (!authenticator) return proceed();
-    return authenticator.prepare().then((ready) => {
-      if (attempt !== this.attempts) return;
-      if (ready) proceed();
-      else this.socket.reconnectTimer.scheduleTimeout();
+  connect() {
+    this.logins.begin();
+    guarded(this.report, () => this.author());
+    return this.connector.start();
+  }
+
+  disconnect(closing) {
+    this.connector.stop();
+    this.logins.end();
+    this.authenticator?.forget(); // the next connect may be that of another user
+    this.wire.hangUp(closing);
+  }
+
+  prepare() {
+    const { authenticator } = this;
+    this.replyDue = Infinity;
+    this.learn(this.logins.current, authenticator ? null : this.wire.credentials());
+    return authenticator?.token.prepare() ?? true;
+  }
+
+  dial() {
+    this.expectOpen();
+    this.wire.dial();
+  }
+
+  redial() {
+    guarded(this.report, () => this.wire.redial());
+  }
+
+  pauseAfter(failures) {
+    return guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures)) ?? backoff.reconnectAfterMs(failures);
+  }
+
+  expectOpen() {
+    this.logins.connected = this.logins.current;
+    this.authenticator?.dialed();
+    this.connector.enter("connecting");
+    this.replyDue = Infinity;
+    this.expectReply(Math.max(this.handshakeTime, this.wire.timing.timeout));
+  }
+
+  expectReply(limit) {
+    this.replyDue = Math.min(this.replyDue, Date.now() + limit);
+    this.connector.after(Math.max(this.replyDue - Date.now(), 0), () => {
+      if (!this.isOpen) this.handshakeTime = Math.min(2 * this.handshakeTime, longestHandshake);
+      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
 
-  credentials(given) {
-    const { authToken } = this.socket;
-    const params = (typeof given === "function" ? given() : given) || this.socket.params();
-    return String((typeof authToken === "function" ? authToken() : authToken) || params.token || params.access_token || JSON.stringify(params));
+  opened(announce) {
+    if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
+    this.connector.enter("open");
+    this.handshakeTime = patience;
+    this.planHeartbeat();
+    this.sizes.reset();
+    this.authenticator?.token.trust();
+    announce?.();
+    for (const channel of this.channels) channel.opened();
+  }
+
+  heard() {
+    if (!this.isOpen) return;
+    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    this.connector.hold.release();
+    if (this.replyDue < Infinity) this.planHeartbeat();
+  }
+
+  planHeartbeat() {
+    const { heartbeatIntervalMs } = this.wire.timing;
+    this.replyDue = Infinity;
+    this.connector.after(heartbeatIntervalMs, () => this.wire.polls || this.heartbeat(heartbeatIntervalMs));
+  }
+
+  heartbeat(limit) {
+    const { wire } = this;
+    this.expectReply(limit);
+    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref: wire.makeRef(), join_ref: null });
+  }
+
+  probe() {
+    this.authenticator?.wake();
+    if (this.isOpen) this.heartbeat(patience);
+    else this.expectReply(patience);
+  }
+
+  suspend() {
+    // The user may log out on another page. If tokens name nobody, only the old one is sure to be that of the same user.
+    if (this.logins.current.named) this.authenticator?.forget();
+    this.wire.hangUp();
+  }
+
+  drop(closing) {
+    this.closed(closing);
+    this.wire.hangUp(closing);
+  }
+
+  closed({ code, reason = "" }) {
+    if (code === closeKicked || code === closeSessionGone) this.authenticator?.forget();
+    if (code === closePolicy) this.authenticator?.token.doubt();
+    if (code === closeTooLarge) this.sizes.refused();
+    if (code === closeRefused) this.refused(parseRefusal(reason));
+    this.connector.fail();
+  }
+
+  refused(refusal) {
+    this.connector.hold.refused(refusal);
+    this.authenticator?.token.trust(); // a new token would not help, and costs the busy backend a request
   }
 
   author() {
@@ -759,67 +810,19 @@ class SocketState {
   }
 
   learn(login, credentials) {
-    const { logins, socket } = this;
+    const { logins } = this;
     const before = logins.current;
     if (!logins.learn(login, credentials)) return;
     // A connection keeps its user, so the new one needs another.
-    if (logins.current !== before && logins.active) {
-      const attempt = this.attempts + 1;
-      socket.disconnect(() => attempt === this.attempts && socket.connect());
+    if (logins.current !== before) {
+      this.authenticator?.forget();
+      this.drop({ reason: "user changed" });
     }
     this.identified();
   }
 
   identified() {
     for (const channel of this.channels) channel.identified();
-  }
-
-  open() {
-    const { socket } = this;
-    const { conn } = socket;
-    // Before 1.8.2, phoenix.js replaces a long-poll session that has ended. It keeps the old token, and joins nothing.
-    if (this.authenticator && (conn === this.opened || this.authenticator.expiredInHandshake())) {
-      this.logins.connected = {}; // its user is in doubt, so it carries no message
-      this.abandoned = conn;
-      setTimeout(() => socket.conn === conn && socket.isConnected() && conn?.close(closeSessionGone, "session gone"));
-    }
-    this.opened = conn;
-    this.sizes.reset();
-    this.authenticator?.judged(true);
-    for (const channel of this.channels) channel.opened();
-  }
-
-  closed({ code = 0, reason = "" }) {
-    const { socket } = this;
-    if (closeKicked.includes(code)) this.authenticator?.judged(false);
-    // The edge confirms a close with this code, after which older versions of phoenix.js do not reconnect.
-    if (code === closeNormal && socket.conn === this.abandoned && !socket.closeWasClean) socket.reconnectTimer.scheduleTimeout();
-    if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused && !socket.closeWasClean) {
-      this.refused(parseRefusal(reason));
-      clearTimeout(socket.fallbackTimer); // WebSockets work, so long-poll would only add to the load
-      socket.reconnectTimer.scheduleTimeout(); // replaces the attempt that phoenix.js has just planned
-    }
-  }
-
-  refused(refusal) {
-    this.hold.refused(refusal);
-    this.authenticator?.judged(true); // a new token would not help, and costs the busy backend a request
-  }
-
-  watchPolls(conn) {
-    const ajax = conn?.ajax;
-    if (!conn || !ajax) return;
-    conn.ajax = (method, headers, body, onTimeout, callback) => ajax.call(conn, method, headers, body, onTimeout, (response) => {
-      if (conn === this.socket.conn) this.polled(method, response);
-      callback(response);
-    });
-  }
-
-  polled(method, response) {
-    if (method === "GET" && response?.retry_after_ms !== undefined) this.refused(response);
-    if (method === "POST" && response?.status === 413) this.sizes.refused();
-    if (method === "POST" && response?.status === undefined) this.sizes.perhapsRefused(); // the error page of a proxy, or no network
   }
 }
 
@@ -831,108 +834,499 @@ function parseRefusal(reason) {
   }
 }
 
-// src/channel.js
+// src/cursor.js
 
-const channelStates = new WeakMap();
+const cursorEvent = "skein:cursor";
+const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
+const maxConnections = 8; // earlier connections whose own messages the edge leaves out
+const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
 
-class ChannelState {
-  static of(channel) {
-    return channelStates.get(channel) ?? new ChannelState(channel);
+const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
+
+class Cursor {
+  constructor(owner, since) {
+    this.owner = owner;
+    this.position = since; // of the latest message
+    this.connections = ([]);
+    this.everyOffset = false; // older edges skip the offsets of binary and own messages
+    this.mayJump = false; // there may be such messages
   }
 
-  constructor(channel) {
-    this.channel = channel;
-    this.socket = SocketState.of(channel.socket);
-    this.login = this.socket.logins.current; // of the latest join
-    this.hold = new Hold(channel.rejoinTimer);
-    this.outbox = new Outbox(this);
-    this.renewal = new Renewal(this);
-    this.cursor = (null); // with resume
-    this.store = (null); // with persist
-    this.deferred = false; // the first join waits for the store
-    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
-
-    channelStates.set(channel, this);
-    if (!this.ended) this.socket.channels.add(this);
-    this.hook();
+  params() {
+    return { _skein: { since: this.position, connections: this.connections } };
   }
 
-  get ended() {
-    const { channel } = this;
-    return this.wasClosed || (channel.joinedOnce && (channel.isClosed() || channel.isLeaving()));
+  joined({ cursor, recovered, connection }) {
+    const continued = recovered ? this.position : null;
+    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
+    if (connection) this.remember(connection);
+    return continued;
   }
 
-  hook() {
-    const { channel } = this;
-    const { joinPush, push, rejoin, trigger } = channel;
-    const { payload } = joinPush;
-    joinPush.payload = () => ({ ...payload.call(joinPush), ...this.renewal.params(), ...this.cursor?.params() });
-    joinPush.receive("ok", (reply) => this.joined(reply));
-    channel.rejoin = (...args) => {
-      this.outbox.interrupt();
-      if (this.mayJoin()) rejoin.apply(channel, args);
+  remember(connection) {
+    this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
+    while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
+  }
+
+  forget({ position }) {
+    this.connections = [];
+    if (position) this.position = null;
+  }
+
+  expectJump() {
+    this.mayJump = true;
+  }
+
+  accepts(frame) {
+    const { event, payload } = frame;
+    const position = positionOf(frame);
+    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
+    if (binary) this.expectJump();
+    if ((position || binary) && !this.owner.isJoined) return false; // of a join that was given up; the next one repeats it
+    return !position || this.advance(event, position);
+  }
+
+  advance(event, position) {
+    const steps = distance(this.position, position);
+    if (steps <= 0) return false;
+    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
+      this.position = position;
+      return true;
+    }
+    if (Number.isNaN(steps)) this.position = nowhere;
+    this.owner.abandon("messages missing");
+    return false;
+  }
+
+  earliest(positions) {
+    const foreign = positions.find((position) => Number.isNaN(distance(position, this.position)));
+    return foreign === undefined ? positions.reduce((a, b) => (distance(a, b) < 0 ? b : a)) : foreign;
+  }
+}
+
+function distance(from, to) {
+  const [a, b] = [String(from).split(":"), String(to).split(":")];
+  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+}
+
+// src/outbox.js
+
+const maxQueued = 5000; // messages of one channel
+const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
+const maxInFlight = 32; // messages; long-poll combines them in a request of at most 1 MiB
+const maxInFlightSize = 64 * 2 ** 10;
+const temporaryReasons = ["unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", "token expired"];
+
+const isTemporary = (reason) => temporaryReasons.includes(String(reason));
+
+const numberOf = (ref) => String(ref).split(";")[0];
+
+const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
+
+class Outbox {
+  constructor(owner) {
+    this.owner = owner;
+    this.queue = (new Set());
+    this.size = 0;
+    this.attempts = (new Map()); // of all rounds, by the number in the ref
+    this.round = (new Set()); // the beginning of the queue, which is in transit
+    this.failures = 0; // since the last final reply
+    this.pause = (undefined); // before the next round
+    this.watchers = (new Set());
+  }
+
+  get next() {
+    const { logins } = this.owner.connection;
+    const ready = this.owner.isJoined && this.pause === undefined && logins.compare(logins.connected) === "same";
+    return ready ? this.queue.values().next().value : undefined;
+  }
+
+  find(ref) {
+    return this.attempts.get(numberOf(ref));
+  }
+
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) return reply.reject(new SendError(event, "queue full"));
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
+    this.queue.add(message);
+    this.size += message.size;
+    this.owner.store?.archive.add(message);
+    this.flush();
+  }
+
+  prepend(messages) {
+    this.queue = new Set([...messages, ...this.queue]);
+    for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) watcher.due = new Set([...messages, ...watcher.due]);
+  }
+
+  watch(onRestore, report, { queued }) {
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
     };
-    channel.push = (...args) => {
-      this.cursor?.expectJump();
-      return push.apply(channel, args);
-    };
-    // Not onMessage, so that the application can replace it.
-    channel.trigger = (event, payload, ref, joinRef) => {
-      if (this.cursor?.accepts(event, payload, ref, joinRef) === false) return;
-      this.notice(event, payload, ref);
-      trigger.call(channel, event, payload, ref, joinRef);
-    };
-    channel.on("phx_reply", (reply, ref) => this.outbox.replied(reply, ref));
-    channel.onClose(() => this.closed());
   }
 
-  mayJoin() {
-    const { channel, store } = this;
-    // The stored cursor belongs to a user, who is known once the socket is open.
-    this.deferred = store !== null && !channel.isLeaving() && !store.restoreCursor();
-    if (this.deferred) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
-    return !this.deferred;
-  }
-
-  joined(reply) {
-    this.login = this.socket.logins.connected;
-    this.hold.release();
-    this.renewal.joined();
-    this.cursor?.joined(reply?._skein ?? {}); // absent if the topic has no history
-    this.outbox.flush();
-  }
-
-  notice(event, payload, ref) {
-    const frame = (payload);
-    if (event === "skein:token_expired") {
-      this.renewal.expired();
-    } else if (event === "phx_error") {
-      this.outbox.interrupt();
-      this.renewal.channelFailed(frame?.reason);
-    } else if (event === "phx_reply" && frame?.status === "error" && ref === this.channel.joinRef()) {
-      this.hold.refused(frame.response);
-      this.renewal.joinRejected(frame.response?.reason);
-    } else if (event === "phx_reply" && frame?.status === "error") {
-      this.renewal.pushRejected(frame.response?.reason);
+  announce() {
+    const { logins } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (logins.over || logins.compare(login) !== "same") continue; // a disconnect may have been a logout
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise });
+      }
     }
   }
 
-  rejoin() {
-    if (this.channel.isJoined()) this.channel.trigger("phx_error", { reason: "messages missing" });
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
+    for (const ref of message.refs) this.attempts.delete(ref);
+    this.round.delete(message);
+    this.queue.delete(message);
+    this.size -= message.size;
+    if (this.queue.size === 0) this.endPause();
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.archive.remove(message, replied);
   }
 
-  opened() {
-    const { channel } = this;
-    this.rejoin();
-    // A join that has waited in a buffer of phoenix.js has no token.
-    if (channel.isJoining() && "token" in this.renewal.params()) channel.trigger("phx_error", { reason: "token missing" });
+  fail(message, error) {
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
+    this.flushSoon(); // the same signal may abort further messages
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  cancel(message, reason) {
+    if (this.queue.has(message)) this.fail(message, reason ?? abortError(message.event));
+  }
+
+  giveUp(message, reason) {
+    this.fail(message, new SendError(message.event, reason));
+  }
+
+  identified() {
+    for (const message of this.queue) {
+      if (this.owner.connection.logins.compare(message.login) === "other") this.giveUp(message, "user changed");
+    }
+    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
+    this.flushSoon();
+  }
+
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  interrupt() {
+    this.round.clear();
+    this.owner.connection.sizes.passed();
+  }
+
+  endPause() {
+    clearTimeout(this.pause);
+    this.pause = undefined;
+  }
+
+  flushSoon() {
+    void Promise.resolve().then(() => this.flush());
+  }
+
+  flush() {
+    if (!this.next) return;
+    const { round } = this;
+    const { logins, sizes } = this.owner.connection;
+    let size = 0;
+    for (const message of this.queue) {
+      size += message.size;
+      if (round.has(message)) continue;
+      // After a failure, one message finds out whether the next attempt succeeds.
+      if (round.size > 0 && (this.failures > 0 || round.size >= maxInFlight || size > maxInFlightSize)) return;
+      if (logins.compare(message.login) !== "same" || !sizes.admits(message)) return;
+      this.transmit(message);
+    }
+  }
+
+  transmit(message) {
+    const { connection, cursor } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
+    const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
+    this.round.add(message);
+    message.refs.push(number);
+    this.attempts.set(number, message);
+    cursor?.expectJump();
+    try {
+      this.owner.write(event, payload, ref);
+    } catch (error) {
+      this.fail(message, error); // it cannot be encoded
+    }
+  }
+
+  replied(reply, ref) {
+    const message = this.find(ref);
+    if (!message) return;
+    const reason = reply.response?.reason;
+    if (reply.status === "error" && isTemporary(reason)) {
+      if (this.round.has(message) && message.refs.at(-1) === numberOf(ref)) this.postpone(message, reply); // otherwise of an earlier round
+      return;
+    }
+    this.failures = 0;
+    this.remove(message, { replied: true });
+    if (reply.status === "ok") message.reply.resolve(reply.response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    this.flush();
+  }
+
+  postpone(message, reply) {
+    this.round.clear();
+    this.owner.connection.sizes.passed(message);
+    this.pause = setTimeout(() => {
+      this.endPause();
+      this.flush();
+    }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+  }
+}
+
+// src/renewal.js
+
+const tokenExpired = "token expired";
+const unauthorized = "unauthorized"; // the default reason of handlers
+// Another token can help after these errors of a join.
+const tokenReasons = [tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized];
+
+class Renewal {
+  constructor(owner) {
+    this.owner = owner;
+    this.inherits = false; // joins carry no token, because perhaps only the connect handler can verify it
+    this.buffered = false; // the latest join has waited in a buffer of phoenix.js
+    this.pace = new TokenPace();
+    this.pushes = (new Map()); // ends the wait for a reply, by the ref
+    this.waiting = false; // for the authenticator
+    this.timer = (undefined);
+  }
+
+  get authenticator() {
+    const { connection, wire } = this.owner;
+    const params = connection.authenticator && guarded(connection.report, () => wire.params());
+    return params?.token || params?.access_token ? null : connection.authenticator;
+  }
+
+  params() {
+    const { authenticator } = this;
+    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
+    if (!authenticator || this.inherits || this.buffered) return {};
+    const text = authenticator.joinToken();
+    return text === "" ? {} : { token: text };
+  }
+
+  joinLacksToken() {
+    return this.buffered && "token" in this.params();
+  }
+
+  joined() {
+    if (!this.inherits) this.pace = new TokenPace();
+  }
+
+  expired() {
+    void this.renew(true);
+  }
+
+  joinRejected(reason) {
+    if (!tokenReasons.includes(String(reason)) && !String(reason).startsWith("private channel:")) return;
+    this.inherits = reason === "token invalid";
+    this.renewIfDue(reason);
+  }
+
+  channelFailed(reason) {
+    this.cancel();
+    if (reason === tokenExpired) this.renewIfDue(reason);
+  }
+
+  replied({ status, response }, ref) {
+    const reason = status === "error" && response?.reason;
+    const own = this.pushes.get(ref);
+    own?.();
+    if (own && status === "ok") clearTimeout(this.timer);
+    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
+  }
+
+  renewIfDue(reason) {
+    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
+  }
+
+  renewWhenDue(reason) {
+    if (!this.authenticator || this.waiting || !this.owner.isJoined) return;
+    const wait = this.pace.notBefore - Date.now();
+    clearTimeout(this.timer);
+    if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
+    else this.renewIfDue(reason);
+  }
+
+  cancel() {
+    clearTimeout(this.timer);
+    for (const end of this.pushes.values()) end();
+  }
+
+  async renew(expired) {
+    const { authenticator } = this;
+    if (!authenticator || this.waiting) return;
+    this.waiting = true;
+    const obtained = await authenticator.obtain(expired).finally(() => (this.waiting = false));
+    if (obtained) await this.push();
+  }
+
+  async refresh() {
+    if (this.authenticator) this.owner.joinNow();
+    await this.push();
+  }
+
+  async push() {
+    const { owner, pushes } = this;
+    const { wire } = owner.connection;
+    const token = this.authenticator?.token.text;
+    if (!token || !owner.isJoined) return;
+    const ref = wire.makeRef();
+    await new Promise((resolve) => {
+      const timer = setTimeout(resolve, wire.timing.timeout);
+      pushes.set(ref, () => resolve(clearTimeout(timer)));
+      owner.write("skein:token", { token }, ref);
+    });
+    pushes.delete(ref);
+  }
+}
+
+// src/channel.js
+
+const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
+
+class ChannelState {
+  constructor(connection, wire) {
+    const { logins } = connection;
+    this.connection = connection;
+    this.wire = wire;
+    this.login = logins.over ? {} : logins.current; // whose messages the readers have
+    this.outbox = new Outbox(this);
+    this.renewal = new Renewal(this);
+    this.readers = (new Set());
+    this.cursor = (null); // if the channel resumes
+    this.store = (null);
+    this.presence = (null);
+    this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
+
+    this.wanted = false; // the application has asked for the join
+    this.deferred = false; // the join waits for the store
+    this.failures = 0; // of joins, in a row
+    this.hold = new Hold();
+    this.timer = (undefined); // of the current join, or before the next
+    this.response = (null); // to the latest join that succeeded
+    this.error = (null); // the response to a rejected join, or the payload of phx_close
+
+    if (!this.ended) connection.channels.add(this);
+  }
+
+  get ended() {
+    return this.wire.status === "closed";
+  }
+
+  get isJoined() {
+    return this.wire.status === "joined" && this.connection.isOpen;
+  }
+
+  write(event, payload, ref = this.connection.wire.makeRef()) {
+    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
+  }
+
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
+  }
+
+  join() {
+    guarded(this.connection.report, () => this.wire.join());
+    this.onChange();
   }
 
   joinNow() {
-    const { channel } = this;
-    if (!channel.isErrored() || !channel.socket.isConnected()) return;
-    channel.rejoinTimer.reset();
-    channel.rejoin();
+    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
+  }
+
+  beginJoin() {
+    clearTimeout(this.timer);
+    this.wanted = true;
+    this.outbox.interrupt();
+    this.deferred = this.store !== null && !this.store.restoreCursor();
+    return !this.deferred;
+  }
+
+  joinParams() {
+    return { ...this.renewal.params(), ...this.cursor?.params() };
+  }
+
+  joined(reply) {
+    const { cursor } = this;
+    clearTimeout(this.timer);
+    this.login = this.connection.logins.connected;
+    [this.failures, this.response, this.error] = [0, reply, null];
+    this.hold.release();
+    this.renewal.joined();
+    this.presence?.expectState();
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
+    this.outbox.flush();
+  }
+
+  pause() {
+    this.after(this.hold.extend(this.connection.wire.timing.rejoinAfterMs(++this.failures)), () => this.joinNow());
+  }
+
+  abandon(reason) {
+    const { status } = this.wire;
+    if (status === "joined" || status === "joining") this.wire.abandon(reason);
+  }
+
+  receive(frame) {
+    const { event, payload, ref } = frame;
+    if (this.cursor?.accepts(frame) === false) return false;
+    if (event === "phx_reply") this.replied(Object(payload), ref);
+    if (event === "phx_error") this.failed(Object(payload).reason);
+    if (event === "skein:token_expired") this.renewal.expired();
+    if (!isMessage(frame)) return true;
+    this.presence?.receive(event, payload);
+    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
+    return true;
+  }
+
+  replied(reply, ref) {
+    if (ref !== this.wire.joinRef) {
+      this.renewal.replied(reply, ref);
+      this.outbox.replied(reply, ref);
+    } else if (reply.status !== "ok") {
+      this.error = reply.response ?? {};
+      this.hold.refused(reply.response);
+      this.renewal.joinRejected(reply.response?.reason);
+    }
+  }
+
+  failed(reason) {
+    this.error = null;
+    this.outbox.interrupt();
+    this.renewal.channelFailed(reason);
+  }
+
+  opened() {
+    this.failures = 0;
+    if (this.renewal.joinLacksToken()) this.abandon("token missing");
+    this.joinNow();
   }
 
   restored() {
@@ -941,197 +1335,1394 @@ class ChannelState {
   }
 
   identified() {
-    if (this.socket.logins.compare(this.login) === "other") this.cursor?.forgetConnections();
-    this.outbox.dismissOtherUsers();
+    const { logins } = this.connection;
+    if (this.login.user !== undefined && logins.compare(this.login) === "other") this.forgetUser();
+    this.outbox.identified();
     this.store?.identified();
   }
 
-  closed() {
-    this.wasClosed = true;
-    this.socket.channels.delete(this);
-    this.renewal.cancel();
-    this.cursor?.close();
-    this.outbox.close();
+  forgetUser() {
+    const { current } = this.connection.logins;
+    // Credentials without a name also differ for the same user, who must not lose the missed messages.
+    const certain = Boolean(this.login.named || current.named);
+    this.cursor?.forget({ position: certain });
+    this.login = current;
+    this.response = null;
+    this.presence?.clear();
+    for (const reader of this.readers) {
+      if (certain) reader.forget();
+      else reader.doubted = true;
+    }
+    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
+    this.onChange();
   }
+
+  closed(payload) {
+    if (!this.connection.channels.delete(this)) return;
+    clearTimeout(this.timer);
+    this.error = { ...(typeof payload === "object" ? payload : null) };
+    this.renewal.cancel();
+    this.presence?.clear();
+    for (const reader of this.readers) reader.finish();
+    this.outbox.clear("channel closed");
+  }
+}
+
+// src/phoenix-channel.js
+
+class PhoenixChannel {
+  constructor(connection, channel) {
+    this.channel = channel;
+    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
+    this.exceptions = 0; // of its listeners
+    this.reader = (null); // with resume, it stands for the listeners
+    this.state = new ChannelState(connection, this);
+    this.state.wanted = channel.joinedOnce;
+    this.hookJoins();
+    this.hookFrames();
+  }
+
+  get topic() {
+    return this.channel.topic;
+  }
+
+  get joinRef() {
+    return this.channel.joinRef();
+  }
+
+  get status() {
+    const { state, joinedOnce } = this.channel;
+    if (this.wasClosed || (joinedOnce && (state === "closed" || state === "leaving"))) return "closed";
+    return state === "joined" || state === "joining" ? state : "waiting";
+  }
+
+  hookJoins() {
+    const { channel, state } = this;
+    const { joinPush, rejoin } = channel;
+    const { payload } = joinPush;
+    joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
+    for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
+    joinPush.receive("ok", (reply) => state.joined(reply));
+    channel.rejoinTimer.scheduleTimeout = () => state.pause();
+    channel.rejoin = (...args) => {
+      channel.rejoinTimer.reset(); // it can run from before the takeover
+      if (state.beginJoin()) rejoin.apply(channel, args);
+      else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
+    };
+    channel.onClose((payload) => {
+      this.wasClosed = true;
+      state.closed(payload);
+    });
+  }
+
+  hookFrames() {
+    const { channel, state } = this;
+    const { on, push } = channel;
+    const trigger = this.guard(channel.trigger.bind(channel)); // it calls onMessage of the application
+    for (const binding of channel.bindings) binding.callback = this.guard(binding.callback);
+    channel.on = (event, listener) => on.call(channel, event, this.guard(listener));
+    channel.push = (...args) => {
+      state.cursor?.expectJump();
+      return push.apply(channel, args);
+    };
+    // Not onMessage, so that the application can replace it.
+    channel.trigger = (event, payload, ref = null, joinRef = null) => {
+      const { reader, exceptions } = this;
+      const before = reader?.cursor ?? null;
+      const frame = { topic: channel.topic, event, payload, ref, join_ref: joinRef };
+      if (!state.receive(frame)) return;
+      trigger(event, payload, ref, joinRef);
+      if (this.exceptions > exceptions && isMessage(frame)) reader?.failed(before);
+      state.onChange();
+    };
+  }
+
+  guard(listener) {
+    const report = (error) => {
+      this.exceptions++;
+      (this.reader ?? this.state.connection).report(error);
+    };
+    return (...args) => guarded(report, () => listener(...args));
+  }
+
+  params() {
+    return this.channel.params();
+  }
+
+  join() {
+    if (this.channel.joinedOnce) this.channel.rejoin();
+    else this.channel.join();
+  }
+
+  abandon(reason) {
+    this.channel.trigger("phx_error", { reason });
+  }
+
+  leave() {
+    this.channel.leave();
+  }
+}
+
+// src/websocket.js
+
+function closeQuietly(conn, code, reason) {
+  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
+  conn.close(code, reason);
+}
+
+const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
+
+class WebSocketWire {
+  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
+    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) throw new TypeError("SkeinClient: the URL must be that of a mount, such as wss://example.com/socket or /socket; put a query into params");
+    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
+    this.url = url;
+    this.params = () => currentParams(params);
+    this.protocols = (() => undefined);
+    this.transport = transport;
+    this.timing = { ...backoff, timeout: patience, heartbeatIntervalMs };
+    this.polls = false;
+    this.conn = (null);
+    this.refs = 0;
+    this.channels = (new Map());
+    this.connection = new Connection(this);
+  }
+
+  credentials() {
+    return credentialsIn(this.params());
+  }
+
+  useToken(current, param) {
+    const { params } = this;
+    if (param) this.params = () => ({ ...params(), [param]: current() });
+    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
+  }
+
+  dial() {
+    const { connection, url, transport = globalThis.WebSocket } = this;
+    if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
+    const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", _skein_wait: 1 }).join("&");
+    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
+    this.conn = conn;
+    conn.binaryType = "arraybuffer";
+    conn.onopen = () => connection.opened();
+    conn.onclose = (event) => connection.drop(event);
+    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
+    conn.onmessage = ({ data }) => {
+      connection.heard();
+      const frame = guarded(connection.report, () => decodeFrame(data));
+      if (frame) this.channels.get(frame.topic)?.receive(frame);
+    };
+  }
+
+  redial() {
+    void this.connection.connector.attempt();
+  }
+
+  hangUp() {
+    if (this.conn) closeQuietly(this.conn, closeNormal, "");
+    this.conn = null;
+    for (const { state } of this.channels.values()) state.abandon("connection lost");
+  }
+
+  makeRef() {
+    return String(++this.refs);
+  }
+
+  write(frame) {
+    if (!this.connection.isOpen) return;
+    const data = encodeFrame(frame);
+    this.connection.sizes.written(frame.ref, data);
+    this.conn?.send(data);
+  }
+
+  channel(topic, params) {
+    const channel = new WebSocketChannel(this, topic, params);
+    this.channels.set(topic, channel);
+    return channel.state;
+  }
+}
+
+function queryOf(params, parent) {
+  return Object.entries(params).flatMap(([key, value]) => {
+    const name = parent ? `${parent}[${key}]` : key;
+    if (value === undefined || value === null) return [];
+    return typeof value === "object" ? queryOf(value, name) : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+  });
+}
+
+class WebSocketChannel {
+  constructor(socket, topic, params) {
+    this.socket = socket;
+    this.topic = topic;
+    this.params = params;
+    this.status = ("waiting");
+    this.joinRef = (null);
+    this.state = new ChannelState(socket.connection, this);
+  }
+
+  join() {
+    const { socket, state } = this;
+    if (!state.beginJoin() || !socket.connection.isOpen) return;
+    this.status = "joining";
+    this.joinRef = socket.makeRef();
+    state.after(socket.timing.timeout, () => {
+      state.write("phx_leave", {});
+      this.abandon("timeout");
+    });
+    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
+  }
+
+  receive(frame) {
+    const { state } = this;
+    const { event, payload, ref, join_ref } = frame;
+    if (join_ref && join_ref !== this.joinRef) return;
+    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
+    if (event === "phx_close") return this.close(payload);
+    if (this.status !== "joined" && !reply && event !== "phx_error") return;
+    state.receive(frame);
+    if (reply?.status === "ok") {
+      this.status = "joined";
+      state.joined(reply.response);
+    } else if ((reply || event === "phx_error") && !state.ended) {
+      this.status = "waiting";
+      state.pause();
+    }
+    state.onChange();
+  }
+
+  abandon(reason) {
+    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
+    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
+  }
+
+  leave() {
+    if (this.joinRef) this.state.write("phx_leave", {});
+    this.close(null);
+  }
+
+  close(payload) {
+    this.status = "closed";
+    this.socket.channels.delete(this.topic);
+    this.state.closed(payload);
+    this.state.onChange();
+  }
+}
+
+// src/phoenix-socket.js
+
+const closingTime = 3000; // for which phoenix.js lets the callback of disconnect wait
+
+function wireOf(object, create) {
+  if (object.skeinWire) return object.skeinWire();
+  if (object.__v_raw) return wireOf(object.__v_raw, create);
+  const wire = create(object);
+  object.skeinWire = () => wire;
+  return wire;
+}
+
+const adoptSocket = (socket) => wireOf(socket, (original) => new PhoenixSocket(original));
+
+const adoptChannel = (channel) => adoptSocket(channel.socket).adopt(channel);
+
+class PhoenixSocket {
+  constructor(socket) {
+    const { connect, onConnClose, replaceTransport } = socket;
+    this.socket = socket;
+    this.timing = socket;
+    this.stock = { connect, onConnClose, replaceTransport };
+    this.primary = socket.transport;
+    this.watched = (null); // the latest long-poll connection
+    this.announced = (null); // the latest connection whose end the listeners know
+    this.connection = new Connection(this);
+
+    this.hookCommands();
+    this.hookEvents();
+    this.guardListeners();
+    this.takeOver();
+  }
+
+  get polls() {
+    return Boolean(this.socket.conn?.skipHeartbeat);
+  }
+
+  takeOver() {
+    const { socket, connection } = this;
+    const { logins } = connection;
+    const used = socket.conn || socket.establishedConnections > 0;
+    socket.clearHeartbeats();
+    this.watchPolls(socket.conn);
+    if (used) {
+      logins.begin();
+      logins.learn(logins.current, this.credentials());
+    }
+    if (socket.connectClock > 1 && !socket.closeWasClean) {
+      connection.expectOpen();
+      if (socket.isConnected()) connection.opened();
+    } else {
+      logins.end();
+    }
+    for (const channel of socket.channels) this.adopt(channel);
+  }
+
+  hookCommands() {
+    const { socket, connection, stock } = this;
+    const { connector } = connection;
+    const { channel, endPointURL, remove } = socket;
+    socket.connect = (params) => {
+      if (params) socket.params = typeof params === "function" ? params : () => params;
+      return connector.state === "waiting" && !socket.conn ? connector.attempt() : connection.connect();
+    };
+    socket.disconnect = (callback, code, reason) => {
+      const { conn } = socket;
+      socket.connectClock++; // otherwise phoenix.js could connect at pageshow
+      if (conn && pageIsHiding()) connector.suspend(); // the call of phoenix.js, which is no logout
+      else connection.disconnect({ code, reason });
+      if (callback) whenClosed(conn, callback);
+    };
+    socket.teardown = (callback, code, reason) => {
+      if (socket.conn) connection.drop({ code, reason });
+      callback?.();
+    };
+    socket.replaceTransport = (transport) => {
+      socket.teardown();
+      return stock.replaceTransport.call(socket, transport);
+    };
+    socket.channel = (...args) => this.adopt(channel.apply(socket, args)).channel;
+    socket.remove = (closed) => {
+      const others = socket.channels.filter((each) => each !== closed);
+      remove.call(socket, closed);
+      socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
+    };
+    socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
+    // Browsers hide the response to a handshake. With this parameter, a refusal is a close frame instead.
+    socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
+    socket.reconnectTimer.scheduleTimeout = () => {};
+    socket.resetHeartbeat = () => {};
+  }
+
+  hookEvents() {
+    const { socket, connection } = this;
+    const { encode, onConnMessage, onConnOpen, transportConnect } = socket;
+    socket.transportConnect = () => {
+      if (connection.connector.state === "closed") return; // a fallback to long-poll has outlasted a disconnect
+      connection.expectOpen();
+      transportConnect.call(socket);
+      this.watchPolls(socket.conn);
+    };
+    socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
+    socket.onConnMessage = (message) => {
+      connection.heard();
+      onConnMessage.call(socket, message);
+    };
+    socket.onConnClose = (event) => {
+      this.announced = socket.conn;
+      socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
+      clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
+      connection.closed(event ?? {});
+      this.stock.onConnClose.call(socket, event);
+    };
+    socket.encode = (message, callback) => encode.call(socket, message, (data) => {
+      connection.sizes.written(message.ref, data);
+      return callback(data);
+    });
+  }
+
+  guardListeners() {
+    const { socket, connection } = this;
+    const guard = (listener) => (...args) => guarded(connection.report, () => listener(...args));
+    for (const entry of Object.values(socket.stateChangeCallbacks).flat()) entry[1] = guard(entry[1]);
+    for (const name of (["onOpen", "onClose", "onError", "onMessage"])) {
+      const add = socket[name];
+      socket[name] = (listener) => add.call(socket, guard(listener));
+    }
+  }
+
+  adopt(channel) {
+    return wireOf(channel, (original) => new PhoenixChannel(this.connection, original));
+  }
+
+  channel(topic, params) {
+    return this.adopt(this.socket.channel(topic, params)).state;
+  }
+
+  credentials() {
+    const { authToken } = this.socket;
+    return String((typeof authToken === "function" ? authToken() : authToken) || credentialsIn(this.socket.params()));
+  }
+
+  useToken(current, param) {
+    const { socket } = this;
+    const { params } = socket;
+    if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
+    if (!param && "authToken" in socket) {
+      // The first versions of 1.8 expect a string, later ones a function.
+      socket.authToken = Object.assign(() => current(), { toString: current });
+    } else {
+      socket.params = () => ({ ...params(), [param ?? "token"]: current() });
+    }
+  }
+
+  dial() {
+    const { socket } = this;
+    this.hangUp();
+    // After a moment without a network, phoenix.js would stay with long-poll for good.
+    if (socket.primaryPassedHealthCheck) socket.transport = this.primary;
+    this.stock.connect.call(socket);
+    this.watchPolls(socket.conn); // the first versions of 1.7 have no transportConnect
+  }
+
+  redial() {
+    const { socket } = this;
+    this.hangUp();
+    if (!socket.pageHidden || socket.reconnectWhenHidden) socket.connect();
+  }
+
+  hangUp({ code = closeNormal, reason = "" } = {}) {
+    const { socket, stock } = this;
+    const { conn, sendBuffer } = socket;
+    if (conn) closeQuietly(conn, code, reason);
+    stock.replaceTransport.call(socket, socket.transport); // forgets the connection and its timers at once, in every version
+    socket.sendBuffer = sendBuffer; // the first versions of 1.7 drop the joins that wait
+    if (conn && conn !== this.announced) stock.onConnClose.call(socket, { code, reason, wasClean: true });
+  }
+
+  makeRef() {
+    return this.socket.makeRef();
+  }
+
+  write(frame) {
+    const { socket } = this;
+    if (!socket.isConnected()) return; // from the buffer of phoenix.js, the frame would reach the next connection
+    if (frame.payload instanceof ArrayBuffer && !writesUTF8(socket)) socket.push({ ...frame, topic: utf8(frame.topic), event: utf8(frame.event), ref: utf8(frame.ref ?? "") });
+    else socket.push(frame);
+  }
+
+  watchPolls(conn) {
+    const ajax = conn?.ajax;
+    if (!conn || !ajax || conn === this.watched) return;
+    this.watched = conn;
+    const current = () => conn === this.socket.conn;
+    conn.ajax = (method, headers, body, onTimeout, callback) => {
+      const timedOut = () => {
+        onTimeout();
+        if (current()) this.connection.drop({ reason: "timeout" }); // older versions never send again after the timeout of a POST
+      };
+      ajax.call(conn, method, headers, body, timedOut, (response) => {
+        if (current()) this.polled(method, response);
+        if (current()) callback(response);
+      });
+    };
+  }
+
+  polled(method, response) {
+    const { connection } = this;
+    const postponed = method === "GET" && response?.retry_after_ms !== undefined;
+    if (postponed) connection.refused(response);
+    if (method === "POST" && response?.status === 413) connection.sizes.refused();
+    if (method === "POST" && response?.status === undefined) connection.sizes.perhapsRefused(); // the error page of a proxy, or no network
+    // The edge takes the poll of an ended session for a new handshake. Before 1.8.2, phoenix.js would continue with the old token.
+    const handshake = postponed || response?.status === 410 || response?.status === 403;
+    if (handshake && connection.isOpen) connection.drop({ code: closeSessionGone, reason: "session_gone" });
+  }
+}
+
+function writesUTF8(socket) {
+  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (data) => data.byteLength);
+  return size("\u00e9") > size("e");
+}
+
+function whenClosed(conn, callback) {
+  const closing = 2;
+  if (conn?.readyState !== closing) return void callback();
+  const timer = setTimeout(() => conn.onclose({}), closingTime);
+  conn.onclose = () => {
+    clearTimeout(timer);
+    conn.onclose = () => {};
+    callback();
+  };
 }
 
 // src/loader.js
 
+const longestLoad = 320_000;
+
 class Loader {
-  constructor(owner, callback, onError) {
-    this.owner = owner;
-    this.callback = callback;
-    this.onError = onError;
-    this.unfinished = false; // the latest call has failed, or its promise is pending
-    this.calls = 0;
-    this.timer = (undefined);
+  constructor(reader, name) {
+    this.reader = reader;
+    this.name = name;
+    this.unfinished = false; // the state of the application is incomplete until a call succeeds
+    this.call = (null); // the one that counts, while it runs
+    this.again = false; // that call began too early to complete the state
+    this.failures = 0; // in a row
+    this.limit = patience; // it doubles after each timeout, so that a slow backend still succeeds
+    this.timer = (undefined); // of the call, or before the next
+  }
+
+  get exists() {
+    return Boolean(this.reader.app[this.name]);
   }
 
   start() {
-    void this.attempt(1);
+    this.failures = 0;
+    void this.attempt();
   }
 
-  stop() {
+  request() {
+    if (this.call) this.again = true;
+    else if (!this.unfinished) this.pause();
+  }
+
+  cancel() {
+    const { call } = this;
     clearTimeout(this.timer);
+    [this.call, this.again] = [null, false];
+    call?.abort();
   }
 
-  async attempt(tries) {
-    const { callback, onError } = this;
-    const call = ++this.calls;
-    this.stop();
+  pause() {
+    this.cancel();
+    this.unfinished = true;
+    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
+  }
+
+  async attempt() {
+    const { reader } = this;
+    this.cancel();
+    if (reader.finished) return;
+    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    const call = { abort: () => controller?.abort() };
+    this.call = call;
+    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    this.timer = setTimeout(() => this.overdue(), this.limit);
     try {
-      const result = callback?.();
-      this.unfinished = typeof Object(result).then === "function";
-      await result;
-      if (call !== this.calls) return;
-      this.unfinished = false;
-      this.owner.store?.saveCursor();
+      const result = reader.app[this.name]?.(controller?.signal);
+      this.unfinished = true;
+      if (isPromise(result)) await result;
+      if (call === this.call) this.succeeded();
+      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
-      if (call === this.calls) this.unfinished = true;
-      if (call === this.calls && !this.owner.ended) this.timer = setTimeout(() => this.attempt(tries + 1), backoff.rejoinAfterMs(tries));
-      onError(error);
+      if (call !== this.call) return;
+      this.pause();
+      reader.report(error);
     }
+    reader.proceed();
+  }
+
+  succeeded() {
+    clearTimeout(this.timer);
+    [this.call, this.unfinished, this.failures, this.limit] = [null, false, 0, patience];
+    if (this.again) this.pause();
+  }
+
+  overdue() {
+    const { reader, limit } = this;
+    if (reader.ordered) {
+      this.limit = Math.min(2 * limit, longestLoad);
+      this.pause();
+    }
+    reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));
+    reader.proceed();
   }
 }
 
-// src/cursor.js
+// src/reader.js
 
-const cursorEvent = "skein:cursor";
-const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
-const maxConnections = 8; // earlier connections whose own messages the edge leaves out
-const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
+const maxWaiting = 10_000; // messages of one reader; more are a gap
 
-class Cursor {
-  constructor(owner, { since = null, onGap, onLoad, onError }) {
-    this.owner = owner;
-    this.position = since; // of the latest message
-    this.beforeGap = since; // while a loader has not succeeded
-    this.started = since !== null; // false until there are messages that can be missed
-    this.connections = ([]);
-    this.everyOffset = false; // older edges skip the offsets of binary and own messages
-    this.mayJump = false; // there may be such messages
-    this.onGap = new Loader(owner, onGap, reporter(onError));
-    this.onLoad = new Loader(owner, onLoad, reporter(onError));
+class Reader {
+  constructor(topic, app, { report, listenersOf = () => [], ordered = false, stored = false, onProgress = () => {} }) {
+    this.topic = topic;
+    this.app = app;
+    this.report = report;
+    this.listenersOf = listenersOf;
+    this.ordered = ordered;
+    this.stored = stored;
+    this.onProgress = onProgress;
+    this.onLoad = new Loader(this, "onLoad");
+    this.loaders = [new Loader(this, "onGap"), this.onLoad];
+
+    this.received = app.since ?? null; // the position of the latest message
+    this.handled = this.received; // that of the latest one that no longer waits
+    this.complete = this.received; // the cursor, while the state is incomplete
+    this.waiting = ([]);
+    this.current = (null); // the message for whose listeners the others wait
+    this.started = this.received !== null; // false until there are messages that can be missed
+    this.placed = false; // it knows where the messages of the channel begin
+    this.doubted = false; // its state may be that of another user, so the next join calls onLoad
+    this.stuck = false; // a listener has failed, and no load can make up for that
+    this.finished = false; // no further load begins
   }
 
-  get loaded() {
-    return this.onGap.unfinished || this.onLoad.unfinished ? this.beforeGap : this.position;
+  get incomplete() {
+    return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
   }
 
-  restore(position, connections) {
-    this.connections = connections;
-    if (!this.started) [this.position, this.started] = [position, position !== null];
+  get cursor() {
+    return this.incomplete ? this.complete : this.handled;
   }
 
-  params() {
-    return { _skein: { since: this.position, connections: this.connections } };
+  continueAt(position) {
+    this.received = this.handled = this.complete = position;
+    this.started ||= position !== null;
   }
 
-  joined({ cursor, recovered, connection }) {
-    const first = !this.started;
-    const gap = this.started && (this.position === null || !recovered);
-    this.beforeGap = this.loaded;
-    [this.position, this.started, this.everyOffset] = [cursor ?? null, true, connection !== undefined];
-    if (connection) this.remember(connection);
-    if (gap) this.onGap.start();
-    if (gap || first) this.onLoad.start();
-    this.owner.store?.saveCursor();
+  place(continued, position) {
+    if (this.finished) return;
+    const { doubted } = this;
+    [this.placed, this.doubted] = [true, false];
+    if (continued === null || continued !== this.received) return this.skipTo(position);
+    if (doubted && this.onLoad.exists) this.reload(this.onLoad);
+    this.receive({ position });
   }
 
-  remember(connection) {
-    this.connections = [...new Set([connection, ...this.connections])].slice(0, maxConnections);
-    while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
-  }
-
-  forgetConnections() {
-    this.connections = [];
-  }
-
-  expectJump() {
-    this.mayJump = true;
-  }
-
-  accepts(event, payload, ref, joinRef) {
-    const positioned = typeof ref === "string" && ref[1] === ":"; // the refs of replies are numbers
-    const binary = !joinRef && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
-    if (binary) this.expectJump();
-    if ((positioned || binary) && !this.owner.channel.isJoined()) return false; // of a join that was given up; the next one repeats it
-    return !positioned || this.advance(event, ref);
-  }
-
-  advance(event, position) {
-    const steps = distance(this.position, position);
-    if (steps <= 0) return false;
-    if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
-      this.position = position;
-      this.owner.store?.saveCursor();
-      return true;
+  skipTo(position) {
+    const gap = this.started;
+    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
+    this.started = true;
+    if (loaders.length === 0) {
+      if (gap) this.report(gapError(this.topic));
+      return this.receive({ position });
     }
-    if (Number.isNaN(steps)) this.position = nowhere;
-    this.owner.rejoin();
-    return false;
+    this.complete = this.cursor;
+    this.received = this.handled = position;
+    this.waiting = []; // the load is newer
+    if (this.current) this.current.position = undefined;
+    for (const loader of loaders) loader.start();
+    this.onProgress();
+  }
+
+  receive(message) {
+    if (!this.placed) return;
+    if (this.waiting.length >= maxWaiting) {
+      this.waiting = [];
+      this.skipTo(this.received);
+    }
+    if (message.position !== undefined) this.received = message.position;
+    this.waiting.push(message);
+    this.proceed();
+  }
+
+  proceed() {
+    while (this.placed && !this.current && !(this.ordered && this.loaders.some(({ call }) => call))) {
+      const message = this.waiting.shift();
+      if (!message) break;
+      this.handle(message);
+    }
+    if (this.placed) this.onProgress();
+  }
+
+  handle(message) {
+    const done = () => {
+      if (this.current !== message) return; // it was a message of the previous user
+      this.current = null;
+      if (message.position !== undefined) this.handled = message.position;
+    };
+    this.current = message;
+    const promises = this.callListeners(message);
+    if (!this.ordered || promises.length === 0) return done();
+    void reportIfSlow(this.report, `the listener of "${message.event}" in "${this.topic}"`, Promise.all(promises)).then(() => {
+      done();
+      this.proceed();
+    });
+  }
+
+  callListeners(message) {
+    const { event, payload, position = this.handled } = message;
+    const before = this.cursor;
+    const fail = (error) => {
+      if (this.current === message || !this.ordered) this.failed(before);
+      this.report(error);
+    };
+    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
+      try {
+        const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
+        return isPromise(result) ? [result.then(null, fail)] : [];
+      } catch (error) {
+        fail(error);
+        return [];
+      }
+    });
+  }
+
+  failed(before) {
+    if (!this.incomplete) this.complete = before;
+    const loader = this.loaders.filter(({ exists }) => exists).pop();
+    if (loader) loader.request();
+    else this.stuck = true;
+    this.onProgress();
+  }
+
+  reload(loader) {
+    this.complete = null; // no cursor describes the state
+    loader.start();
+  }
+
+  forget() {
+    this.interrupt();
+    this.continueAt(null);
+    [this.current, this.stuck] = [null, false];
+  }
+
+  interrupt() {
+    [this.placed, this.waiting] = [false, []];
+    for (const loader of this.loaders) loader.cancel();
+  }
+
+  finish() {
+    this.finished = true;
+    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
 
   close() {
-    this.onGap.stop();
-    this.onLoad.stop();
+    this.finished = true;
+    this.interrupt();
   }
 }
 
-function distance(from, to) {
-  const [a, b] = [String(from).split(":"), to.split(":")];
-  return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
+function gapError(topic) {
+  return Object.assign(new Error(`messages of "${topic}" may be missing; pass onLoad to load them from your backend`), { name: "GapError", topic });
 }
 
-// src/stream-token.js
+// src/screen.js
 
-const tokenTimeout = 10_000;
-
-class StreamToken {
-  constructor(getToken, onError) {
-    this.needed = Boolean(getToken);
-    this.token = new Token(async () => {
-      try {
-        return getToken ? await requestToken("follow", getToken, tokenTimeout) : "";
-      } catch (error) {
-        onError(error);
-        return "";
-      }
+class Screen {
+  constructor(topic, options, report, hook) {
+    const { channel } = topic;
+    this.topic = topic;
+    this.channel = channel;
+    this.report = report;
+    this.hook = hook;
+    this.params = () => currentParams(options.params);
+    this.left = false;
+    this.listeners = (new Set());
+    this.observers = (new Set());
+    this.shown = ({}); // to the observers
+    this.reader = new Reader(channel.wire.topic, options, {
+      report,
+      listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      ordered: !hook?.stock,
+      stored: options.storeCursor ?? true,
+      onProgress: () => channel.store?.saveCursor(),
     });
-    this.doubted = false; // the rights of the user may have changed
-    this.proven = false; // a stream has opened since the latest request, so a new token may differ
-    this.tries = 0; // requests that rejected topics have caused
-    this.notBefore = 0;
+    const earlier = hook?.component.login;
+    if (earlier) this.reader.started = true;
+    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
+    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
   }
 
-  async prepare() {
-    if (!this.needed || (!this.doubted && !this.token.expired)) return true;
-    return (await this.renew()) || !this.token.expired;
+  get status() {
+    return this.left ? "closed" : this.channel.wire.status;
   }
 
-  async renew() {
-    this.proven = false;
-    const renewed = await this.token.renew();
-    this.doubted &&= !renewed;
-    return renewed;
+  expectParams(ofChannel) {
+    guarded(this.report, () => {
+      const used = ofChannel();
+      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
+      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
+    });
   }
 
-  accepted() {
-    this.proven = this.needed;
+  notify() {
+    const { status, shown, channel: { error }, topic: { presence: { entries } } } = this;
+    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries)) return;
+    this.shown = { status, error, entries };
+    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
+    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    for (const observer of [...this.observers]) callListener(this.report, observer);
   }
 
-  doubt(reason) {
-    this.doubted = true;
-    if (reason === "token expired") this.token.expire();
+  enqueue(event, payload, { key = randomKey(), signal } = {}) {
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
+    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
+    else this.channel.outbox.add(message, signal);
+    return message;
   }
 
-  doubtIfDue() {
-    const now = Date.now();
-    if (now < this.notBefore) return;
-    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
-    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
-    this.doubted = true;
+  push(event, payload) {
+    const { channel } = this;
+    const content = checkedMessage(event, "unused", payload ?? {});
+    channel.connection.author(); // ends the connection of an earlier user
+    if (this.left || !channel.isJoined) return false;
+    channel.cursor?.expectJump();
+    channel.write(event, content.payload);
+    return true;
   }
+
+  leave({ discard = false } = {}) {
+    if (this.left) return;
+    this.left = true;
+    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.reader.close();
+    this.unwatch?.();
+    this.topic.remove(this);
+    if (!discard) return;
+    this.channel.store?.discard();
+    this.channel.outbox.clear("channel closed");
+  }
+}
+
+function subscribe(set, element) {
+  set.add(element);
+  return () => void set.delete(element);
+}
+
+function handleOf(screen) {
+  const { channel, reader, topic } = screen;
+  return {
+    topic: reader.topic,
+    get state() {
+      return screen.status;
+    },
+    get error() {
+      return screen.left ? null : channel.error;
+    },
+    get response() {
+      return channel.response;
+    },
+    get presence() {
+      return topic.presence.entries;
+    },
+    get cursor() {
+      return reader.cursor;
+    },
+    on(event, listener) {
+      checkFunctions(`on "${event}"`, { listener: listener ?? false });
+      return subscribe(screen.listeners, { event, listener: (listener) });
+    },
+    onChange: (listener) => subscribe(screen.observers, () => listener()),
+    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
+    enqueue(event, payload, options) {
+      const message = screen.enqueue(event, payload, options);
+      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
+      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
+    },
+    push: (event, payload) => screen.push(event, payload),
+    leave: (options) => screen.leave(options),
+  };
+}
+
+// src/archive.js
+
+const pageLength = 16; // messages
+const pageSize = 16 * 2 ** 10; // characters; a larger message has a page of its own
+const maxPages = 100_000; // a longer range is damaged
+
+class Archive {
+  constructor(owner) {
+    this.owner = owner;
+    this.head = owner.item("unsent"); // all work waits for its turn at this item
+    this.range = owner.item("pages");
+    this.added = (new Set()); // not written yet
+    this.refused = (new Set()); // their write has failed, and no later message is stored
+    this.slots = (new Map());
+    this.changes = (new Set());
+    this.headLength = 0;
+    this.closed = false; // messages stay in the store, although they leave the queue
+  }
+
+  item(page) {
+    return page === 0 ? this.head : this.owner.item(`page:${page}`);
+  }
+
+  async readPage(page) {
+    const value = await this.item(page).read();
+    const list = Array.isArray(value) ? value.filter(Boolean) : [];
+    if (page === 0) this.headLength = list.length;
+    return list;
+  }
+
+  async readRange() {
+    const { first, end } = Object(await this.range.read());
+    return [first, end].every(Number.isSafeInteger) && first > 0 && end > first && end - first <= maxPages ? { first, end } : { first: 1, end: 1 };
+  }
+
+  load() {
+    return this.head.inTurn(async () => {
+      const { first, end } = await this.readRange();
+      const pages = [0, ...Array.from({ length: end - first }, (_, i) => first + i)];
+      const lists = await Promise.all(pages.map((page) => this.readPage(page)));
+      return lists.flatMap((list, i) => list.map((stored) => ({ ...stored, page: pages[i] })));
+    });
+  }
+
+  add(message) {
+    this.added.add(message);
+    this.save();
+  }
+
+  remove(message, replied) {
+    if (this.closed) return;
+    const slot = this.slots.get(message);
+    for (const collection of [this.added, this.refused, this.slots]) collection.delete(message);
+    if (!slot) return;
+    this.erase(slot);
+    // A long page of 0.4.0 is written again only when a part of it has replies. A repetition of these does no harm.
+    const canWait = replied && slot.page === 0 && this.slots.size > 0 && this.changes.size * pageLength < this.headLength;
+    if (!canWait) this.save();
+  }
+
+  erase(slot) {
+    slot.removed = true;
+    this.changes.add(slot);
+  }
+
+  relabel() {
+    for (const [message, slot] of this.slots) this.label(message, slot);
+    if (this.changes.size > 0) this.save();
+  }
+
+  label(message, slot) {
+    const user = this.owner.nameOf(message.login);
+    if (user === slot.user) return;
+    if (!this.changes.has(slot)) slot.formerUser = slot.user;
+    slot.user = user;
+    this.changes.add(slot);
+  }
+
+  close() {
+    this.closed = true;
+    this.save();
+  }
+
+  save() {
+    this.head.plan(async () => {
+      await this.owner.loading;
+      await reportIfSlow(this.owner.report, "a write to the store", this.flush());
+    });
+  }
+
+  async flush() {
+    const { report } = this.owner;
+    await this.writeChanges().catch(report); // first, because a full store needs the room
+    await this.writeAdded();
+  }
+
+  async writeChanges() {
+    const changes = [...this.changes];
+    let emptied = false;
+    for (const page of new Set(changes.map((slot) => slot.page))) {
+      const list = await this.readPage(page);
+      const slots = changes.filter((slot) => slot.page === page);
+      for (const slot of slots) {
+        const i = list.findIndex(({ key, user }) => key === slot.key && (slot.removed || user === slot.formerUser));
+        if (i >= 0 && slot.removed) list.splice(i, 1);
+        else if (i >= 0) list[i].user = slot.user;
+        this.changes.delete(slot); // before the write, during which it can change again
+      }
+      await this.item(page).write(list.length > 0 ? list : null).catch((error) => {
+        for (const slot of slots) this.changes.add(slot);
+        throw error;
+      });
+      emptied ||= page > 0 && list.length === 0;
+    }
+    if (emptied) await this.trimRange();
+  }
+
+  async trimRange() {
+    let { first, end } = await this.readRange();
+    while (first < end && (await this.readPage(first)).length === 0) first++;
+    while (first < end && (await this.readPage(end - 1)).length === 0) end--;
+    await this.range.write(first < end ? { first, end } : null);
+  }
+
+  async writeAdded() {
+    const { added, refused } = this;
+    let healing = true;
+    while (healing && refused.size > 0) healing = await this.writeOldest(refused);
+    while (added.size > 0) {
+      const [oldest] = added;
+      if (await this.writeOldest(added)) refused.clear(); // they would follow a later message
+      else if (added.delete(oldest)) refused.add(oldest);
+    }
+  }
+
+  async writeOldest(source) {
+    const [oldest] = source;
+    await this.append(source, pageLength).catch(this.owner.report);
+    // On a page of its own, it is not affected by a message that does not fit.
+    if (source.has(oldest)) await this.append(source, 1).catch(oldest.stored.reject);
+    return !source.has(oldest);
+  }
+
+  async append(source, most) {
+    const { first, end } = await this.readRange();
+    let page = end - 1;
+    let list = await this.readPage(page);
+    if (source.size > 0 && fitting(list, source, most).length === 0) {
+      await this.range.write({ first, end: end + 1 }); // first, so that no page is ever outside the range
+      [page, list] = [end, []];
+    }
+    const messages = fitting(list, source, most);
+    if (messages.length === 0) return;
+    const entries = messages.map((message) => this.entryOf(message));
+    await this.item(page).write([...list, ...entries]);
+    for (const [i, message] of messages.entries()) {
+      const slot = { page, key: message.key, user: entries[i].user };
+      // During the write, the message can get its reply or its user.
+      if (source.delete(message)) this.slots.set(message, slot);
+      else this.erase(slot);
+      this.label(message, slot);
+      message.stored.resolve(undefined);
+    }
+    await this.writeChanges().catch(this.owner.report);
+  }
+
+  entryOf({ login, key, event, payload }) {
+    return { user: this.owner.nameOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }) };
+  }
+}
+
+function fitting(page, messages, most) {
+  const taken = [];
+  let size = JSON.stringify(page).length;
+  for (const message of messages) {
+    const length = page.length + taken.length;
+    size += message.size;
+    if (length >= most || (length > 0 && size > pageSize)) break;
+    taken.push(message);
+  }
+  return taken;
+}
+
+// src/store.js
+
+const nobody = {};
+
+class ChannelStore {
+  constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
+    this.owner = owner;
+    this.logins = owner.connection.logins;
+    this.report = report;
+    this.onOrphan = onOrphan;
+    this.item = (name) => new Item(store, `${prefix}:${name}:${owner.wire.topic}`, report);
+    this.userItem = new Item(store, `${prefix}:user`, report);
+    this.cursorItem = cursor ? this.item("cursor") : null;
+    this.archive = new Archive(this);
+    this.ready = false; // the items were read
+    this.discarded = false; // the messages that are being read are not wanted
+    this.lastUser = (null); // stands in until the user is known, as after a start without a network
+    this.cursor = (null);
+    this.cursorUsed = false;
+    this.loading = this.load();
+    for (const message of owner.outbox.queue) this.archive.add(message);
+  }
+
+  async load() {
+    const { owner, archive } = this;
+    const items = Promise.all([this.userItem.load(), archive.load(), this.cursorItem?.load()]);
+    // Messages that come too late stay in the store, like those of another tab.
+    const [user, messages = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
+    this.lastUser = typeof user === "string" || user === null ? user : false;
+    this.cursor = isStoredCursor(cursor) ? cursor : null;
+    if (this.discarded) messages.splice(0).forEach((slot) => archive.erase(slot));
+    if (owner.ended) return;
+    owner.outbox.prepend(messages.flatMap((stored) => this.restore(stored)));
+    this.ready = true;
+    owner.restored();
+  }
+
+  restore({ page, user, key, event, payload, bytes }) {
+    const slot = { page, key, user };
+    const content = guarded(this.report, () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes)));
+    if (!content) {
+      this.archive.erase(slot);
+      return [];
+    }
+    const message = outgoing(content, this.loginOf(user));
+    this.archive.slots.set(message, slot);
+    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
+    return [message];
+  }
+
+  failedUnseen({ login, event, key, reply }, error) {
+    const { onOrphan, report } = this;
+    if (login === nobody && onOrphan) callListener(report, () => onOrphan({ event, key, payload: {}, reply: reply.promise }));
+    else if (error.reason === "user changed") report(new SendError(null, error.reason));
+    else if (!this.archive.closed) report(error);
+  }
+
+  discard() {
+    this.discarded = true;
+    this.archive.save();
+  }
+
+  loginOf(user) {
+    if (user === false) return nobody;
+    return typeof user === "string" ? { user, named: true } : this.logins.current;
+  }
+
+  nameOf(login) {
+    const { current, first } = this.logins;
+    if (login.user !== undefined) return login.named ? login.user : null;
+    // A disconnect may have been a logout.
+    return login !== nobody && current === first ? this.lastUser : false;
+  }
+
+  identified() {
+    if (!this.ready) return;
+    const user = this.nameOf(this.logins.current);
+    if (user !== this.lastUser) this.userItem.save(user);
+    this.lastUser = user;
+    this.archive.relabel();
+  }
+
+  rewind() {
+    this.cursorUsed = false;
+  }
+
+  restoreCursor() {
+    const { connection, cursor, readers: [reader] } = this.owner;
+    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
+    // The cursor belongs to a user, who is known once the connection is open.
+    if (!this.ready || (stored && !connection.isOpen)) return false;
+    this.cursorUsed = true;
+    if (!stored || !cursor || this.logins.compare(this.loginOf(stored.user)) !== "same") return true;
+    this.owner.login = this.logins.current;
+    if (cursor.connections.length === 0) cursor.connections = stored.connections;
+    if (!reader.started) {
+      cursor.position = stored.cursor;
+      reader.continueAt(stored.cursor);
+    }
+    return true;
+  }
+
+  saveCursor() {
+    const { cursor, login, readers } = this.owner;
+    const positions = [...readers].filter(({ stored, placed }) => stored && placed).map((reader) => reader.cursor);
+    if (!this.cursorItem || !cursor || positions.length === 0) return;
+    const next = { user: this.nameOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
+    if (next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections) return;
+    this.cursor = next;
+    this.cursorItem.save(next);
+  }
+}
+
+function isStoredCursor(value) {
+  const { cursor, connections } = Object(value);
+  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
+}
+
+// src/presence.js
+
+const maxEarlyDiffs = 256; // a topic without a list never gets a state
+
+class PresenceList {
+  constructor() {
+    this.users = (new Map());
+    this.entries = ([]); // a new array after each change
+    this.early = ([]); // the diffs before the state of a join
+  }
+
+  expectState() {
+    this.early = [];
+  }
+
+  clear() {
+    if (this.users.size > 0) this.entries = [];
+    this.users.clear();
+    this.expectState();
+  }
+
+  receive(event, payload) {
+    if (event === "presence_state") {
+      this.users.clear();
+      this.apply([{ joins: payload }, ...(this.early ?? [])]);
+      this.early = null;
+    } else if (event === "presence_diff" && this.early) {
+      this.early = [...this.early, payload].slice(-maxEarlyDiffs);
+    } else if (event === "presence_diff") {
+      this.apply([payload]);
+    } else if (event === "presence_count") {
+      this.clear(); // the list is too large, and gets no more diffs
+    }
+  }
+
+  apply(diffs) {
+    for (const { joins, leaves } of diffs.map(Object)) {
+      for (const { key, metas } of presenceEntries(joins)) this.replace(key, metas, metas);
+      for (const { key, metas } of presenceEntries(leaves)) this.replace(key, metas, []);
+    }
+    this.entries = [...this.users.values()];
+  }
+
+  replace(key, removed, added) {
+    const refs = new Set(removed.map(({ phx_ref }) => phx_ref));
+    const metas = [...(this.users.get(key)?.metas ?? []).filter(({ phx_ref }) => !refs.has(phx_ref)), ...added];
+    if (metas.length > 0) this.users.set(key, { key, metas });
+    else this.users.delete(key);
+  }
+}
+
+function presenceEntries(users) {
+  return Object.entries(Object(users)).map(([key, user]) => ({ key, metas: Array.isArray(user?.metas) ? user.metas.filter(Boolean) : [] }));
+}
+
+// src/topic.js
+
+class SharedTopic {
+  constructor(wire, name, onClosed) {
+    this.onClosed = onClosed;
+    this.screens = (new Set());
+    this.sources = ([]); // of the parameters: the first screen, and the hooks
+    this.fresh = true; // a join with the cursor and parameters of a first screen is due
+    this.planned = false; // a call of reconcile
+    this.channel = wire.channel(name, () => this.params());
+    this.cursor = this.channel.cursor = new Cursor(this.channel, null);
+    this.presence = this.channel.presence = new PresenceList();
+    this.channel.onChange = () => this.changed();
+  }
+
+  params() {
+    return Object.assign({}, ...this.sources.map((screen) => screen.params()));
+  }
+
+  add(screen) {
+    if (screen.hook) {
+      this.sources.push(screen);
+    } else if (this.screens.size === 0) {
+      [this.sources, this.fresh] = [[screen], true];
+      if (this.channel.isJoined) this.channel.abandon("another screen"); // the new handle is not joined yet
+    } else {
+      screen.expectParams(() => this.params());
+    }
+    this.screens.add(screen);
+    this.channel.readers.add(screen.reader);
+    this.reconcileSoon();
+  }
+
+  remove(screen) {
+    this.screens.delete(screen);
+    this.channel.readers.delete(screen.reader);
+    this.reconcileSoon();
+  }
+
+  changed() {
+    if (this.channel.ended) this.onClosed();
+    if (this.screens.size === 0) this.reconcileSoon();
+    for (const screen of [...this.screens]) screen.notify();
+  }
+
+  reconcileSoon() {
+    if (!this.planned) void Promise.resolve().then(() => this.reconcile());
+    this.planned = true;
+  }
+
+  reconcile() {
+    const { channel, cursor, screens } = this;
+    this.planned = false;
+    if (channel.ended) return;
+    if (channel.outbox.queue.size === 0) {
+      if (screens.size === 0) return channel.wire.leave();
+      this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
+    }
+    if (this.fresh) this.join();
+    for (const screen of [...screens]) {
+      screen.notify();
+      if (channel.isJoined && !screen.reader.placed) screen.reader.place(cursor.position, cursor.position);
+    }
+    channel.outbox.announce();
+  }
+
+  join() {
+    const { channel } = this;
+    this.fresh = false;
+    this.cursor.position = [...channel.readers].find(({ received }) => received !== null)?.received ?? null;
+    channel.store?.rewind();
+    channel.abandon("another screen");
+    channel.join();
+  }
+
+  close() {
+    const { channel } = this;
+    channel.store?.archive.close();
+    channel.outbox.clear("client closed");
+    for (const screen of this.screens) screen.reader.close();
+    channel.wire.leave();
+  }
+}
+
+// src/client.js
+
+export class SkeinClient {
+  constructor(url, options = {}) {
+    const client = new Client(url, options);
+    const { connection } = client;
+    const { connector } = connection;
+    Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
+    this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    this.connect = client.connect.bind(client);
+    this.disconnect = () => connection.disconnect();
+    this.networkAvailable = () => connector.wake(true);
+    this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
+    this.join = client.join.bind(client);
+    this.close = client.close.bind(client);
+  }
+}
+
+class Client {
+  constructor(url, options) {
+    const { getToken, onError, param, prefix, store, transport } = options;
+    checkFunctions("SkeinClient", { getToken, onError, transport });
+    if (store) checkStore("SkeinClient", store);
+    this.connection = wireFor(url, options).connection;
+    this.store = store;
+    this.prefix = prefix;
+    this.topics = (new Map());
+    this.named = false; // the latest connect has named its user
+    this.closed = false;
+    if (onError) this.connection.report = reporter(onError);
+    if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+  }
+
+  connect(user = null) {
+    const { logins } = this.connection;
+    if (this.closed) throw new Error("connect: the client is closed; create a new one");
+    if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    if (user !== null) [logins.getUser, this.named] = [() => user, true];
+    else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
+    void this.connection.connect();
+  }
+
+  join(name, options = {}, hook) {
+    const { onLoad, onGap, onRestore, onError, params } = options;
+    if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
+    if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
+    checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
+    checkJSON([name, params], `join "${name}": the topic or a parameter`);
+
+    const topic = this.topics.get(name) ?? this.open(name);
+    const { channel } = topic;
+    const report = reporter((error) => (options.onError ?? this.connection.report)(error));
+    const store = hook?.store ?? this.store;
+    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report: hook?.store ? report : this.connection.report });
+    const screen = new Screen(topic, options, report, hook);
+    topic.add(screen);
+    if (this.closed) topic.close(); // a component can mount during a logout
+    return handleOf(screen);
+  }
+
+  open(name) {
+    const { topics } = this;
+    const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
+    topics.set(name, topic);
+    return topic;
+  }
+
+  async close() {
+    const { connection, store } = this;
+    this.closed = true;
+    for (const topic of this.topics.values()) topic.close();
+    connection.disconnect();
+    if (store) await within(patience, "close: the store", writesOf(store)).catch(connection.report);
+  }
+}
+
+function wireFor(url, options) {
+  if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
+  if (options.params || options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass params, transport and heartbeatIntervalMs to the Socket instead");
+  return adoptSocket(url);
 }
 
 // src/stream-topic.js
@@ -1141,38 +2732,28 @@ class StreamTopic {
     this.name = name;
     this.key = topicKey(name);
     this.position = ""; // its entry in an id; empty for none
-    this.beforeGap = ""; // while a loader has not succeeded
-    this.started = false; // until there are messages that can be missed
     this.rejection = 0; // the status, while the stream continues without the topic
-    this.ended = false;
-    this.onLoad = new Loader(this, () => onLoad?.(name), onError);
-    this.onGap = new Loader(this, () => onGap?.({ topic: name, event: "skein:gap", payload: {} }), onError);
+    const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
+    this.reader = new Reader(name, app, { report: onError });
   }
 
-  get loaded() {
-    return !this.started || this.onGap.unfinished || this.onLoad.unfinished ? this.beforeGap : this.position;
-  }
-
-  advance(entries) {
-    this.beforeGap = this.loaded;
+  continueAt(entries) {
     this.position = entries.get(this.key) ?? "";
+    this.reader.continueAt(this.position);
+    this.reader.placed = true;
   }
 
-  gap() {
-    this.started = true;
-    this.onGap.start();
-    if (!this.ended) this.onLoad.start();
+  advance(entries, event) {
+    const { reader } = this;
+    if (entries) this.position = entries.get(this.key) ?? "";
+    reader.started ||= event === "skein:gap";
+    if (event === "skein:gap" || (event === "skein:joined" && !reader.placed)) reader.place(null, this.position);
+    else reader.receive({ position: this.position });
   }
 
-  joined() {
-    if (!this.started) this.onLoad.start();
-    this.started = true;
-  }
-
-  close() {
-    this.ended = true;
-    this.onGap.stop();
-    this.onLoad.stop();
+  forget() {
+    this.position = "";
+    this.reader.forget();
   }
 }
 
@@ -1195,13 +2776,15 @@ function topicKey(topic) {
 // reason of a rejection and the heartbeats.
 
 const streamType = "text/event-stream";
-const silenceLimit = 45_000; // three heartbeats of the edge
+const streamHeartbeat = 15_000; // the interval of the edge
+const silenceLimit = 3 * streamHeartbeat;
 
-async function readStream(url, options, signal, receive) {
+async function readStream(url, options, signal, receive, onData) {
   const request = new AbortController();
   const abort = () => request.abort();
   let timer;
   const watch = () => {
+    onData?.();
     clearTimeout(timer);
     timer = setTimeout(() => request.abort(new Error(`follow: the edge was silent for ${silenceLimit} ms`)), silenceLimit);
   };
@@ -1271,10 +2854,11 @@ async function* blocksOf(body, onData) {
 
 export function follow(url, getToken, listeners, options = {}) {
   const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
-  void follower.run();
+  // The caller has its result before any of its functions is called.
+  void Promise.resolve().then(() => (follower.closed ? undefined : follower.connector.start()));
   return {
     get cursor() {
-      return follower.topics.map(({ loaded }) => loaded).filter(Boolean).join() || null;
+      return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
     },
     refresh: () => follower.refresh(),
     close: () => follower.close(),
@@ -1290,12 +2874,16 @@ class Follower {
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
-    this.onError = reporter(options.onError);
-    this.tokens = new StreamToken(getToken, this.onError);
-    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
+    this.report = reporter(options.onError);
+    this.connector = new Connector(this);
+    this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
+    this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
+    this.pace = new TokenPace();
+    this.user = (undefined); // of the latest stream, if its token names one
+    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
     this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
-    this.failures = 0; // in a row
-    this.closed = new AbortController();
+    this.heard = 0; // when the stream last had data
+    this.closed = false;
     this.connection = new AbortController(); // ends the latest request, and the work beside it
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
@@ -1305,92 +2893,123 @@ class Follower {
     if (!since) return;
     const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
     const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
-    for (const topic of this.topics) {
-      topic.advance(entries);
-      topic.started = true;
-    }
+    for (const topic of this.topics) topic.continueAt(entries);
   }
 
-  async run() {
-    await null; // the caller has its result before any of its functions is called
-    const { signal } = this.closed;
-    while (!signal.aborted) {
-      const pause = (await this.tokens.prepare()) ? await this.connect() : backoff.rejoinAfterMs(++this.failures);
-      await sleep(pause, signal);
-    }
+  requestToken(getToken) {
+    this.proven = false;
+    return requestToken("follow", getToken, patience).catch((error) => {
+      this.report(error);
+      return "";
+    });
   }
 
-  async connect() {
-    if (this.closed.signal.aborted) return 0;
+  prepare() {
+    return this.token?.prepare() ?? true;
+  }
+
+  async dial() {
+    const user = claimsOf(this.token?.text ?? "")?.sub;
+    if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
+    this.user = user;
+    const connection = new AbortController();
+    this.connection = connection;
+    const pause = await this.read(connection);
+    if (connection === this.connection && this.connector.busy) this.connector.wait(pause);
+  }
+
+  redial() {
+    void this.connector.attempt();
+  }
+
+  pauseAfter(failures) {
+    return backoff.rejoinAfterMs(failures);
+  }
+
+  probe(networkChanged) {
+    if (networkChanged || Date.now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+  }
+
+  suspend() {
+    this.token?.forget(); // the user may log out on another page
+    this.connection.abort();
+  }
+
+  async read(connection) {
     if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
     const topics = this.topics.filter(({ rejection }) => !rejection);
-    const connection = (this.connection = new AbortController());
-    const { token } = this.tokens;
-    const [used, wasValid] = [token.text, !token.expired];
+    const { connector, token } = this;
+    const [used, wasValid] = [token?.text, !token?.expired];
     let [open, renewing] = [false, false];
     const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
-      const expired = event?.event === "skein:token_expired" || (!open && wasValid && token.expired);
+      const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       this.receive(topics, event, fields);
-    });
+    }, () => (this.heard = Date.now()));
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") return this.rejected(topics, ending);
-    if (ending.kind === "dismissed") this.tokens.doubt(ending.payload.reason);
+    if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
+    else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
+    connector.hold.refused(ending.payload);
     this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
-    return Math.max(backoff.reconnectAfterMs(++this.failures), retryTime(ending.payload));
+    return backoff.reconnectAfterMs(++connector.failures);
+  }
+
+  doubt(reason) {
+    this.token?.doubt();
+    if (reason === "token expired") this.token?.expire();
   }
 
   urlOf(topics, id) {
     const url = new URL(this.url);
     for (const { name } of topics) url.searchParams.append("topic", name);
     if (id) url.searchParams.set("last_event_id", id);
-    if (this.tokens.needed) url.searchParams.set(this.options.param ?? "token", this.tokens.token.text);
+    if (this.token) url.searchParams.set(this.options.param ?? "token", this.token.text);
     return url.href;
   }
 
   opened(connection) {
-    this.failures = 0;
-    this.tokens.accepted();
+    this.connector.enter("open");
+    this.connector.failures = 0;
+    this.proven = this.token !== null;
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
   receive(topics, event, fields) {
     const entries = fields.id ? entriesOf(fields.id) : null;
-    if (entries) for (const topic of topics) topic.advance(entries);
-    if (!event) return;
-    const topic = topics.find(({ name }) => name === event.topic);
-    if (event.event === "skein:gap") return topic?.gap();
-    if (event.event === "skein:joined") topic?.joined();
-    this.emit(event, fields.event);
+    const topic = topics.find(({ name }) => name === event?.topic);
+    const before = topic?.reader.cursor ?? null;
+    for (const each of topics) each.advance(entries, each === topic ? event?.event : undefined);
+    if (!event || event.event === "skein:gap") return;
+    this.emit(event, fields.event, () => event.event.startsWith("skein:") || topic?.reader.failed(before));
     if (event.event !== "skein:closed" || !topic) return;
-    topic.close();
-    this.topics = this.topics.filter(({ ended }) => !ended);
+    topic.reader.finish();
+    this.topics = this.topics.filter(({ reader }) => !reader.finished);
     if (this.topics.length === 0) this.close();
-    if (topics.every(({ ended }) => ended)) this.connection.abort();
+    if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
   }
 
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
-    if (isAboutRights(status) && this.tokens.proven) { // a new token may be all that is needed
-      this.tokens.doubt(reason);
+    if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
+      this.doubt(reason);
       return 0;
     }
     if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
-      this.onError(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
+      this.report(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
     }
     const topic = topics.find((each) => each.name === name);
     if (topic && topics.length > 1) {
       topic.rejection = status;
       return 0;
     }
-    if (isAboutRights(status) && topic) this.tokens.doubtIfDue();
-    else if (isAboutRights(status)) this.tokens.doubt(reason);
+    if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
-    return backoff.rejoinAfterMs(++this.failures);
+    return backoff.rejoinAfterMs(++this.connector.failures);
   }
 
   takeTurns(last, status) {
@@ -1403,8 +3022,8 @@ class Follower {
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
       const waiting = this.topics.filter(({ rejection }) => rejection);
       const topic = waiting[tries % waiting.length];
-      if (isAboutRights(topic.rejection)) this.tokens.doubtIfDue();
-      if (!(await this.tokens.prepare())) continue;
+      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.doubt();
+      if (!(await this.prepare())) continue;
       const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
         this.includeAll(); // they may have had the same cause
         connection.abort();
@@ -1414,21 +3033,20 @@ class Follower {
   }
 
   async renew(connection, used) {
-    const { tokens } = this;
-    const { token } = tokens;
-    if (!tokens.needed) return;
+    const { token } = this;
+    if (!token) return;
     if (token.text === used) token.expire();
     for (let tries = 1; !connection.signal.aborted; tries++) {
-      if ((await tokens.prepare()) && token.text !== used) return connection.abort();
+      if ((await token.prepare()) && token.text !== used) return connection.abort();
       if (token.text === used) token.expire(); // the backend has returned the same token
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
   }
 
   async refresh() {
-    const { tokens } = this;
-    await tokens.token.renewal; // it may have begun before the change that the caller knows of
-    if (this.closed.signal.aborted || (tokens.needed && !(await tokens.renew()))) return false;
+    const { token } = this;
+    await token?.renewal; // it may have begun before the change that the caller knows of
+    if (this.closed || (token && !(await token.renew()))) return false;
     this.includeAll();
     this.connection.abort();
     return true;
@@ -1438,25 +3056,30 @@ class Follower {
     for (const topic of this.topics) topic.rejection = 0;
   }
 
-  emit(event, field = "message") {
+  emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
     const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
     if (!listener) return false;
-    if (!this.closed.signal.aborted) new Promise((resolve) => resolve(listener(event))).catch(this.onError);
+    const fail = (error) => {
+      onFailure?.();
+      this.report(error);
+    };
+    if (!this.closed) callListener(fail, () => listener(event));
     return true;
   }
 
   close() {
-    this.closed.abort();
+    this.closed = true;
+    this.connector.stop();
     this.connection.abort();
-    for (const topic of this.topics) topic.close();
+    for (const topic of this.topics) topic.reader.finish();
   }
 }
 
 const isAboutRights = (status) => status === 401 || status === 403;
 
 function idOf(topics) {
-  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ started }) => started) ? "-" : "");
+  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
 }
 
 function sleep(milliseconds, signal) {
@@ -1471,229 +3094,54 @@ function sleep(milliseconds, signal) {
   });
 }
 
-// src/store.js
-
-// A long queue is not written again after each of its replies.
-const longQueue = 100;
-const removalDelay = 200;
-
-const nobody = {};
-
-class ChannelStore {
-  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError }) {
-    const { topic } = owner.channel;
-    this.owner = owner;
-    this.onRestore = onRestore;
-    this.onError = reporter(onError);
-    this.userItem = new Item(store, `${prefix}:user`, this.onError);
-    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, this.onError);
-    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, this.onError) : null;
-    this.ready = false; // the items were read
-    this.lastUser = (null); // stands in until the user is known, as after a start without a network
-    this.cursor = (null); // until the first join
-    this.written = (new Set()); // the keys of this page; other tabs can have further ones
-    this.timer = (undefined);
-    void this.load();
-  }
-
-  async load() {
-    const items = Promise.all([this.userItem, this.messagesItem, this.cursorItem].map((item) => item?.load()));
-    // Messages that come too late stay in the store, like those of another tab.
-    const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
-    if (this.owner.ended) return;
-    this.lastUser = typeof user === "string" || user === null ? user : false;
-    this.cursor = isStoredCursor(cursor) ? cursor : null;
-    const restored = listOf(messages).flatMap((stored) => this.restore(stored));
-    this.owner.outbox.prepend(restored.map(({ message }) => message));
-    this.ready = true;
-    this.owner.restored();
-    for (const { message: { event, payload, key }, reply } of restored) {
-      try {
-        if (this.onRestore) this.onRestore({ event, payload, key, reply });
-        else reply.catch(this.onError);
-      } catch (error) {
-        this.onError(error);
-      }
-    }
-  }
-
-  restore({ user, key, event, payload, bytes }) {
-    this.written.add(key);
-    try {
-      const content = checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
-      const message = { ...content, login: this.loginOf(user), resolve() {}, reject() {}, refs: [], suspicion: 0 };
-      const reply = new Promise((resolve, reject) => Object.assign(message, { resolve, reject }));
-      reply.catch(() => {}); // onRestore need not wait for it
-      return [{ message, reply }];
-    } catch (error) {
-      this.onError(error);
-      return [];
-    }
-  }
-
-  loginOf(user) {
-    if (user === false) return nobody;
-    return typeof user === "string" ? { user, named: true } : this.owner.socket.logins.current;
-  }
-
-  nameOf(login) {
-    const { current, first } = this.owner.socket.logins;
-    if (login.user !== undefined) return login.named ? login.user : null;
-    // A disconnect may have been a logout.
-    return login !== nobody && current === first ? this.lastUser : false;
-  }
-
-  restoreCursor() {
-    const { owner, cursor: stored } = this;
-    if (!this.ready || (stored && !owner.channel.socket.isConnected())) return false;
-    if (stored && owner.socket.logins.compare(this.loginOf(stored.user)) === "same") owner.cursor?.restore(stored.cursor, stored.connections);
-    this.cursor = null;
-    return true;
-  }
-
-  identified() {
-    if (!this.ready) return;
-    const user = this.nameOf(this.owner.socket.logins.current);
-    if (user !== this.lastUser) this.userItem.write(() => user);
-    this.lastUser = user;
-    this.saveMessages();
-  }
-
-  saveCursor() {
-    const { owner } = this;
-    this.cursorItem?.write(() => ({ user: this.nameOf(owner.login), cursor: owner.cursor?.loaded, connections: owner.cursor?.connections }));
-  }
-
-  saveMessages({ removal = false } = {}) {
-    if (!this.ready) return;
-    if (removal && this.owner.outbox.queue.size > longQueue) {
-      this.timer ??= setTimeout(() => this.saveMessages(), removalDelay);
-      return;
-    }
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    this.messagesItem.write(() => this.messages());
-  }
-
-  async messages() {
-    const stored = listOf(await this.messagesItem.read());
-    const own = Array.from(this.owner.outbox.queue, ({ login, key, event, payload }) => ({
-      user: this.nameOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }),
-    }));
-    const keys = own.map(({ key }) => key);
-    const known = new Set([...this.written, ...keys]);
-    // A key stays known until the store has lost it, because a write can fail.
-    this.written = new Set([...keys, ...stored.map(({ key }) => key).filter((key) => known.has(key))]);
-    const all = [...stored.filter(({ key }) => !known.has(key)), ...own];
-    return all.length > 0 ? all : null;
-  }
-}
-
-const listOf = (value) => (Array.isArray(value) ? value.filter(Boolean) : []);
-
-function isStoredCursor(value) {
-  const { cursor, connections } = Object(value);
-  return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
-}
-
-const latestTasks = new WeakMap();
-
-class Item {
-  constructor(store, key, onError) {
-    this.store = store;
-    this.key = key;
-    this.onError = onError;
-    this.next = (null);
-  }
-
-  load() {
-    return this.inTurn(() => this.read().catch((error) => void this.onError(error)));
-  }
-
-  async read() {
-    const text = await this.store.getItem(this.key);
-    try {
-      return JSON.parse(text ?? "null");
-    } catch (error) {
-      this.onError(error);
-      return null;
-    }
-  }
-
-  write(value) {
-    if (!this.next) void this.inTurn(() => this.flush());
-    this.next = value;
-  }
-
-  async flush() {
-    const { next, store, key } = this;
-    this.next = null;
-    try {
-      const value = await next?.();
-      await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
-    } catch (error) {
-      this.onError(error);
-    }
-  }
-
-  inTurn(task) {
-    const { store, key } = this;
-    const tasks = latestTasks.get(store) ?? new Map();
-    const turn = Promise.resolve(tasks.get(key)).then(task);
-    latestTasks.set(store, tasks.set(key, turn));
-    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
-    return turn;
-  }
-}
-
 // src/index.js
 
-// The functions of the package. Each one adds a part to the state of a channel or a socket.
+// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
 
-export function resume(channel, options = {}) {
+export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
   if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
-  const state = ChannelState.of(channel);
-  const cursor = new Cursor(state, options);
-  state.cursor = cursor;
+  const wire = adoptChannel(channel);
+  const { state } = wire;
+  const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) }; // they get no signal
+  const reader = new Reader(channel.topic, app, { report: reporter(onError), stored: true, onProgress: () => state.store?.saveCursor() });
+  wire.reader = reader;
+  state.readers = new Set([reader]);
+  state.cursor = new Cursor(state, since);
   return {
     get cursor() {
-      return cursor.loaded;
+      return reader.cursor;
     },
   };
 }
 
 export function send(channel, event, payload, { key = randomKey(), signal } = {}) {
   return new Promise((resolve, reject) => {
-    const message = checkedMessage(event, key, payload ?? {});
-    if (signal?.aborted) throw signal.reason;
-    const state = ChannelState.of(channel);
-    if (state.ended) throw new SendError(event, "channel closed");
-    state.outbox.add({ ...message, login: state.socket.author(), signal, resolve, reject, refs: [], suspicion: 0 });
+    const { connection, outbox } = adoptChannel(channel).state;
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
+    message.reply.promise.then(resolve, reject);
+    outbox.add(message, signal);
   });
 }
 
-export function persist(channel, store, options = {}) {
+export function persist(channel, store, { cursor, prefix, onRestore, onError } = {}) {
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
-  const state = ChannelState.of(channel);
-  if (typeof store?.getItem !== "function") throw new TypeError("persist: the store must have the methods getItem, setItem and removeItem");
+  checkStore("persist", store);
+  const { state } = adoptChannel(channel);
+  const report = reporter(onError);
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
-  state.store = new ChannelStore(state, store, options);
+  state.store = new ChannelStore(state, store, { cursor, prefix, report, onOrphan: onRestore });
+  if (onRestore) state.outbox.watch(onRestore, report, { queued: false });
 }
 
-export function authenticate(socket, getToken, options = {}) {
-  if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
-  const state = SocketState.of(socket);
-  const authenticator = new Authenticator(state, getToken, options);
-  state.authenticator = authenticator;
-
-  const { channel } = socket;
-  socket.channels.forEach(ChannelState.of);
-  socket.channel = (...args) => ChannelState.of(channel.apply(socket, args)).channel;
+export function authenticate(socket, getToken, { param, onError } = {}) {
+  const { connection } = adoptSocket(socket);
+  const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
+  connection.authenticator = authenticator;
   return { refresh: () => authenticator.refresh() };
 }
 
 export function identify(socket, getUser) {
-  const state = SocketState.of(socket);
-  state.logins.getUser = getUser;
-  state.author();
+  const { connection } = adoptSocket(socket);
+  connection.logins.getUser = getUser;
+  connection.author();
 }

@@ -1,7 +1,12 @@
 // The parts of phoenix.js 1.7 and 1.8 that the package uses. Several are private there, so
 // tests/phoenixjs runs the package with each supported version.
 
-type Params = Record<string, unknown>;
+import type { Frame, Timing } from "./src/wire.js";
+
+export type Params = Record<string, unknown>;
+
+// As a method, it accepts functions with any parameters.
+export type Listener = { call(...args: unknown[]): unknown }["call"];
 
 export interface JoinReply {
   _skein?: { cursor?: string; recovered?: boolean; connection?: string };
@@ -15,6 +20,7 @@ export interface Reply {
 export interface Closing {
   code?: number;
   reason?: string;
+  wasClean?: boolean;
 }
 
 export interface PollResponse {
@@ -22,29 +28,23 @@ export interface PollResponse {
   retry_after_ms?: unknown;
 }
 
-export interface Timer {
-  timer: ReturnType<typeof setTimeout> | undefined;
-  timerCalc(tries: number): number;
+interface Timer {
   reset(): void;
   scheduleTimeout(): void;
 }
 
 export interface Transport {
+  readyState: number;
+  binaryType: string;
+  skipHeartbeat?: boolean;
+  onopen(): void;
+  onerror(): void;
+  onmessage(event: { data: string | ArrayBuffer }): void;
+  onclose(event: Closing): void;
+  send(data: string | ArrayBuffer): void;
   close(code: number, reason: string): void;
   /** Only long-poll has it. */
   ajax?(method: string, headers: unknown, body: unknown, onTimeout: () => void, callback: (response: PollResponse | null) => void): void;
-}
-
-interface Push {
-  receive(status: string, callback: (response: Reply["response"]) => void): Push;
-}
-
-interface Outgoing {
-  topic: string;
-  event: string;
-  payload: unknown;
-  ref: string;
-  join_ref: string | null;
 }
 
 export interface Channel {
@@ -52,46 +52,56 @@ export interface Channel {
   socket: Socket;
   state: string;
   joinedOnce: boolean;
-  joinPush: { payload(): Params; receive(status: "ok", callback: (reply: JoinReply | null) => void): unknown };
+  bindings: { callback: Listener }[];
+  joinPush: { recHooks: { callback: Listener }[]; payload(): Params; receive(status: "ok", callback: (reply: JoinReply | null) => void): unknown };
   rejoinTimer: Timer;
   params(): Params;
   joinRef(): string | null;
-  canPush(): boolean;
-  isClosed(): boolean;
-  isErrored(): boolean;
-  isJoined(): boolean;
-  isJoining(): boolean;
-  isLeaving(): boolean;
+  join(): unknown;
   rejoin(timeout?: number): void;
-  on(event: "phx_reply", callback: (reply: Reply, ref: string | null) => void): unknown;
-  off(event: string, binding: number): void;
-  onClose(callback: () => void): unknown;
-  onError(callback: (reason: unknown) => void): number;
-  push(event: string, payload: unknown, timeout?: number): Push;
+  leave(): unknown;
+  on(event: string, callback: Listener): unknown;
+  onClose(callback: Listener): unknown;
+  push(event: string, payload: unknown, timeout?: number): unknown;
   trigger(event: string, payload: unknown, ref?: string | null, joinRef?: string | null): void;
 }
 
-export interface Socket {
+export interface Socket extends Timing {
   conn: Transport | null;
+  transport: unknown;
   closeWasClean: boolean;
+  connectClock: number;
   establishedConnections: number;
-  fallbackTimer: ReturnType<typeof setTimeout> | undefined;
-  timeout: number;
+  fallbackTimer?: ReturnType<typeof setTimeout>;
+  primaryPassedHealthCheck?: boolean;
+  pageHidden?: boolean;
+  reconnectWhenHidden?: boolean;
   channels: Channel[];
+  sendBuffer: unknown[];
   authToken?: string | (() => string);
   reconnectTimer: Timer;
+  stateChangeCallbacks: Record<string, [string, Listener][]>;
   params(): Params;
-  connect(...args: unknown[]): void;
-  disconnect(callback?: () => unknown, ...args: unknown[]): void;
+  connect(params?: Params | (() => Params)): void;
+  disconnect(callback?: () => unknown, code?: number, reason?: string): void;
+  teardown(callback?: () => unknown, code?: number, reason?: string): void;
+  replaceTransport(transport: unknown): unknown;
   channel(...args: unknown[]): Channel;
+  remove(channel: Channel): void;
   transportConnect(): void;
   endPointURL(): string;
   isConnected(): boolean;
+  clearHeartbeats(): void;
+  resetHeartbeat(): void;
   makeRef(): string;
-  push(message: Outgoing, channel: Channel): void;
-  encode(message: Outgoing, callback: (frame: string | ArrayBuffer) => unknown): unknown;
-  defaultEncoder<T>(message: Outgoing, callback: (frame: ArrayBuffer) => T): T;
-  onOpen(callback: () => void): string;
-  onClose(callback: (event?: Closing) => void): string;
-  onMessage(callback: () => void): string;
+  push(frame: Frame): void;
+  encode(frame: Frame, callback: (data: string | ArrayBuffer) => unknown): unknown;
+  defaultEncoder<T>(frame: Frame, callback: (data: ArrayBuffer) => T): T;
+  onConnOpen(): void;
+  onConnMessage(message: unknown): void;
+  onConnClose(event?: Closing): void;
+  onOpen(callback: Listener): string;
+  onClose(callback: Listener): string;
+  onError(callback: Listener): string;
+  onMessage(callback: Listener): string;
 }

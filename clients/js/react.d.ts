@@ -1,4 +1,6 @@
-import type { RestoredMessage, SendOptions, Store } from "./index.js";
+import type { PresenceEntry, RestoredMessage, SendOptions, SkeinClient, Store } from "./index.js";
+
+export type { PresenceEntry };
 
 /** ChannelSocket is the part of a Socket of phoenix.js that the hooks need. */
 export interface ChannelSocket {
@@ -17,7 +19,7 @@ export interface PresenceOptions {
 export interface ChannelOptions<Incoming = Record<string, unknown>> extends PresenceOptions {
   /** The handlers of events. They can change with each render. `cursor` is the position to pass as `since` later. */
   on?: { [Event in keyof Incoming]?: (payload: Incoming[Event], cursor: string | null) => void };
-  /** The position of the state that the component already has. It is read when the socket or the topic changes. */
+  /** The position of the state that the component already has. It is read when the client or the topic changes. */
   since?: string | null;
   /**
    * Called whenever the component has to load its state: when it begins to receive messages, unless
@@ -29,9 +31,9 @@ export interface ChannelOptions<Incoming = Record<string, unknown>> extends Pres
   onGap?: (signal: AbortSignal) => unknown;
   /** Keeps the unsent messages of the topic across a reload, such as `sessionStorage`. It is read when the channel is opened. */
   store?: Store;
-  /** Called for each unsent message of an earlier page. */
+  /** Called for each unsent message of an earlier page, and with a SkeinClient also of an earlier component. */
   onRestore?: (message: RestoredMessage) => void;
-  /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `console.error`. */
+  /** Receives the errors of the handlers, `onLoad` and `onGap`. The default is `onError` of the client, or `console.error`. */
   onError?: (error: unknown) => void;
 }
 
@@ -42,7 +44,7 @@ export interface ChannelState {
   readonly error: { readonly reason?: string; readonly [field: string]: unknown } | null;
 }
 
-/** `Outgoing` maps the names of events to their payloads. The functions change only with the socket or the topic. */
+/** `Outgoing` maps the names of events to their payloads. The functions change only with the client or the topic. */
 export interface ChannelHandle<Outgoing = Record<string, object>> extends ChannelState {
   /** Works like `send` of the package. The channel stays open until the promise settles, even after an unmount. */
   readonly send: <Response = unknown>(...args: Arguments<Outgoing, [options?: SendOptions]>) => Promise<Response>;
@@ -56,23 +58,17 @@ type Arguments<Events, Rest extends unknown[]> = {
 
 /**
  * Joins a topic while the component is mounted, and resumes after reconnects. All hooks with the
- * same socket and topic share one channel. Without a socket or a topic, it joins nothing.
+ * same client and topic share one channel. Without a client or a topic, it joins nothing.
  */
 export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record<string, object>>(
-  socket: ChannelSocket | null | undefined,
+  client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
   options?: ChannelOptions<Incoming>,
 ): ChannelHandle<Outgoing>;
 
-/** One user of a presence list, with one element in `metas` for each of the user's channels. */
-export interface PresenceEntry<Meta = Record<string, unknown>> {
-  readonly key: string;
-  readonly metas: readonly (Meta & { readonly phx_ref: string })[];
-}
-
 /** Joins a topic like `useChannel`, and returns its presence list. It keeps the last list during a reconnect. */
 export function usePresence<Meta = Record<string, unknown>>(
-  socket: ChannelSocket | null | undefined,
+  client: SkeinClient | ChannelSocket | null | undefined,
   topic: string | null | undefined,
   options?: PresenceOptions,
 ): readonly PresenceEntry<Meta>[];

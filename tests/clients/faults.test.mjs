@@ -15,11 +15,11 @@ import { Stage } from "./stage.mjs";
 
 const faults = {
   "a failed request for a token is not repeated": {
-    replace: ["if (logins.active) await this.pause(backoff.rejoinAfterMs(tries));", "return false;"],
+    replace: ["if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));", "return false;"],
     scenario: "a failed request is repeated", complaint: /must repeat a failed request/,
   },
   "the client connects and joins although its token has expired": {
-    replace: ["(await token.renew()) || !token.expired;", '(await token.renew()) || true; this.joinToken = () => "";'],
+    replace: ["(await this.renew()) || !this.expired;", "(await this.renew()) || Boolean((this.expires = Infinity));"],
     scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
   },
   "a connection whose token has expired in the handshake is used": {
@@ -39,7 +39,7 @@ const faults = {
     scenario: "under the next user", complaint: /"old" must fail with "user changed", but it succeeded/,
   },
   "the stored cursor passes a gap": {
-    replace: ["return this.onGap.unfinished || this.onLoad.unfinished ?", "return false ?"],
+    replace: ["return this.incomplete ?", "return false ?"],
     scenario: "does not pass a gap", complaint: /next start must call onLoad/,
   },
   "the sender forgets its earlier connections": {
@@ -65,6 +65,34 @@ const faults = {
   "pushes overtake a failed one": {
     replace: ['? ";next" : ""', '? "" : ""'],
     scenario: "repeated in order", complaint: /must receive \[a,c,d\], but it received/,
+  },
+  "a Proxy around a channel gets a state of its own": {
+    replace: ["function wireOf(object, create) {", "const wires = new WeakMap(); function wireOf(object, create) { return wires.get(object) ?? wires.set(object, create(object)).get(object);"],
+    scenario: "under the next user", complaint: /"old" must|the driver .* has ended/,
+  },
+  "a screen that closes deletes its unsent messages": {
+    replace: ["if (!discard) return;", ""],
+    scenario: "closed screen goes out", complaint: /must succeed, but it failed with "channel closed"/,
+  },
+  "a hidden page makes no further attempt": {
+    replace: ["socket.reconnectWhenHidden) socket.connect();", "socket.reconnectWhenHidden) socket.connect(); else this.connection.connector.stop();"],
+    scenario: "a hidden start", complaint: /started hidden must connect/,
+  },
+  "no attempt follows a failed token after a disconnect": {
+    replace: ["else this.fail();", ""],
+    scenario: "on a silent network connects", complaint: /must report joined|must join/,
+  },
+  "onRestore gets the messages of any user": {
+    replace: ['if (logins.over || logins.compare(login) !== "same") continue;', ""],
+    scenario: "user of a token does not see", complaint: /next user must not see the message/,
+  },
+  "the old token returns after a disconnect by the backend": {
+    replace: ["closeSessionGone) this.authenticator?.forget();", "closeSessionGone) this.authenticator?.token.doubt();"],
+    scenario: "only a new token connects", complaint: /must not connect with its old token/,
+  },
+  "the exception of a listener reaches phoenix.js": {
+    replace: ["return (...args) => guarded(report, () => listener(...args));", "return listener;"],
+    scenario: "callbacks that throw", complaint: /the driver .* has ended/,
   },
   "each attempt has a new key": {
     replace: [";key=${key}`", ";key=${key}${number}`"],

@@ -180,7 +180,7 @@ export class Network {
     const text = String(Buffer.concat(await answer.toArray()));
     await this.#transit(text.length);
     if (this.deaf || response.destroyed) return;
-    for (const message of (answer.statusCode === 200 && JSON.parse(text).messages) || []) this.#record(this.received, message);
+    for (const message of (method === "GET" && answer.statusCode === 200 && JSON.parse(text).messages) || []) this.#record(this.received, message);
     response.writeHead(answer.statusCode, answer.headers).end(text);
   }
 }

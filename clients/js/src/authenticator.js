@@ -1,5 +1,4 @@
 import { backoff } from "./backoff.js";
-import { reporter } from "./callback.js";
 import { Token, requestToken } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
@@ -7,53 +6,36 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
 /** Authenticator requests the tokens of a socket, and gives them to its connections. */
 export class Authenticator {
   /**
-   * @param {import("./socket.js").SocketState} owner
+   * @param {import("./connection.js").Connection} owner
    * @param {() => string | Promise<string>} getToken
-   * @param {import("../index.js").AuthenticateOptions} options
+   * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
    */
-  constructor(owner, getToken, { param, onError }) {
+  constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    this.token = new Token(() => this.request(getToken, reporter(onError)));
+    this.report = report;
+    this.token = new Token(() => this.request(caller, getToken));
     this.inherited = ""; // the token of the connection, which a join without a token uses
-    this.accepted = false; // the latest attempt opened the socket; browsers do not reveal why one failed
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
     this.obtaining = /** @type {Promise<boolean> | null} */ (null);
     this.wake = () => {}; // ends the pause between two requests
-
-    const { socket } = owner;
-    const { params } = socket;
-    const current = () => (this.inherited = this.token.text);
-    if (!param && "authToken" in socket) {
-      // The first versions of 1.8 expect a string, later ones a function.
-      socket.authToken = Object.assign(() => current(), { toString: current });
-    } else {
-      socket.params = () => ({ ...params(), [param ?? "token"]: current() });
-    }
-  }
-
-  /** @type {(accepted: boolean) => void} notes whether the next connection can use the same token */
-  judged(accepted) {
-    this.accepted = accepted;
+    owner.wire.useToken(() => this.token.text, param);
   }
 
   /** @returns {void} */
   forget() {
-    this.accepted = false;
     this.token.forget();
     this.wake();
   }
 
-  /** @returns {Promise<boolean>} whether there is a token for a new connection */
-  async prepare() {
-    const { token, accepted } = this;
-    this.accepted = false;
-    const ready = (accepted && !token.expired) || (await token.renew()) || !token.expired;
-    this.validAtDial = !token.expired;
-    return ready;
+  /** @returns {void} */
+  dialed() {
+    const { token } = this;
+    [this.inherited, this.validAtDial] = [token.text, !token.expired];
+    token.doubt(); // until the socket opens, because browsers do not reveal why a handshake has failed
   }
 
-  /** @returns {boolean} whether the token has expired since prepare, so that the edge may have admitted the socket without a user */
+  /** @returns {boolean} whether the token has expired since the dial, so that the edge may have admitted the socket without a user */
   expiredInHandshake() {
     return this.validAtDial && this.token.expired;
   }
@@ -79,15 +61,14 @@ export class Authenticator {
 
   /** @returns {Promise<boolean>} */
   async persevere() {
-    const { token } = this;
-    const { socket, logins } = this.owner;
+    const { token, owner } = this;
     const old = token.text;
-    for (let tries = 1; logins.active && socket.isConnected(); tries++) {
+    for (let tries = 1; owner.isOpen; tries++) {
       if ((token.text !== old && !token.expired) || (await token.renew())) {
         this.obtained = Date.now();
         return true;
       }
-      if (logins.active) await this.pause(backoff.rejoinAfterMs(tries));
+      if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
     }
     return false;
   }
@@ -109,23 +90,24 @@ export class Authenticator {
   }
 
   /**
+   * @param {string} caller
    * @param {() => string | Promise<string>} getToken
-   * @param {(error: unknown) => void} onError
    * @returns {Promise<string>} a new token, or an empty string after an error
    */
-  async request(getToken, onError) {
+  async request(caller, getToken) {
     const { owner } = this;
     const login = owner.logins.current;
-    login.asking = true;
+    const request = {};
+    login.asking = request;
     try {
-      const text = await requestToken("authenticate", getToken, owner.socket.timeout);
-      owner.learn(login, text);
+      const text = await requestToken(caller, getToken, owner.wire.timing.timeout);
+      if (login.asking === request) owner.learn(login, text); // otherwise a later request knows better
       return text;
     } catch (error) {
-      onError(error);
+      this.report(error);
       return "";
     } finally {
-      login.asking = false;
+      if (login.asking === request) login.asking = undefined;
       owner.identified();
     }
   }

@@ -1,12 +1,11 @@
 // The times between attempts.
 
-/** @import { Timer } from "../phoenix.js" */
-
+export const longestPause = 10_000;
 const maxRetryTime = 60_000;
 
 // After n failed attempts, clients wait up to 1, 2, 4, 8, and then 10 seconds.
 /** @type {(tries: number) => number} */
-const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), 10_000);
+const longestWait = (tries) => Math.min(1000 * 2 ** (tries - 1), longestPause);
 
 /**
  * backoff contains options for Socket. Without them, all clients of an edge that stops
@@ -32,24 +31,42 @@ export function retryTime(refusal) {
   return typeof time === "number" && time > 0 ? Math.min(time, maxRetryTime) * (1 + Math.random() / 4) : 0;
 }
 
-/** Hold makes a timer of phoenix.js wait at least until the time that a refusal has named. */
+/** Hold makes a pause last at least until the time that a refusal has named. */
 export class Hold {
-  /** @param {Timer} timer */
-  constructor(timer) {
-    const { timerCalc } = timer;
+  constructor() {
     this.until = 0;
-    this.refusals = 0; // in a row; phoenix.js forgets its attempts when a refused socket opens
-    timer.timerCalc = (tries) => Math.max(timerCalc(Math.max(tries, this.refusals)), Math.min(this.until - Date.now(), 2 * maxRetryTime));
   }
 
   /** @type {(refusal: { retry_after_ms?: unknown } | null | undefined) => void} */
   refused(refusal) {
-    this.until = Date.now() + retryTime(refusal);
-    this.refusals++;
+    const time = retryTime(refusal);
+    this.until = time > 0 ? Date.now() + time : 0;
   }
 
   /** @returns {void} */
   release() {
-    [this.until, this.refusals] = [0, 0];
+    this.until = 0;
+  }
+
+  /** @type {(pause: number) => number} The limit is for a clock that was set back. */
+  extend(pause) {
+    return Math.max(pause, Math.min(this.until - Date.now(), 2 * maxRetryTime));
+  }
+}
+
+/** TokenPace lets a topic that keeps failing wait 2 to 30 s between its requests for a token. */
+export class TokenPace {
+  constructor() {
+    this.tries = 0;
+    this.notBefore = 0;
+  }
+
+  /** @returns {boolean} whether a request may begin now */
+  take() {
+    const now = Date.now();
+    if (now < this.notBefore) return false;
+    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
+    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
+    return true;
   }
 }

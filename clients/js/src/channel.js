@@ -1,127 +1,155 @@
 import { Hold } from "./backoff.js";
+import { guarded } from "./callback.js";
+import { positionOf } from "./cursor.js";
 import { Outbox } from "./outbox.js";
 import { Renewal } from "./renewal.js";
-import { SocketState } from "./socket.js";
 
-/** @import { Channel, JoinReply, Reply } from "../phoenix.js" */
-/** @import { Cursor } from "./cursor.js" */
-/** @import { ChannelStore } from "./store.js" */
+/** @import { JoinReply, Params, Reply } from "../phoenix.js" */
+/** @import { Reader } from "./reader.js" */
+/** @import { ChannelWire, Frame } from "./wire.js" */
 
-/** @type {WeakMap<Channel, ChannelState>} */
-const channelStates = new WeakMap();
+/** @type {(frame: Frame) => boolean} is false for the events of the protocol, and for those that phoenix.js makes of replies */
+export const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
 
-/**
- * ChannelState owns all that the package knows about a channel. No other code hooks into a Channel
- * of phoenix.js, so the order in which the parts learn of an event is decided here.
- */
+/** ChannelState owns all that the package knows about a channel. The order in which its parts learn of an event is decided here. */
 export class ChannelState {
-  /** @type {(channel: Channel) => ChannelState} */
-  static of(channel) {
-    return channelStates.get(channel) ?? new ChannelState(channel);
-  }
-
-  /** @param {Channel} channel */
-  constructor(channel) {
-    this.channel = channel;
-    this.socket = SocketState.of(channel.socket);
-    this.login = this.socket.logins.current; // of the latest join
-    this.hold = new Hold(channel.rejoinTimer);
+  /**
+   * @param {import("./connection.js").Connection} connection
+   * @param {ChannelWire} wire
+   */
+  constructor(connection, wire) {
+    const { logins } = connection;
+    this.connection = connection;
+    this.wire = wire;
+    /** @type {import("./login.js").Login} */
+    this.login = logins.over ? {} : logins.current; // whose messages the readers have
     this.outbox = new Outbox(this);
     this.renewal = new Renewal(this);
-    this.cursor = /** @type {Cursor | null} */ (null); // with resume
-    this.store = /** @type {ChannelStore | null} */ (null); // with persist
-    this.deferred = false; // the first join waits for the store
-    this.wasClosed = false; // phoenix.js also calls a channel closed that has yet to join
+    this.readers = /** @type {Set<Reader>} */ (new Set());
+    this.cursor = /** @type {import("./cursor.js").Cursor | null} */ (null); // if the channel resumes
+    this.store = /** @type {import("./store.js").ChannelStore | null} */ (null);
+    this.presence = /** @type {import("./presence.js").PresenceList | null} */ (null);
+    this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
 
-    channelStates.set(channel, this);
-    if (!this.ended) this.socket.channels.add(this);
-    this.hook();
+    this.wanted = false; // the application has asked for the join
+    this.deferred = false; // the join waits for the store
+    this.failures = 0; // of joins, in a row
+    this.hold = new Hold();
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the current join, or before the next
+    this.response = /** @type {JoinReply | null} */ (null); // to the latest join that succeeded
+    this.error = /** @type {Params | null} */ (null); // the response to a rejected join, or the payload of phx_close
+
+    if (!this.ended) connection.channels.add(this);
   }
 
   /** @returns {boolean} whether the channel never joins again */
   get ended() {
-    const { channel } = this;
-    return this.wasClosed || (channel.joinedOnce && (channel.isClosed() || channel.isLeaving()));
-  }
-
-  /** @returns {void} */
-  hook() {
-    const { channel } = this;
-    const { joinPush, push, rejoin, trigger } = channel;
-    const { payload } = joinPush;
-    joinPush.payload = () => ({ ...payload.call(joinPush), ...this.renewal.params(), ...this.cursor?.params() });
-    joinPush.receive("ok", (reply) => this.joined(reply));
-    channel.rejoin = (...args) => {
-      this.outbox.interrupt();
-      if (this.mayJoin()) rejoin.apply(channel, args);
-    };
-    channel.push = (...args) => {
-      this.cursor?.expectJump();
-      return push.apply(channel, args);
-    };
-    // Not onMessage, so that the application can replace it.
-    channel.trigger = (event, payload, ref, joinRef) => {
-      if (this.cursor?.accepts(event, payload, ref, joinRef) === false) return;
-      this.notice(event, payload, ref);
-      trigger.call(channel, event, payload, ref, joinRef);
-    };
-    channel.on("phx_reply", (reply, ref) => this.outbox.replied(reply, ref));
-    channel.onClose(() => this.closed());
+    return this.wire.status === "closed";
   }
 
   /** @returns {boolean} */
-  mayJoin() {
-    const { channel, store } = this;
-    // The stored cursor belongs to a user, who is known once the socket is open.
-    this.deferred = store !== null && !channel.isLeaving() && !store.restoreCursor();
-    if (this.deferred) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
-    return !this.deferred;
+  get isJoined() {
+    return this.wire.status === "joined" && this.connection.isOpen;
   }
 
-  /** @type {(reply: JoinReply | null) => void} */
-  joined(reply) {
-    this.login = this.socket.logins.connected;
-    this.hold.release();
-    this.renewal.joined();
-    this.cursor?.joined(reply?._skein ?? {}); // absent if the topic has no history
-    this.outbox.flush();
+  /** @type {(event: string, payload: unknown, ref?: string) => void} */
+  write(event, payload, ref = this.connection.wire.makeRef()) {
+    this.connection.wire.write({ topic: this.wire.topic, event, payload, ref, join_ref: this.wire.joinRef });
   }
 
-  /** @type {(event: string, payload: unknown, ref?: string | null) => void} runs before phoenix.js sees a frame */
-  notice(event, payload, ref) {
-    const frame = /** @type {(Reply & { reason?: unknown }) | undefined} */ (payload);
-    if (event === "skein:token_expired") {
-      this.renewal.expired();
-    } else if (event === "phx_error") {
-      this.outbox.interrupt();
-      this.renewal.channelFailed(frame?.reason);
-    } else if (event === "phx_reply" && frame?.status === "error" && ref === this.channel.joinRef()) {
-      this.hold.refused(frame.response);
-      this.renewal.joinRejected(frame.response?.reason);
-    } else if (event === "phx_reply" && frame?.status === "error") {
-      this.renewal.pushRejected(frame.response?.reason);
-    }
+  /** @type {(milliseconds: number, action: () => void) => void} replaces the timer */
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = this.connection.isOpen ? setTimeout(action, milliseconds) : undefined;
   }
 
-  /** @returns {void} gives up the current join, if there is one */
-  rejoin() {
-    if (this.channel.isJoined()) this.channel.trigger("phx_error", { reason: "messages missing" });
-  }
-
-  /** @returns {void} follows the opening of a connection */
-  opened() {
-    const { channel } = this;
-    this.rejoin();
-    // A join that has waited in a buffer of phoenix.js has no token.
-    if (channel.isJoining() && "token" in this.renewal.params()) channel.trigger("phx_error", { reason: "token missing" });
+  /** @returns {void} If the function for the parameters throws, the join times out and is repeated. */
+  join() {
+    guarded(this.connection.report, () => this.wire.join());
+    this.onChange();
   }
 
   /** @returns {void} skips the rest of the pause after a failed join */
   joinNow() {
-    const { channel } = this;
-    if (!channel.isErrored() || !channel.socket.isConnected()) return;
-    channel.rejoinTimer.reset();
-    channel.rejoin();
+    if (this.wanted && this.wire.status === "waiting" && this.connection.isOpen) this.join();
+  }
+
+  /** @returns {boolean} whether the wire may write the join now */
+  beginJoin() {
+    clearTimeout(this.timer);
+    this.wanted = true;
+    this.outbox.interrupt();
+    this.deferred = this.store !== null && !this.store.restoreCursor();
+    return !this.deferred;
+  }
+
+  /** @returns {object} */
+  joinParams() {
+    return { ...this.renewal.params(), ...this.cursor?.params() };
+  }
+
+  /** @type {(reply: JoinReply | null) => void} */
+  joined(reply) {
+    const { cursor } = this;
+    clearTimeout(this.timer);
+    this.login = this.connection.logins.connected;
+    [this.failures, this.response, this.error] = [0, reply, null];
+    this.hold.release();
+    this.renewal.joined();
+    this.presence?.expectState();
+    const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
+    this.outbox.flush();
+  }
+
+  /** @returns {void} plans the next join */
+  pause() {
+    this.after(this.hold.extend(this.connection.wire.timing.rejoinAfterMs(++this.failures)), () => this.joinNow());
+  }
+
+  /** @type {(reason: string) => void} gives up the current join if there is one, after which the next one is due */
+  abandon(reason) {
+    const { status } = this.wire;
+    if (status === "joined" || status === "joining") this.wire.abandon(reason);
+  }
+
+  /** @type {(frame: Frame) => boolean} reports whether the application may get the frame */
+  receive(frame) {
+    const { event, payload, ref } = frame;
+    if (this.cursor?.accepts(frame) === false) return false;
+    if (event === "phx_reply") this.replied(Object(payload), ref);
+    if (event === "phx_error") this.failed(Object(payload).reason);
+    if (event === "skein:token_expired") this.renewal.expired();
+    if (!isMessage(frame)) return true;
+    this.presence?.receive(event, payload);
+    for (const reader of this.readers) reader.receive({ event, payload, position: positionOf(frame) });
+    return true;
+  }
+
+  /** @type {(reply: Reply, ref: string | null) => void} */
+  replied(reply, ref) {
+    if (ref !== this.wire.joinRef) {
+      this.renewal.replied(reply, ref);
+      this.outbox.replied(reply, ref);
+    } else if (reply.status !== "ok") {
+      this.error = reply.response ?? {};
+      this.hold.refused(reply.response);
+      this.renewal.joinRejected(reply.response?.reason);
+    }
+  }
+
+  /** @type {(reason: unknown) => void} */
+  failed(reason) {
+    this.error = null;
+    this.outbox.interrupt();
+    this.renewal.channelFailed(reason);
+  }
+
+  /** @returns {void} follows the opening of a connection */
+  opened() {
+    this.failures = 0;
+    if (this.renewal.joinLacksToken()) this.abandon("token missing");
+    this.joinNow();
   }
 
   /** @returns {void} follows the store's reading of an earlier page */
@@ -130,19 +158,39 @@ export class ChannelState {
     if (this.deferred) this.joinNow();
   }
 
-  /** @returns {void} follows news about the user of the socket */
+  /** @returns {void} follows news about the user of the connection */
   identified() {
-    if (this.socket.logins.compare(this.login) === "other") this.cursor?.forgetConnections();
-    this.outbox.dismissOtherUsers();
+    const { logins } = this.connection;
+    if (this.login.user !== undefined && logins.compare(this.login) === "other") this.forgetUser();
+    this.outbox.identified();
     this.store?.identified();
   }
 
   /** @returns {void} */
-  closed() {
-    this.wasClosed = true;
-    this.socket.channels.delete(this);
+  forgetUser() {
+    const { current } = this.connection.logins;
+    // Credentials without a name also differ for the same user, who must not lose the missed messages.
+    const certain = Boolean(this.login.named || current.named);
+    this.cursor?.forget({ position: certain });
+    this.login = current;
+    this.response = null;
+    this.presence?.clear();
+    for (const reader of this.readers) {
+      if (certain) reader.forget();
+      else reader.doubted = true;
+    }
+    if (this.cursor) this.abandon("user changed"); // a join in a buffer of phoenix.js has the old cursor
+    this.onChange();
+  }
+
+  /** @type {(payload: unknown) => void} */
+  closed(payload) {
+    if (!this.connection.channels.delete(this)) return;
+    clearTimeout(this.timer);
+    this.error = { ...(typeof payload === "object" ? payload : null) };
     this.renewal.cancel();
-    this.cursor?.close();
-    this.outbox.close();
+    this.presence?.clear();
+    for (const reader of this.readers) reader.finish();
+    this.outbox.clear("channel closed");
   }
 }

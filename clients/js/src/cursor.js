@@ -1,13 +1,13 @@
-import { reporter } from "./callback.js";
-import { Loader } from "./loader.js";
-
 /** @import { JoinReply } from "../phoenix.js" */
-/** @import { ChannelState } from "./channel.js" */
+/** @import { Frame } from "./wire.js" */
 
 const cursorEvent = "skein:cursor";
 const nowhere = "s:0:1"; // no history has this position, so the next join reports a gap
 const maxConnections = 8; // earlier connections whose own messages the edge leaves out
 const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer list
+
+/** @type {(frame: Frame) => string | undefined} The refs of replies are numbers. */
+export const positionOf = ({ ref }) => (typeof ref === "string" && ref[1] === ":" ? ref : undefined);
 
 /**
  * Cursor follows the position of a channel in the history of its topic. The server replies to each
@@ -15,30 +15,15 @@ const maxConnectionsSize = 1024; // bytes of JSON; the edge ignores a longer lis
  */
 export class Cursor {
   /**
-   * @param {ChannelState} owner
-   * @param {import("../index.js").ResumeOptions} options
+   * @param {import("./channel.js").ChannelState} owner
+   * @param {string | null} since
    */
-  constructor(owner, { since = null, onGap, onLoad, onError }) {
+  constructor(owner, since) {
     this.owner = owner;
     this.position = since; // of the latest message
-    this.beforeGap = since; // while a loader has not succeeded
-    this.started = since !== null; // false until there are messages that can be missed
     this.connections = /** @type {string[]} */ ([]);
     this.everyOffset = false; // older edges skip the offsets of binary and own messages
     this.mayJump = false; // there may be such messages
-    this.onGap = new Loader(owner, onGap, reporter(onError));
-    this.onLoad = new Loader(owner, onLoad, reporter(onError));
-  }
-
-  /** @returns {string | null} the position up to which the application has everything, and which it may store */
-  get loaded() {
-    return this.onGap.unfinished || this.onLoad.unfinished ? this.beforeGap : this.position;
-  }
-
-  /** @type {(position: string | null, connections: string[]) => void} continues an earlier page, unless there is a since */
-  restore(position, connections) {
-    this.connections = connections;
-    if (!this.started) [this.position, this.started] = [position, position !== null];
   }
 
   /** @returns {object} */
@@ -46,16 +31,12 @@ export class Cursor {
     return { _skein: { since: this.position, connections: this.connections } };
   }
 
-  /** @type {(reply: NonNullable<JoinReply["_skein"]>) => void} */
+  /** @type {(reply: NonNullable<JoinReply["_skein"]>) => string | null} returns the position that the join continues without a gap */
   joined({ cursor, recovered, connection }) {
-    const first = !this.started;
-    const gap = this.started && (this.position === null || !recovered);
-    this.beforeGap = this.loaded;
-    [this.position, this.started, this.everyOffset] = [cursor ?? null, true, connection !== undefined];
+    const continued = recovered ? this.position : null;
+    [this.position, this.everyOffset] = [cursor ?? null, connection !== undefined];
     if (connection) this.remember(connection);
-    if (gap) this.onGap.start();
-    if (gap || first) this.onLoad.start();
-    this.owner.store?.saveCursor();
+    return continued;
   }
 
   /** @type {(connection: string) => void} */
@@ -64,9 +45,10 @@ export class Cursor {
     while (JSON.stringify(this.connections).length > maxConnectionsSize) this.connections.pop();
   }
 
-  /** @returns {void} */
-  forgetConnections() {
+  /** @type {(also: { position: boolean }) => void} */
+  forget({ position }) {
     this.connections = [];
+    if (position) this.position = null;
   }
 
   /** @returns {void} */
@@ -74,13 +56,14 @@ export class Cursor {
     this.mayJump = true;
   }
 
-  /** @type {(event: string, payload: unknown, ref?: string | null, joinRef?: string | null) => boolean} reports whether the application gets a frame */
-  accepts(event, payload, ref, joinRef) {
-    const positioned = typeof ref === "string" && ref[1] === ":"; // the refs of replies are numbers
-    const binary = !joinRef && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
+  /** @type {(frame: Frame) => boolean} reports whether the application gets a frame */
+  accepts(frame) {
+    const { event, payload } = frame;
+    const position = positionOf(frame);
+    const binary = !frame.join_ref && (payload instanceof ArrayBuffer || "_skein_b64" in Object(payload)); // the latter over long-poll
     if (binary) this.expectJump();
-    if ((positioned || binary) && !this.owner.channel.isJoined()) return false; // of a join that was given up; the next one repeats it
-    return !positioned || this.advance(event, ref);
+    if ((position || binary) && !this.owner.isJoined) return false; // of a join that was given up; the next one repeats it
+    return !position || this.advance(event, position);
   }
 
   /** @type {(event: string, position: string) => boolean} reports whether the message is the next one */
@@ -89,26 +72,25 @@ export class Cursor {
     if (steps <= 0) return false;
     if (steps === 1 || (steps > 1 && !this.everyOffset && (this.mayJump || event === cursorEvent))) {
       this.position = position;
-      this.owner.store?.saveCursor();
       return true;
     }
     if (Number.isNaN(steps)) this.position = nowhere;
-    this.owner.rejoin();
+    this.owner.abandon("messages missing");
     return false;
   }
 
-  /** @returns {void} */
-  close() {
-    this.onGap.stop();
-    this.onLoad.stop();
+  /** @type {(positions: (string | null)[]) => string | null} returns the one that is farthest behind */
+  earliest(positions) {
+    const foreign = positions.find((position) => Number.isNaN(distance(position, this.position)));
+    return foreign === undefined ? positions.reduce((a, b) => (distance(a, b) < 0 ? b : a)) : foreign;
   }
 }
 
 /**
  * distance returns the number of messages between two positions, or NaN if their epochs differ.
- * @type {(from: string | null, to: string) => number}
+ * @type {(from: string | null, to: string | null) => number}
  */
 function distance(from, to) {
-  const [a, b] = [String(from).split(":"), to.split(":")];
+  const [a, b] = [String(from).split(":"), String(to).split(":")];
   return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
 }

@@ -1,8 +1,9 @@
-import { backoff, retryTime } from "./backoff.js";
-import { reporter } from "./callback.js";
-import { StreamToken } from "./stream-token.js";
+import { TokenPace, backoff, retryTime } from "./backoff.js";
+import { callListener, patience, reporter } from "./callback.js";
+import { Connector } from "./connector.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
-import { readStream } from "./stream.js";
+import { readStream, streamHeartbeat } from "./stream.js";
+import { Token, claimsOf, requestToken } from "./token.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Ending } from "./stream.js" */
@@ -14,10 +15,11 @@ import { readStream } from "./stream.js";
  */
 export function follow(url, getToken, listeners, options = {}) {
   const follower = new Follower(url, getToken, listeners, typeof options === "string" ? { since: options } : options);
-  void follower.run();
+  // The caller has its result before any of its functions is called.
+  void Promise.resolve().then(() => (follower.closed ? undefined : follower.connector.start()));
   return {
     get cursor() {
-      return follower.topics.map(({ loaded }) => loaded).filter(Boolean).join() || null;
+      return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
     },
     refresh: () => follower.refresh(),
     close: () => follower.close(),
@@ -25,7 +27,7 @@ export function follow(url, getToken, listeners, options = {}) {
 }
 
 /**
- * Follower keeps one stream open. An edge rejects a whole stream for one topic, so the follower
+ * Follower is the line of a stream. An edge rejects a whole stream for one topic, so the follower
  * continues without that topic, and tries it in a separate request from time to time.
  */
 class Follower {
@@ -43,12 +45,16 @@ class Follower {
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
-    this.onError = reporter(options.onError);
-    this.tokens = new StreamToken(getToken, this.onError);
-    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.onError };
+    this.report = reporter(options.onError);
+    this.connector = new Connector(this);
+    this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
+    this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
+    this.pace = new TokenPace();
+    this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
+    const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
     this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
-    this.failures = 0; // in a row
-    this.closed = new AbortController();
+    this.heard = 0; // when the stream last had data
+    this.closed = false;
     this.connection = new AbortController(); // ends the latest request, and the work beside it
     this.continueAt(options.since || query.get("last_event_id"));
     for (const name of ["topic", "last_event_id"]) query.delete(name);
@@ -59,45 +65,84 @@ class Follower {
     if (!since) return;
     const ofPublish = this.topics.length === 1 && /^s:\w+:\w+$/.test(since);
     const entries = entriesOf(ofPublish ? this.topics[0].key + since.slice(1) : since);
-    for (const topic of this.topics) {
-      topic.advance(entries);
-      topic.started = true;
-    }
+    for (const topic of this.topics) topic.continueAt(entries);
+  }
+
+  /** @type {(getToken: () => string | Promise<string>) => Promise<string>} */
+  requestToken(getToken) {
+    this.proven = false;
+    return requestToken("follow", getToken, patience).catch((error) => {
+      this.report(error);
+      return "";
+    });
+  }
+
+  /** @returns {true | Promise<boolean>} */
+  prepare() {
+    return this.token?.prepare() ?? true;
   }
 
   /** @returns {Promise<void>} */
-  async run() {
-    await null; // the caller has its result before any of its functions is called
-    const { signal } = this.closed;
-    while (!signal.aborted) {
-      const pause = (await this.tokens.prepare()) ? await this.connect() : backoff.rejoinAfterMs(++this.failures);
-      await sleep(pause, signal);
-    }
+  async dial() {
+    const user = claimsOf(this.token?.text ?? "")?.sub;
+    if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
+    this.user = user;
+    const connection = new AbortController();
+    this.connection = connection;
+    const pause = await this.read(connection);
+    if (connection === this.connection && this.connector.busy) this.connector.wait(pause);
   }
 
-  /** @returns {Promise<number>} the pause after the request has ended */
-  async connect() {
-    if (this.closed.signal.aborted) return 0;
+  /** @returns {void} */
+  redial() {
+    void this.connector.attempt();
+  }
+
+  /** @type {(failures: number) => number} */
+  pauseAfter(failures) {
+    return backoff.rejoinAfterMs(failures);
+  }
+
+  /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
+  probe(networkChanged) {
+    if (networkChanged || Date.now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+  }
+
+  /** @returns {void} */
+  suspend() {
+    this.token?.forget(); // the user may log out on another page
+    this.connection.abort();
+  }
+
+  /** @type {(connection: AbortController) => Promise<number>} returns the pause after the request has ended */
+  async read(connection) {
     if (this.topics.every(({ rejection }) => rejection)) this.includeAll();
     const topics = this.topics.filter(({ rejection }) => !rejection);
-    const connection = (this.connection = new AbortController());
-    const { token } = this.tokens;
-    const [used, wasValid] = [token.text, !token.expired];
+    const { connector, token } = this;
+    const [used, wasValid] = [token?.text, !token?.expired];
     let [open, renewing] = [false, false];
     const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
-      const expired = event?.event === "skein:token_expired" || (!open && wasValid && token.expired);
+      const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
       this.receive(topics, event, fields);
-    });
+    }, () => (this.heard = Date.now()));
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") return this.rejected(topics, ending);
-    if (ending.kind === "dismissed") this.tokens.doubt(ending.payload.reason);
+    if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
+    else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
+    connector.hold.refused(ending.payload);
     this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
-    return Math.max(backoff.reconnectAfterMs(++this.failures), retryTime(ending.payload));
+    return backoff.reconnectAfterMs(++connector.failures);
+  }
+
+  /** @type {(reason: unknown) => void} asks for a new token before the next request */
+  doubt(reason) {
+    this.token?.doubt();
+    if (reason === "token expired") this.token?.expire();
   }
 
   /** @type {(topics: StreamTopic[], id: string) => string} */
@@ -105,52 +150,51 @@ class Follower {
     const url = new URL(this.url);
     for (const { name } of topics) url.searchParams.append("topic", name);
     if (id) url.searchParams.set("last_event_id", id);
-    if (this.tokens.needed) url.searchParams.set(this.options.param ?? "token", this.tokens.token.text);
+    if (this.token) url.searchParams.set(this.options.param ?? "token", this.token.text);
     return url.href;
   }
 
   /** @type {(connection: AbortController) => void} */
   opened(connection) {
-    this.failures = 0;
-    this.tokens.accepted();
+    this.connector.enter("open");
+    this.connector.failures = 0;
+    this.proven = this.token !== null;
     if (this.topics.some(({ rejection }) => rejection)) void this.tryRejected(connection);
   }
 
   /** @type {(topics: StreamTopic[], event: api.StreamEvent | null, fields: Record<string, string>) => void} */
   receive(topics, event, fields) {
     const entries = fields.id ? entriesOf(fields.id) : null;
-    if (entries) for (const topic of topics) topic.advance(entries);
-    if (!event) return;
-    const topic = topics.find(({ name }) => name === event.topic);
-    if (event.event === "skein:gap") return topic?.gap();
-    if (event.event === "skein:joined") topic?.joined();
-    this.emit(event, fields.event);
+    const topic = topics.find(({ name }) => name === event?.topic);
+    const before = topic?.reader.cursor ?? null;
+    for (const each of topics) each.advance(entries, each === topic ? event?.event : undefined);
+    if (!event || event.event === "skein:gap") return;
+    this.emit(event, fields.event, () => event.event.startsWith("skein:") || topic?.reader.failed(before));
     if (event.event !== "skein:closed" || !topic) return;
-    topic.close();
-    this.topics = this.topics.filter(({ ended }) => !ended);
+    topic.reader.finish();
+    this.topics = this.topics.filter(({ reader }) => !reader.finished);
     if (this.topics.length === 0) this.close();
-    if (topics.every(({ ended }) => ended)) this.connection.abort();
+    if (topics.every(({ reader }) => reader.finished)) this.connection.abort();
   }
 
   /** @type {(topics: StreamTopic[], ending: Ending) => number} returns the pause before the next request */
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
-    if (isAboutRights(status) && this.tokens.proven) { // a new token may be all that is needed
-      this.tokens.doubt(reason);
+    if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
+      this.doubt(reason);
       return 0;
     }
     if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
-      this.onError(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
+      this.report(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
     }
     const topic = topics.find((each) => each.name === name);
     if (topic && topics.length > 1) {
       topic.rejection = status;
       return 0;
     }
-    if (isAboutRights(status) && topic) this.tokens.doubtIfDue();
-    else if (isAboutRights(status)) this.tokens.doubt(reason);
+    if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
-    return backoff.rejoinAfterMs(++this.failures);
+    return backoff.rejoinAfterMs(++this.connector.failures);
   }
 
   /** @type {(last: StreamTopic, status: number) => void} lets the next rejected topic try, after all were rejected */
@@ -165,8 +209,8 @@ class Follower {
     for (let tries = 1, wait = 0; await sleep(Math.max(backoff.rejoinAfterMs(tries), wait), signal); tries++) {
       const waiting = this.topics.filter(({ rejection }) => rejection);
       const topic = waiting[tries % waiting.length];
-      if (isAboutRights(topic.rejection)) this.tokens.doubtIfDue();
-      if (!(await this.tokens.prepare())) continue;
+      if (isAboutRights(topic.rejection) && this.pace.take()) this.token?.doubt();
+      if (!(await this.prepare())) continue;
       const { payload } = await readStream(this.urlOf([topic], ""), this.options, signal, () => {
         this.includeAll(); // they may have had the same cause
         connection.abort();
@@ -175,14 +219,13 @@ class Follower {
     }
   }
 
-  /** @type {(connection: AbortController, used: string) => Promise<void>} reconnects with a new token; the stream continues until there is one */
+  /** @type {(connection: AbortController, used?: string) => Promise<void>} reconnects with a new token; the stream continues until there is one */
   async renew(connection, used) {
-    const { tokens } = this;
-    const { token } = tokens;
-    if (!tokens.needed) return;
+    const { token } = this;
+    if (!token) return;
     if (token.text === used) token.expire();
     for (let tries = 1; !connection.signal.aborted; tries++) {
-      if ((await tokens.prepare()) && token.text !== used) return connection.abort();
+      if ((await token.prepare()) && token.text !== used) return connection.abort();
       if (token.text === used) token.expire(); // the backend has returned the same token
       await sleep(backoff.rejoinAfterMs(tries), connection.signal);
     }
@@ -190,9 +233,9 @@ class Follower {
 
   /** @returns {Promise<boolean>} */
   async refresh() {
-    const { tokens } = this;
-    await tokens.token.renewal; // it may have begun before the change that the caller knows of
-    if (this.closed.signal.aborted || (tokens.needed && !(await tokens.renew()))) return false;
+    const { token } = this;
+    await token?.renewal; // it may have begun before the change that the caller knows of
+    if (this.closed || (token && !(await token.renew()))) return false;
     this.includeAll();
     this.connection.abort();
     return true;
@@ -203,20 +246,26 @@ class Follower {
     for (const topic of this.topics) topic.rejection = 0;
   }
 
-  /** @type {(event: api.StreamEvent, field?: string) => boolean} reports whether the event has a listener */
-  emit(event, field = "message") {
+  /** @type {(event: api.StreamEvent, field?: string, onFailure?: () => void) => boolean} reports whether the event has a listener */
+  emit(event, field = "message", onFailure) {
     const names = event.event.startsWith("skein:") ? [event.event] : [event.event, field];
     const listener = this.listeners[names.find((name) => Object.prototype.hasOwnProperty.call(this.listeners, name)) ?? ""];
     if (!listener) return false;
-    if (!this.closed.signal.aborted) new Promise((resolve) => resolve(listener(event))).catch(this.onError);
+    /** @type {(error: unknown) => void} */
+    const fail = (error) => {
+      onFailure?.();
+      this.report(error);
+    };
+    if (!this.closed) callListener(fail, () => listener(event));
     return true;
   }
 
   /** @returns {void} */
   close() {
-    this.closed.abort();
+    this.closed = true;
+    this.connector.stop();
     this.connection.abort();
-    for (const topic of this.topics) topic.close();
+    for (const topic of this.topics) topic.reader.finish();
   }
 }
 
@@ -225,7 +274,7 @@ const isAboutRights = (status) => status === 401 || status === 403;
 
 /** @type {(topics: StreamTopic[]) => string} returns the id of the next request; with any id, the edge reports the topics that it cannot continue */
 function idOf(topics) {
-  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ started }) => started) ? "-" : "");
+  return topics.map(({ position }) => position).filter(Boolean).join() || (topics.some(({ reader }) => reader.started) ? "-" : "");
 }
 
 /** @type {(milliseconds: number, signal: AbortSignal) => Promise<boolean>} returns false if the signal has ended the pause */

@@ -1,18 +1,21 @@
-// The functions of the package. Each one adds a part to the state of a channel or a socket.
+// The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
 
 import { Authenticator } from "./authenticator.js";
 import { backoff } from "./backoff.js";
-import { ChannelState } from "./channel.js";
+import { reporter } from "./callback.js";
+import { SkeinClient } from "./client.js";
 import { Cursor } from "./cursor.js";
 import { follow } from "./follow.js";
-import { SendError, checkedMessage, randomKey } from "./message.js";
-import { SocketState } from "./socket.js";
+import { checkStore } from "./item.js";
+import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
+import { adoptChannel, adoptSocket } from "./phoenix-socket.js";
+import { Reader } from "./reader.js";
 import { ChannelStore } from "./store.js";
 
 /** @import { Channel, Socket } from "../phoenix.js" */
 /** @import * as api from "../index.js" */
 
-export { SendError, backoff, follow };
+export { SendError, SkeinClient, backoff, follow };
 
 /**
  * resume lets a channel receive the messages that it missed while it was not joined.
@@ -20,14 +23,18 @@ export { SendError, backoff, follow };
  * @param {api.ResumeOptions} options
  * @returns {api.Resumption}
  */
-export function resume(channel, options = {}) {
+export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
   if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
-  const state = ChannelState.of(channel);
-  const cursor = new Cursor(state, options);
-  state.cursor = cursor;
+  const wire = adoptChannel(channel);
+  const { state } = wire;
+  const app = { since, onLoad: onLoad && (() => onLoad()), onGap: onGap && (() => onGap()) }; // they get no signal
+  const reader = new Reader(channel.topic, app, { report: reporter(onError), stored: true, onProgress: () => state.store?.saveCursor() });
+  wire.reader = reader;
+  state.readers = new Set([reader]);
+  state.cursor = new Cursor(state, since);
   return {
     get cursor() {
-      return cursor.loaded;
+      return reader.cursor;
     },
   };
 }
@@ -43,11 +50,10 @@ export function resume(channel, options = {}) {
  */
 export function send(channel, event, payload, { key = randomKey(), signal } = {}) {
   return new Promise((resolve, reject) => {
-    const message = checkedMessage(event, key, payload ?? {});
-    if (signal?.aborted) throw signal.reason;
-    const state = ChannelState.of(channel);
-    if (state.ended) throw new SendError(event, "channel closed");
-    state.outbox.add({ ...message, login: state.socket.author(), signal, resolve, reject, refs: [], suspicion: 0 });
+    const { connection, outbox } = adoptChannel(channel).state;
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
+    message.reply.promise.then(resolve, reject);
+    outbox.add(message, signal);
   });
 }
 
@@ -58,12 +64,14 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
  * @param {api.PersistOptions} options
  * @returns {void}
  */
-export function persist(channel, store, options = {}) {
+export function persist(channel, store, { cursor, prefix, onRestore, onError } = {}) {
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
-  const state = ChannelState.of(channel);
-  if (typeof store?.getItem !== "function") throw new TypeError("persist: the store must have the methods getItem, setItem and removeItem");
+  checkStore("persist", store);
+  const { state } = adoptChannel(channel);
+  const report = reporter(onError);
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
-  state.store = new ChannelStore(state, store, options);
+  state.store = new ChannelStore(state, store, { cursor, prefix, report, onOrphan: onRestore });
+  if (onRestore) state.outbox.watch(onRestore, report, { queued: false });
 }
 
 /**
@@ -73,15 +81,10 @@ export function persist(channel, store, options = {}) {
  * @param {api.AuthenticateOptions} options
  * @returns {api.Authentication}
  */
-export function authenticate(socket, getToken, options = {}) {
-  if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
-  const state = SocketState.of(socket);
-  const authenticator = new Authenticator(state, getToken, options);
-  state.authenticator = authenticator;
-
-  const { channel } = socket;
-  socket.channels.forEach(ChannelState.of);
-  socket.channel = (...args) => ChannelState.of(channel.apply(socket, args)).channel;
+export function authenticate(socket, getToken, { param, onError } = {}) {
+  const { connection } = adoptSocket(socket);
+  const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
+  connection.authenticator = authenticator;
   return { refresh: () => authenticator.refresh() };
 }
 
@@ -92,7 +95,7 @@ export function authenticate(socket, getToken, options = {}) {
  * @returns {void}
  */
 export function identify(socket, getUser) {
-  const state = SocketState.of(socket);
-  state.logins.getUser = getUser;
-  state.author();
+  const { connection } = adoptSocket(socket);
+  connection.logins.getUser = getUser;
+  connection.author();
 }

@@ -1,47 +1,96 @@
 import { backoff } from "./backoff.js";
+import { isPromise, patience, tooSlow } from "./callback.js";
 
-/** Loader calls onLoad or onGap until it succeeds, the channel is closed, or a later call takes over. */
+const longestLoad = 320_000;
+
+/** Loader calls onLoad or onGap of a reader until it succeeds, the channel is closed, or a later call takes over. */
 export class Loader {
   /**
-   * @param {{ ended: boolean, store?: { saveCursor(): void } | null }} owner
-   * @param {(() => unknown) | undefined} callback
-   * @param {(error: unknown) => void} onError
+   * @param {import("./reader.js").Reader} reader
+   * @param {"onLoad" | "onGap"} name
    */
-  constructor(owner, callback, onError) {
-    this.owner = owner;
-    this.callback = callback;
-    this.onError = onError;
-    this.unfinished = false; // the latest call has failed, or its promise is pending
-    this.calls = 0;
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
+  constructor(reader, name) {
+    this.reader = reader;
+    this.name = name;
+    this.unfinished = false; // the state of the application is incomplete until a call succeeds
+    this.call = /** @type {{ abort(): void } | null} */ (null); // the one that counts, while it runs
+    this.again = false; // that call began too early to complete the state
+    this.failures = 0; // in a row
+    this.limit = patience; // it doubles after each timeout, so that a slow backend still succeeds
+    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the call, or before the next
+  }
+
+  /** @returns {boolean} */
+  get exists() {
+    return Boolean(this.reader.app[this.name]);
   }
 
   /** @returns {void} */
   start() {
-    void this.attempt(1);
+    this.failures = 0;
+    void this.attempt();
+  }
+
+  /** @returns {void} asks for a call that begins later than now, and disturbs none that runs */
+  request() {
+    if (this.call) this.again = true;
+    else if (!this.unfinished) this.pause();
   }
 
   /** @returns {void} */
-  stop() {
+  cancel() {
+    const { call } = this;
     clearTimeout(this.timer);
+    [this.call, this.again] = [null, false];
+    call?.abort();
   }
 
-  /** @type {(tries: number) => Promise<void>} */
-  async attempt(tries) {
-    const { callback, onError } = this;
-    const call = ++this.calls;
-    this.stop();
+  /** @returns {void} */
+  pause() {
+    this.cancel();
+    this.unfinished = true;
+    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
+  }
+
+  /** @returns {Promise<void>} */
+  async attempt() {
+    const { reader } = this;
+    this.cancel();
+    if (reader.finished) return;
+    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    const call = { abort: () => controller?.abort() };
+    this.call = call;
+    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    this.timer = setTimeout(() => this.overdue(), this.limit);
     try {
-      const result = callback?.();
-      this.unfinished = typeof Object(result).then === "function";
-      await result;
-      if (call !== this.calls) return;
-      this.unfinished = false;
-      this.owner.store?.saveCursor();
+      const result = reader.app[this.name]?.(controller?.signal);
+      this.unfinished = true;
+      if (isPromise(result)) await result;
+      if (call === this.call) this.succeeded();
+      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
-      if (call === this.calls) this.unfinished = true;
-      if (call === this.calls && !this.owner.ended) this.timer = setTimeout(() => this.attempt(tries + 1), backoff.rejoinAfterMs(tries));
-      onError(error);
+      if (call !== this.call) return;
+      this.pause();
+      reader.report(error);
     }
+    reader.proceed();
+  }
+
+  /** @returns {void} */
+  succeeded() {
+    clearTimeout(this.timer);
+    [this.call, this.unfinished, this.failures, this.limit] = [null, false, 0, patience];
+    if (this.again) this.pause();
+  }
+
+  /** @returns {void} gives up a call only if messages wait for it */
+  overdue() {
+    const { reader, limit } = this;
+    if (reader.ordered) {
+      this.limit = Math.min(2 * limit, longestLoad);
+      this.pause();
+    }
+    reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));
+    reader.proceed();
   }
 }

@@ -5,7 +5,7 @@ import { claimsOf } from "./token.js";
  * @typedef {object} Login
  * @property {string} [user] absent until it is known
  * @property {boolean} [named] the user is a name; otherwise it is a text that a new token can change
- * @property {boolean} [asking] a request for a token may still reveal the user
+ * @property {object} [asking] the latest request for a token, while it may still reveal the user
  */
 
 /** Logins decides whether a message belongs to the current user of a socket. */
@@ -48,6 +48,9 @@ export class Logins {
     return login.user === user ? "same" : "other";
   }
 }
+
+/** @type {(params: import("../phoenix.js").Params) => string} */
+export const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
 
 /** @type {(credentials: string) => Login} */
 function userOf(credentials) {

@@ -1,6 +1,9 @@
-// What send accepts, and how it is written.
+// What send accepts, and what it keeps of a message.
 
-/** @import { Reply, Socket } from "../phoenix.js" */
+import { utf8 } from "./frame.js";
+
+/** @import { Reply } from "../phoenix.js" */
+/** @import { Login } from "./login.js" */
 
 /**
  * @typedef {object} Content
@@ -8,6 +11,18 @@
  * @property {string} key
  * @property {unknown} payload
  * @property {number} size in bytes, or characters of JSON
+ *
+ * @typedef {object} Delivery
+ * @property {Login} login of its author
+ * @property {Outcome} reply
+ * @property {Outcome} stored
+ * @property {string[]} refs the numbers in the refs of its attempts
+ * @property {number} suspicion see SizeGuard
+ * @property {boolean} [announced] an onRestore has received it
+ * @property {() => void} [unlisten] removes its listener from the signal
+ *
+ * @typedef {Content & Delivery} Outgoing
+ * @typedef {{ promise: Promise<any>, resolve(value: unknown): void, reject(error: unknown): void }} Outcome
  */
 
 const maxKey = 128; // bytes
@@ -17,12 +32,12 @@ const maxDepth = 512; // levels of a JSON payload
 /** SendError is the reason why send gave up. */
 export class SendError extends Error {
   /**
-   * @param {string} event
+   * @param {string | null} event null if the current user must not see it
    * @param {string} reason
    * @param {Reply} [reply]
    */
   constructor(event, reason, reply) {
-    super(`send "${event}": ${reason}`);
+    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
     this.name = "SendError";
     this.reason = reason;
     this.status = reply?.status;
@@ -53,25 +68,21 @@ export function checkedMessage(event, key, payload) {
   return { event, key, ...copy };
 }
 
-/**
- * wireText returns the string that becomes the UTF-8 of text in the frame of a payload. In binary
- * frames, older versions of phoenix.js write one byte for each character.
- * @param {Socket} socket
- * @param {unknown} payload
- * @param {string} text
- * @returns {string}
- */
-export function wireText(socket, payload, text) {
-  /** @type {(ref: string) => number} */
-  const size = (ref) => socket.defaultEncoder({ join_ref: "", ref, topic: "", event: "", payload: new ArrayBuffer(0) }, (frame) => frame.byteLength);
-  return payload instanceof ArrayBuffer && utf8(text) !== text && size("\u00e9") === size("e") ? utf8(text) : text;
+/** @type {(content: Content, login: Login) => Outgoing} */
+export function outgoing(content, login) {
+  const [reply, stored] = [outcome(), outcome()];
+  // A message with a final reply needs no store, and that of a closed client is still written.
+  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
+  return { ...content, login, reply, stored, refs: [], suspicion: 0 };
 }
 
-/**
- * utf8 returns one character for each byte. Older versions of React Native have no TextEncoder.
- * @type {(text: string) => string}
- */
-const utf8 = (text) => encodeURIComponent(text).replace(/%(..)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+/** @returns {Outcome} */
+function outcome() {
+  const settlers = { resolve() {}, reject() {} };
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  promise.catch(() => {}); // the application need not wait for it
+  return { promise, ...settlers };
+}
 
 /** @type {(payload: unknown) => { payload: unknown, size: number }} */
 function snapshot(payload) {
@@ -89,7 +100,7 @@ function snapshot(payload) {
  * @param {number} level
  * @returns {void}
  */
-function checkJSON(value, name, level = 1) {
+export function checkJSON(value, name, level = 1) {
   // With the flag u, a whole pair is one character, and does not match.
   if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
   if (typeof value !== "object" || value === null) return;

@@ -1,21 +1,11 @@
 import { repeatAfterMs, retryTime } from "./backoff.js";
-import { SendError, wireText } from "./message.js";
+import { callListener } from "./callback.js";
+import { SendError } from "./message.js";
 
 /** @import { Reply } from "../phoenix.js" */
 /** @import { ChannelState } from "./channel.js" */
-
-/**
- * @typedef {object} Attempts
- * @property {import("./login.js").Login} login of its author
- * @property {AbortSignal} [signal]
- * @property {(response: unknown) => void} resolve
- * @property {(error: unknown) => void} reject
- * @property {string[]} refs the numbers in the refs of its attempts
- * @property {number} suspicion see SizeGuard
- * @property {() => void} [abort]
- *
- * @typedef {import("./message.js").Content & Attempts} Outgoing
- */
+/** @import { Outgoing } from "./message.js" */
+/** @import { RestoredMessage } from "../index.js" */
 
 const maxQueued = 5000; // messages of one channel
 const maxQueuedSize = 16 * 2 ** 20; // their bytes, or characters of JSON
@@ -28,6 +18,9 @@ export const isTemporary = (reason) => temporaryReasons.includes(String(reason))
 
 /** @type {(ref: string | null) => string} */
 const numberOf = (ref) => String(ref).split(";")[0];
+
+/** @type {(event: string) => Error} The signals of React Native have no reason. */
+const abortError = (event) => Object.assign(new Error(`send "${event}": aborted`), { name: "AbortError" });
 
 /**
  * Outbox has the messages of a channel that have no final reply. It sends them in rounds. A round
@@ -46,12 +39,13 @@ export class Outbox {
     this.round = /** @type {Set<Outgoing>} */ (new Set()); // the beginning of the queue, which is in transit
     this.failures = 0; // since the last final reply
     this.pause = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next round
+    this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
   }
 
   /** @returns {Outgoing | undefined} the oldest message, unless the channel has to wait anyway */
   get next() {
-    const { channel, socket } = this.owner;
-    const ready = channel.canPush() && this.pause === undefined && socket.logins.compare(socket.logins.connected) === "same";
+    const { logins } = this.owner.connection;
+    const ready = this.owner.isJoined && this.pause === undefined && logins.compare(logins.connected) === "same";
     return ready ? this.queue.values().next().value : undefined;
   }
 
@@ -60,14 +54,18 @@ export class Outbox {
     return this.attempts.get(numberOf(ref));
   }
 
-  /** @type {(message: Outgoing) => void} */
-  add(message) {
-    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) throw new SendError(message.event, "queue full");
-    message.abort = () => this.fail(message, message.signal?.reason);
-    message.signal?.addEventListener("abort", message.abort);
+  /** @type {(message: Outgoing, signal?: AbortSignal) => void} queues a message, or rejects it */
+  add(message, signal) {
+    const { event, reply } = message;
+    if (signal?.aborted) return reply.reject(signal.reason ?? abortError(event));
+    if (this.owner.ended) return reply.reject(new SendError(event, "channel closed"));
+    if (this.queue.size >= maxQueued || (this.queue.size > 0 && this.size + message.size > maxQueuedSize)) return reply.reject(new SendError(event, "queue full"));
+    const abort = () => this.cancel(message, signal?.reason);
+    signal?.addEventListener("abort", abort);
+    message.unlisten = () => signal?.removeEventListener("abort", abort);
     this.queue.add(message);
     this.size += message.size;
-    this.owner.store?.saveMessages();
+    this.owner.store?.archive.add(message);
     this.flush();
   }
 
@@ -75,25 +73,65 @@ export class Outbox {
   prepend(messages) {
     this.queue = new Set([...messages, ...this.queue]);
     for (const { size } of messages) this.size += size;
+    for (const watcher of this.watchers) watcher.due = new Set([...messages, ...watcher.due]);
   }
 
-  /** @type {(message: Outgoing) => void} */
-  remove(message) {
-    if (message.abort) message.signal?.removeEventListener("abort", message.abort);
+  /**
+   * watch passes the messages of an earlier page to onRestore, and with queued also those that wait now.
+   * @param {(message: RestoredMessage) => unknown} onRestore
+   * @param {(error: unknown) => void} report
+   * @param {{ queued: boolean }} options
+   * @returns {() => void} ends the calls
+   */
+  watch(onRestore, report, { queued }) {
+    /** @type {(message: RestoredMessage) => void} */
+    const show = (message) => callListener(report, () => onRestore(message));
+    const watcher = { due: new Set(queued ? this.queue : []), show };
+    this.watchers.add(watcher);
+    return () => {
+      watcher.due.clear();
+      this.watchers.delete(watcher);
+    };
+  }
+
+  /** @returns {void} shows the watchers those messages that are known to be the current user's */
+  announce() {
+    const { logins } = this.owner.connection;
+    for (const { due, show } of this.watchers) {
+      for (const message of due) {
+        const { login, event, payload, key, reply } = message;
+        if (logins.over || logins.compare(login) !== "same") continue; // a disconnect may have been a logout
+        due.delete(message);
+        message.announced = true;
+        show({ event, payload, key, reply: reply.promise });
+      }
+    }
+  }
+
+  /** @type {(message: Outgoing, options: { replied: boolean }) => void} */
+  remove(message, { replied }) {
+    message.unlisten?.();
+    for (const { due } of this.watchers) due.delete(message);
     for (const ref of message.refs) this.attempts.delete(ref);
     this.round.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
     if (this.queue.size === 0) this.endPause();
-    this.owner.socket.sizes.passed(message);
-    this.owner.store?.saveMessages({ removal: true });
+    this.owner.connection.sizes.passed(message);
+    this.owner.store?.archive.remove(message, replied);
   }
 
   /** @type {(message: Outgoing, error: unknown) => void} */
   fail(message, error) {
-    this.remove(message);
-    message.reject(error);
+    this.remove(message, { replied: false });
+    message.reply.reject(error);
     this.flushSoon(); // the same signal may abort further messages
+    if (this.queue.size === 0) this.owner.onChange();
+  }
+
+  /** @type {(message: Outgoing, reason?: unknown) => void} */
+  cancel(message, reason) {
+    if (this.queue.has(message)) this.fail(message, reason ?? abortError(message.event));
   }
 
   /** @type {(message: Outgoing, reason: string) => void} */
@@ -101,23 +139,24 @@ export class Outbox {
     this.fail(message, new SendError(message.event, reason));
   }
 
-  /** @returns {void} */
-  dismissOtherUsers() {
+  /** @returns {void} follows news about the user */
+  identified() {
     for (const message of this.queue) {
-      if (this.owner.socket.logins.compare(message.login) === "other") this.giveUp(message, "user changed");
+      if (this.owner.connection.logins.compare(message.login) === "other") this.giveUp(message, "user changed");
     }
+    void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
     this.flushSoon();
   }
 
-  /** @returns {void} */
-  close() {
-    for (const message of this.queue) this.giveUp(message, "channel closed");
+  /** @type {(reason: string) => void} */
+  clear(reason) {
+    for (const message of [...this.queue]) this.giveUp(message, reason);
   }
 
   /** @returns {void} ends the round, because its join has ended. A pause continues: the backend is still busy. */
   interrupt() {
     this.round.clear();
-    this.owner.socket.sizes.passed();
+    this.owner.connection.sizes.passed();
   }
 
   /** @returns {void} */
@@ -135,7 +174,7 @@ export class Outbox {
   flush() {
     if (!this.next) return;
     const { round } = this;
-    const { logins, sizes } = this.owner.socket;
+    const { logins, sizes } = this.owner.connection;
     let size = 0;
     for (const message of this.queue) {
       size += message.size;
@@ -149,18 +188,16 @@ export class Outbox {
 
   /** @type {(message: Outgoing) => void} */
   transmit(message) {
-    const { channel, cursor } = this.owner;
-    const { socket } = channel;
-    const { payload } = message;
-    const [topic, event, key] = [channel.topic, message.event, message.key].map((text) => wireText(socket, payload, text));
-    const number = socket.makeRef();
+    const { connection, cursor } = this.owner;
+    const { event, key, payload } = message;
+    const number = connection.wire.makeRef();
     const ref = `${number}${this.round.size > 0 ? ";next" : ""};key=${key}`;
     this.round.add(message);
     message.refs.push(number);
     this.attempts.set(number, message);
     cursor?.expectJump();
     try {
-      socket.push({ topic, event, payload, ref, join_ref: channel.joinRef() }, channel);
+      this.owner.write(event, payload, ref);
     } catch (error) {
       this.fail(message, error); // it cannot be encoded
     }
@@ -176,16 +213,16 @@ export class Outbox {
       return;
     }
     this.failures = 0;
-    this.remove(message);
-    if (reply.status === "ok") message.resolve(reply.response);
-    else message.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
+    this.remove(message, { replied: true });
+    if (reply.status === "ok") message.reply.resolve(reply.response);
+    else message.reply.reject(new SendError(message.event, typeof reason === "string" ? reason : reply.status, reply));
     this.flush();
   }
 
   /** @type {(message: Outgoing, reply: Reply) => void} ends the round, whose later pushes the edge refuses too */
   postpone(message, reply) {
     this.round.clear();
-    this.owner.socket.sizes.passed(message);
+    this.owner.connection.sizes.passed(message);
     this.pause = setTimeout(() => {
       this.endPause();
       this.flush();

@@ -1,3 +1,5 @@
+import { TokenPace } from "./backoff.js";
+import { guarded } from "./callback.js";
 import { isTemporary } from "./outbox.js";
 
 /** @import { Authenticator } from "./authenticator.js" */
@@ -13,31 +15,37 @@ export class Renewal {
   constructor(owner) {
     this.owner = owner;
     this.inherits = false; // joins carry no token, because perhaps only the connect handler can verify it
-    this.tries = 0; // requests that errors of this channel have caused
-    this.notBefore = 0;
+    this.buffered = false; // the latest join has waited in a buffer of phoenix.js
+    this.pace = new TokenPace();
+    this.pushes = /** @type {Map<string | null, () => void>} */ (new Map()); // ends the wait for a reply, by the ref
     this.waiting = false; // for the authenticator
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
   }
 
   /** @returns {Authenticator | null} null if the application renews the token of this channel itself */
   get authenticator() {
-    const { socket, channel } = this.owner;
-    const params = socket.authenticator && channel.params();
-    return params?.token || params?.access_token ? null : socket.authenticator;
+    const { connection, wire } = this.owner;
+    const params = connection.authenticator && guarded(connection.report, () => wire.params());
+    return params?.token || params?.access_token ? null : connection.authenticator;
   }
 
   /** @returns {object} */
   params() {
     const { authenticator } = this;
-    // A join that waits in a buffer of phoenix.js could reach the connection of another user.
-    if (!authenticator || this.inherits || !this.owner.channel.socket.isConnected()) return {};
+    this.buffered = !this.owner.connection.isOpen; // it could reach the connection of another user
+    if (!authenticator || this.inherits || this.buffered) return {};
     const text = authenticator.joinToken();
     return text === "" ? {} : { token: text };
   }
 
+  /** @returns {boolean} */
+  joinLacksToken() {
+    return this.buffered && "token" in this.params();
+  }
+
   /** @returns {void} */
   joined() {
-    if (!this.inherits) [this.tries, this.notBefore] = [0, 0];
+    if (!this.inherits) this.pace = new TokenPace();
   }
 
   /** @returns {void} */
@@ -58,32 +66,33 @@ export class Renewal {
     if (reason === tokenExpired) this.renewIfDue(reason);
   }
 
-  /** @type {(reason: unknown) => void} */
-  pushRejected(reason) {
-    if (reason === tokenExpired || reason === unauthorized) this.renewWhenDue(reason);
+  /** @type {(reply: import("../phoenix.js").Reply, ref: string | null) => void} follows the reply to any push */
+  replied({ status, response }, ref) {
+    const reason = status === "error" && response?.reason;
+    const own = this.pushes.get(ref);
+    own?.();
+    if (own && status === "ok") clearTimeout(this.timer);
+    if (reason === tokenExpired || reason === unauthorized || (own && isTemporary(reason))) this.renewWhenDue(reason);
   }
 
-  /** @type {(reason: unknown) => void} A channel that keeps failing waits 2 to 30 s between requests. */
+  /** @type {(reason: unknown) => void} */
   renewIfDue(reason) {
-    const now = Date.now();
-    if (now < this.notBefore || this.waiting) return;
-    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
-    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
-    void this.renew(reason === tokenExpired);
+    if (!this.waiting && this.pace.take()) void this.renew(reason === tokenExpired);
   }
 
   /** @type {(reason: unknown) => void} is for a joined channel, whose need the edge may not report again */
   renewWhenDue(reason) {
-    if (!this.authenticator || this.waiting || !this.owner.channel.isJoined()) return;
-    const wait = this.notBefore - Date.now();
-    this.cancel();
+    if (!this.authenticator || this.waiting || !this.owner.isJoined) return;
+    const wait = this.pace.notBefore - Date.now();
+    clearTimeout(this.timer);
     if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
     else this.renewIfDue(reason);
   }
 
-  /** @returns {void} */
+  /** @returns {void} follows the end of a join */
   cancel() {
     clearTimeout(this.timer);
+    for (const end of this.pushes.values()) end();
   }
 
   /** @type {(expired: boolean) => Promise<void>} */
@@ -103,17 +112,16 @@ export class Renewal {
 
   /** @returns {Promise<void>} waits for a reply, or until the token has ended the channel */
   async push() {
-    const { channel } = this.owner;
+    const { owner, pushes } = this;
+    const { wire } = owner.connection;
     const token = this.authenticator?.token.text;
-    if (!token || !channel.canPush()) return;
-    const push = channel.push("skein:token", { token })
-      .receive("ok", () => this.cancel())
-      .receive("error", (response) => isTemporary(response?.reason) && this.renewWhenDue(response?.reason));
-    let binding = 0;
+    if (!token || !owner.isJoined) return;
+    const ref = wire.makeRef();
     await new Promise((resolve) => {
-      binding = channel.onError(resolve);
-      for (const status of ["ok", "error", "timeout"]) push.receive(status, resolve);
+      const timer = setTimeout(resolve, wire.timing.timeout);
+      pushes.set(ref, () => resolve(clearTimeout(timer)));
+      owner.write("skein:token", { token }, ref);
     });
-    channel.off("phx_error", binding);
+    pushes.delete(ref);
   }
 }

@@ -1,5 +1,5 @@
 /** @import { ChannelState } from "./channel.js" */
-/** @import { Outgoing } from "./outbox.js" */
+/** @import { Outgoing } from "./message.js" */
 
 // A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
 const guilty = 4;
@@ -23,9 +23,10 @@ export class SizeGuard {
     this.largest = { ref: "", size: 0 };
   }
 
-  /** @type {(ref: string, size: number) => void} */
-  written(ref, size) {
-    if (size > this.largest.size) this.largest = { ref, size };
+  /** @type {(ref: string | null, data: string | ArrayBuffer) => void} */
+  written(ref, data) {
+    const size = typeof data === "string" ? data.length : data.byteLength;
+    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
   }
 
   /** @returns {void} */

@@ -1,216 +1,156 @@
-import { fromBase64, toBase64 } from "./base64.js";
-import { reporter, within } from "./callback.js";
-import { checkedMessage } from "./message.js";
+import { Archive } from "./archive.js";
+import { fromBase64 } from "./base64.js";
+import { callListener, guarded, within } from "./callback.js";
+import { Item } from "./item.js";
+import { SendError, checkedMessage, outgoing } from "./message.js";
 
-/** @import { Outgoing } from "./outbox.js" */
+/** @import { Slot, StoredMessage } from "./archive.js" */
 /** @import { Login } from "./login.js" */
+/** @import { Outgoing } from "./message.js" */
 
 /**
  * @typedef {string | null | false} StoredUser data with null belongs to the next user, and data with false to none
- * @typedef {{ user: StoredUser, key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
  * @typedef {{ user: StoredUser, cursor: string | null, connections: string[] }} StoredCursor
+ *
+ * @typedef {object} StoreOptions
+ * @property {(error: unknown) => void} report
+ * @property {string} [prefix]
+ * @property {boolean} [cursor]
+ * @property {(message: import("../index.js").RestoredMessage) => void} [onOrphan] gets each failed message of nobody, without its payload
  */
-
-// A long queue is not written again after each of its replies.
-const longQueue = 100;
-const removalDelay = 200;
 
 /** @type {Login} of stored data whose user nobody can tell; it stays unknown */
 const nobody = {};
 
-/** ChannelStore writes the unsent messages and the cursor of a channel to a store, and reads those of an earlier page. */
+/** ChannelStore gives a channel the unsent messages and the cursor of an earlier page, and decides whose they are. */
 export class ChannelStore {
   /**
    * @param {import("./channel.js").ChannelState} owner
    * @param {import("../index.js").Store} store
-   * @param {import("../index.js").PersistOptions} options
+   * @param {StoreOptions} options
    */
-  constructor(owner, store, { cursor = true, prefix = "skein", onRestore, onError }) {
-    const { topic } = owner.channel;
+  constructor(owner, store, { report, prefix = "skein", cursor = true, onOrphan }) {
     this.owner = owner;
-    this.onRestore = onRestore;
-    this.onError = reporter(onError);
-    this.userItem = new Item(store, `${prefix}:user`, this.onError);
-    this.messagesItem = new Item(store, `${prefix}:unsent:${topic}`, this.onError);
-    this.cursorItem = cursor ? new Item(store, `${prefix}:cursor:${topic}`, this.onError) : null;
+    this.logins = owner.connection.logins;
+    this.report = report;
+    this.onOrphan = onOrphan;
+    /** @type {(name: string) => Item} */
+    this.item = (name) => new Item(store, `${prefix}:${name}:${owner.wire.topic}`, report);
+    this.userItem = new Item(store, `${prefix}:user`, report);
+    this.cursorItem = cursor ? this.item("cursor") : null;
+    /** @type {Archive} */
+    this.archive = new Archive(this);
     this.ready = false; // the items were read
+    this.discarded = false; // the messages that are being read are not wanted
     this.lastUser = /** @type {StoredUser} */ (null); // stands in until the user is known, as after a start without a network
-    this.cursor = /** @type {StoredCursor | null} */ (null); // until the first join
-    this.written = /** @type {Set<string>} */ (new Set()); // the keys of this page; other tabs can have further ones
-    this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined);
-    void this.load();
+    this.cursor = /** @type {StoredCursor | null} */ (null);
+    this.cursorUsed = false;
+    this.loading = this.load();
+    for (const message of owner.outbox.queue) this.archive.add(message);
   }
 
   /** @returns {Promise<void>} */
   async load() {
-    const items = Promise.all([this.userItem, this.messagesItem, this.cursorItem].map((item) => item?.load()));
+    const { owner, archive } = this;
+    const items = Promise.all([this.userItem.load(), archive.load(), this.cursorItem?.load()]);
     // Messages that come too late stay in the store, like those of another tab.
-    const [user, messages, cursor] = (await within(this.owner.channel.socket.timeout, "persist: the store", items).catch(this.onError)) ?? [];
-    if (this.owner.ended) return;
+    const [user, messages = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
     this.lastUser = typeof user === "string" || user === null ? user : false;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
-    const restored = listOf(messages).flatMap((stored) => this.restore(stored));
-    this.owner.outbox.prepend(restored.map(({ message }) => message));
+    if (this.discarded) messages.splice(0).forEach((slot) => archive.erase(slot));
+    if (owner.ended) return;
+    owner.outbox.prepend(messages.flatMap((stored) => this.restore(stored)));
     this.ready = true;
-    this.owner.restored();
-    for (const { message: { event, payload, key }, reply } of restored) {
-      try {
-        if (this.onRestore) this.onRestore({ event, payload, key, reply });
-        else reply.catch(this.onError);
-      } catch (error) {
-        this.onError(error);
-      }
-    }
+    owner.restored();
   }
 
-  /** @type {(stored: StoredMessage) => { message: Outgoing, reply: Promise<unknown> }[]} */
-  restore({ user, key, event, payload, bytes }) {
-    this.written.add(key);
-    try {
-      const content = checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes));
-      /** @type {Outgoing} */
-      const message = { ...content, login: this.loginOf(user), resolve() {}, reject() {}, refs: [], suspicion: 0 };
-      const reply = new Promise((resolve, reject) => Object.assign(message, { resolve, reject }));
-      reply.catch(() => {}); // onRestore need not wait for it
-      return [{ message, reply }];
-    } catch (error) {
-      this.onError(error);
+  /** @type {(stored: StoredMessage & Slot) => Outgoing[]} */
+  restore({ page, user, key, event, payload, bytes }) {
+    const slot = { page, key, user };
+    const content = guarded(this.report, () => checkedMessage(event, key, bytes === undefined ? payload : fromBase64(bytes)));
+    if (!content) {
+      this.archive.erase(slot);
       return [];
     }
+    const message = outgoing(content, this.loginOf(user));
+    this.archive.slots.set(message, slot);
+    message.reply.promise.catch((error) => message.announced || this.failedUnseen(message, error));
+    return [message];
+  }
+
+  /** @type {(message: Outgoing, error: SendError) => void} reports the end of a stored message for which nobody waits */
+  failedUnseen({ login, event, key, reply }, error) {
+    const { onOrphan, report } = this;
+    if (login === nobody && onOrphan) callListener(report, () => onOrphan({ event, key, payload: {}, reply: reply.promise }));
+    else if (error.reason === "user changed") report(new SendError(null, error.reason));
+    else if (!this.archive.closed) report(error);
+  }
+
+  /** @returns {void} also removes the messages that have yet to be read */
+  discard() {
+    this.discarded = true;
+    this.archive.save();
   }
 
   /** @type {(user: StoredUser) => Login} */
   loginOf(user) {
     if (user === false) return nobody;
-    return typeof user === "string" ? { user, named: true } : this.owner.socket.logins.current;
+    return typeof user === "string" ? { user, named: true } : this.logins.current;
   }
 
   /** @type {(login: Login) => StoredUser} never returns credentials */
   nameOf(login) {
-    const { current, first } = this.owner.socket.logins;
+    const { current, first } = this.logins;
     if (login.user !== undefined) return login.named ? login.user : null;
     // A disconnect may have been a logout.
     return login !== nobody && current === first ? this.lastUser : false;
   }
 
-  /** @returns {boolean} whether the channel can join, after it has given the stored cursor to resume */
-  restoreCursor() {
-    const { owner, cursor: stored } = this;
-    if (!this.ready || (stored && !owner.channel.socket.isConnected())) return false;
-    if (stored && owner.socket.logins.compare(this.loginOf(stored.user)) === "same") owner.cursor?.restore(stored.cursor, stored.connections);
-    this.cursor = null;
-    return true;
-  }
-
   /** @returns {void} */
   identified() {
     if (!this.ready) return;
-    const user = this.nameOf(this.owner.socket.logins.current);
-    if (user !== this.lastUser) this.userItem.write(() => user);
+    const user = this.nameOf(this.logins.current);
+    if (user !== this.lastUser) this.userItem.save(user);
     this.lastUser = user;
-    this.saveMessages();
+    this.archive.relabel();
   }
 
-  /** @returns {void} writes in a later microtask, so after the application has received the message */
-  saveCursor() {
-    const { owner } = this;
-    this.cursorItem?.write(() => ({ user: this.nameOf(owner.login), cursor: owner.cursor?.loaded, connections: owner.cursor?.connections }));
+  /** @returns {void} lets the next join begin at the stored cursor again */
+  rewind() {
+    this.cursorUsed = false;
   }
 
-  /** @type {(options?: { removal?: boolean }) => void} */
-  saveMessages({ removal = false } = {}) {
-    if (!this.ready) return;
-    if (removal && this.owner.outbox.queue.size > longQueue) {
-      this.timer ??= setTimeout(() => this.saveMessages(), removalDelay);
-      return;
+  /** @returns {boolean} whether the channel can join, after its first reader has got the stored cursor */
+  restoreCursor() {
+    const { connection, cursor, readers: [reader] } = this.owner;
+    const stored = !this.cursorUsed && reader?.stored ? this.cursor : null;
+    // The cursor belongs to a user, who is known once the connection is open.
+    if (!this.ready || (stored && !connection.isOpen)) return false;
+    this.cursorUsed = true;
+    if (!stored || !cursor || this.logins.compare(this.loginOf(stored.user)) !== "same") return true;
+    this.owner.login = this.logins.current;
+    if (cursor.connections.length === 0) cursor.connections = stored.connections;
+    if (!reader.started) {
+      cursor.position = stored.cursor;
+      reader.continueAt(stored.cursor);
     }
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    this.messagesItem.write(() => this.messages());
+    return true;
   }
 
-  /** @returns {Promise<StoredMessage[] | null>} */
-  async messages() {
-    const stored = listOf(await this.messagesItem.read());
-    const own = Array.from(this.owner.outbox.queue, ({ login, key, event, payload }) => ({
-      user: this.nameOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }),
-    }));
-    const keys = own.map(({ key }) => key);
-    const known = new Set([...this.written, ...keys]);
-    // A key stays known until the store has lost it, because a write can fail.
-    this.written = new Set([...keys, ...stored.map(({ key }) => key).filter((key) => known.has(key))]);
-    const all = [...stored.filter(({ key }) => !known.has(key)), ...own];
-    return all.length > 0 ? all : null;
+  /** @returns {void} writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js */
+  saveCursor() {
+    const { cursor, login, readers } = this.owner;
+    const positions = [...readers].filter(({ stored, placed }) => stored && placed).map((reader) => reader.cursor);
+    if (!this.cursorItem || !cursor || positions.length === 0) return;
+    const next = { user: this.nameOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
+    if (next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections) return;
+    this.cursor = next;
+    this.cursorItem.save(next);
   }
 }
-
-/** @type {(value: unknown) => StoredMessage[]} */
-const listOf = (value) => (Array.isArray(value) ? value.filter(Boolean) : []);
 
 /** @type {(value: unknown) => value is StoredCursor} */
 function isStoredCursor(value) {
   const { cursor, connections } = Object(value);
   return (cursor === null || typeof cursor === "string") && Array.isArray(connections);
-}
-
-/** @type {WeakMap<import("../index.js").Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
-const latestTasks = new WeakMap();
-
-/** Item is one JSON value of a store. Its writes never overlap, and those that wait become one. */
-class Item {
-  /**
-   * @param {import("../index.js").Store} store
-   * @param {string} key
-   * @param {(error: unknown) => void} onError
-   */
-  constructor(store, key, onError) {
-    this.store = store;
-    this.key = key;
-    this.onError = onError;
-    this.next = /** @type {(() => unknown) | null} */ (null);
-  }
-
-  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */
-  load() {
-    return this.inTurn(() => this.read().catch((error) => void this.onError(error)));
-  }
-
-  /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
-  async read() {
-    const text = await this.store.getItem(this.key);
-    try {
-      return JSON.parse(text ?? "null");
-    } catch (error) {
-      this.onError(error);
-      return null;
-    }
-  }
-
-  /** @type {(value: () => unknown) => void} a value of null removes the item */
-  write(value) {
-    if (!this.next) void this.inTurn(() => this.flush());
-    this.next = value;
-  }
-
-  /** @returns {Promise<void>} */
-  async flush() {
-    const { next, store, key } = this;
-    this.next = null;
-    try {
-      const value = await next?.();
-      await (value === null ? store.removeItem(key) : store.setItem(key, JSON.stringify(value)));
-    } catch (error) {
-      this.onError(error);
-    }
-  }
-
-  /** @type {(task: () => Promise<unknown>) => Promise<unknown>} runs a task after the earlier ones of all channels for this key */
-  inTurn(task) {
-    const { store, key } = this;
-    const tasks = latestTasks.get(store) ?? new Map();
-    const turn = Promise.resolve(tasks.get(key)).then(task);
-    latestTasks.set(store, tasks.set(key, turn));
-    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
-    return turn;
-  }
 }

@@ -1,4 +1,4 @@
-import { Loader } from "./loader.js";
+import { Reader } from "./reader.js";
 
 /** @import { StreamEvent } from "../index.js" */
 
@@ -12,43 +12,31 @@ export class StreamTopic {
     this.name = name;
     this.key = topicKey(name);
     this.position = ""; // its entry in an id; empty for none
-    this.beforeGap = ""; // while a loader has not succeeded
-    this.started = false; // until there are messages that can be missed
     this.rejection = 0; // the status, while the stream continues without the topic
-    this.ended = false;
-    this.onLoad = new Loader(this, () => onLoad?.(name), onError);
-    this.onGap = new Loader(this, () => onGap?.({ topic: name, event: "skein:gap", payload: {} }), onError);
-  }
-
-  /** @returns {string} the entry up to which the application has everything, and which it may store */
-  get loaded() {
-    return !this.started || this.onGap.unfinished || this.onLoad.unfinished ? this.beforeGap : this.position;
+    const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
+    this.reader = new Reader(name, app, { report: onError });
   }
 
   /** @type {(entries: Map<string, string>) => void} */
-  advance(entries) {
-    this.beforeGap = this.loaded;
+  continueAt(entries) {
     this.position = entries.get(this.key) ?? "";
+    this.reader.continueAt(this.position);
+    this.reader.placed = true;
   }
 
-  /** @returns {void} */
-  gap() {
-    this.started = true;
-    this.onGap.start();
-    if (!this.ended) this.onLoad.start();
+  /** @type {(entries: Map<string, string> | null, event?: string) => void} follows each block of the stream; event is set if it is one of this topic */
+  advance(entries, event) {
+    const { reader } = this;
+    if (entries) this.position = entries.get(this.key) ?? "";
+    reader.started ||= event === "skein:gap";
+    if (event === "skein:gap" || (event === "skein:joined" && !reader.placed)) reader.place(null, this.position);
+    else reader.receive({ position: this.position });
   }
 
-  /** @returns {void} */
-  joined() {
-    if (!this.started) this.onLoad.start();
-    this.started = true;
-  }
-
-  /** @returns {void} */
-  close() {
-    this.ended = true;
-    this.onGap.stop();
-    this.onLoad.stop();
+  /** @returns {void} drops the position of the previous user */
+  forget() {
+    this.position = "";
+    this.reader.forget();
   }
 }
 

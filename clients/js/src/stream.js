@@ -14,18 +14,20 @@
 /** @typedef {(event: StreamEvent | null, fields: Record<string, string>) => void} Receiver gets null for an id without an event */
 
 const streamType = "text/event-stream";
-const silenceLimit = 45_000; // three heartbeats of the edge
+export const streamHeartbeat = 15_000; // the interval of the edge
+const silenceLimit = 3 * streamHeartbeat;
 
 /**
  * readStream passes on the events of one response. After the signal, it passes on nothing more.
- * @type {(url: string, options: FollowOptions, signal: AbortSignal, receive: Receiver) => Promise<Ending>}
+ * @type {(url: string, options: FollowOptions, signal: AbortSignal, receive: Receiver, onData?: () => void) => Promise<Ending>}
  */
-export async function readStream(url, options, signal, receive) {
+export async function readStream(url, options, signal, receive, onData) {
   const request = new AbortController();
   const abort = () => request.abort();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   let timer;
   const watch = () => {
+    onData?.();
     clearTimeout(timer);
     timer = setTimeout(() => request.abort(new Error(`follow: the edge was silent for ${silenceLimit} ms`)), silenceLimit);
   };

@@ -1,11 +1,11 @@
 import { fromBase64 } from "./base64.js";
 import { within } from "./callback.js";
+import { textOf } from "./frame.js";
 
 /** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
 export function claimsOf(token) {
   try {
-    const escaped = Array.from(fromBase64(token.split(".")[1]), (byte) => `%${byte.toString(16).padStart(2, "0")}`);
-    const claims = JSON.parse(decodeURIComponent(escaped.join("")));
+    const claims = JSON.parse(textOf(fromBase64(token.split(".")[1])));
     return typeof claims === "object" ? claims : null;
   } catch {
     return null;
@@ -29,6 +29,7 @@ export class Token {
     this.request = request;
     this.text = "";
     this.expires = 0; // by the clock of this device
+    this.doubted = false; // the next connection asks for a new token, and uses this one only if that fails
     this.renewal = /** @type {Promise<boolean> | null} */ (null);
   }
 
@@ -43,6 +44,22 @@ export class Token {
   }
 
   /** @returns {void} */
+  doubt() {
+    this.doubted = true;
+  }
+
+  /** @returns {void} */
+  trust() {
+    this.doubted = false;
+  }
+
+  /** @returns {Promise<boolean>} whether a connection may begin; without a valid token, the edge could admit it without a user */
+  async prepare() {
+    if (!this.doubted && !this.expired) return true;
+    return (await this.renew()) || !this.expired;
+  }
+
+  /** @returns {void} also drops the result of a request that is under way */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
   }
@@ -53,7 +70,7 @@ export class Token {
     const renewal = (this.renewal ??= this.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
-      if (text !== "") [this.text, this.expires] = [text, expiryOf(text)];
+      if (text !== "") [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
       return text !== "";
     }));
     return renewal;

@@ -1,31 +1,66 @@
-// The driver of @skein-mesh/client. Its arguments can name another file of the package, and another
-// version of phoenix.js in tests/phoenixjs: node js.mjs [FILE [phoenix-1.7.14]].
+// The driver of @skein-mesh/client: of SkeinClient for an app with "shared", and otherwise of the
+// functions for phoenix.js. Its arguments can name another file of the package, and a version of
+// phoenix.js in tests/phoenixjs, which SkeinClient then uses too: node js.mjs [FILE [phoenix-1.7.14]].
 
+import { setMaxListeners } from "node:events";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { pathToFileURL } from "node:url";
 
-const [file, version = "phoenix"] = process.argv.slice(2);
+const [file, version] = process.argv.slice(2);
 const require = createRequire(new URL("../../phoenixjs/package.json", import.meta.url));
+const { reactive } = require("vue");
+setMaxListeners(0);
 globalThis.self ??= globalThis;
+globalThis.document = Object.assign(new EventTarget(), { visibilityState: "visible" });
+globalThis.window = Object.assign(new EventTarget(), { document });
 globalThis.XMLHttpRequest = require("xhr2");
-console.log = () => {}; // phoenix.js prints the error pages of proxies
-const { LongPoll, Presence, Socket } = require(version);
-const { authenticate, backoff, persist, resume, send } = await import(file ? pathToFileURL(file) : "../../../clients/js/index.js");
+console.log = console.error = () => {}; // the suite causes these errors
+const { LongPoll, Presence, Socket } = require(version ?? "phoenix");
+const { SkeinClient, authenticate, backoff, identify, persist, resume, send } = await import(file ? pathToFileURL(file) : "../../../clients/js/index.js");
 
 const print = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
-const ignore = () => {}; // the suite causes these errors
 const requests = new Map();
 let lastRequest = 0;
+let deviceState = "active";
 
+function fire(type, target = window) {
+  window.event = new Event(type);
+  target.dispatchEvent(window.event);
+  window.event = undefined;
+}
+
+function setVisibility(state) {
+  document.visibilityState = state;
+  for (const target of [document, window]) fire("visibilitychange", target);
+}
+
+const deviceStates = {
+  hidden: { begin: () => setVisibility("hidden"), end: () => setVisibility("visible") },
+  frozen: { begin: () => fire("pagehide"), end: () => fire("pageshow") },
+  offline: { begin: () => fire("offline"), end: () => fire("online") },
+};
+
+/** App has the commands that are the same for both kinds of apps. */
 class App {
-  channels = new Map();
+  screens = reactive(new Map()); // it returns each channel behind a Proxy
 
-  constructor({ client, url, transport, heartbeat_ms, store }) {
+  constructor({ client, transport, heartbeat_ms, store, ask_store, throwing }) {
     this.print = (event, fields) => print({ event, client, ...fields });
-    this.socket = new Socket(url, { ...backoff, transport: transport === "longpoll" ? LongPoll : require("ws"), heartbeatIntervalMs: heartbeat_ms });
-    authenticate(this.socket, () => this.ask("token"), { onError: ignore });
-    const write = (key, value) => this.print("store", { key, value: (store[key] = value) });
+    this.wire = { transport: transport === "longpoll" ? LongPoll : require("ws"), heartbeatIntervalMs: heartbeat_ms };
+    this.getToken = () => this.ask("token");
+    this.misbehave = () => {
+      if (throwing) throw new Error("the app has a bug");
+    };
+    this.onError = (error) => {
+      this.print("error", { text: String(error?.message), gap: error?.name === "GapError" ? error.topic : undefined });
+      this.misbehave();
+    };
+    const write = async (key, value) => {
+      if (ask_store) await this.ask("store", { key, value });
+      else this.print("store", { key, value });
+      store[key] = value;
+    };
     this.store = store && { getItem: (key) => store[key], setItem: write, removeItem: (key) => write(key, null) };
   }
 
@@ -43,32 +78,29 @@ class App {
     else resolve(value);
   }
 
-  connect() {
-    this.socket.connect();
+  device({ state }) {
+    if (state === deviceState) return;
+    deviceStates[deviceState]?.end();
+    deviceStates[state]?.begin();
+    deviceState = state;
   }
 
-  disconnect() {
-    this.socket.disconnect();
+  join({ topic, screen, params, load = true, ask }) {
+    const where = { topic, screen };
+    const onLoad = load ? () => this.ask("load", where) : undefined;
+    const onRestore = ({ payload, reply }) => {
+      if (payload.id === undefined) return; // persist withholds the payload of an unknown user
+      this.print("restored", { ...where, id: payload.id });
+      this.report(payload, reply);
+      this.misbehave();
+    };
+    const channel = this.open(where, { params, onLoad, onRestore });
+    channel.on("message", (payload) => (ask ? this.ask("message", { ...where, payload }) : this.print("message", { ...where, payload })));
+    this.screens.set(`${screen} ${topic}`, channel);
   }
 
-  join({ topic, params }) {
-    const channel = this.socket.channel(topic, params);
-    this.channels.set(topic, channel);
-    resume(channel, { onLoad: () => this.ask("load", { topic }), onError: ignore });
-    if (this.store) persist(channel, this.store, { onError: ignore, onRestore: ({ payload, reply }) => this.report(payload, reply) });
-    const presence = new Presence(channel);
-    presence.onSync(() => this.print("presence", { topic, keys: presence.list((key) => key) }));
-    channel.on("message", (payload) => this.print("message", { topic, payload }));
-    channel.onClose(() => this.print("closed", { topic }));
-    channel.join().receive("ok", () => this.print("joined", { topic }));
-  }
-
-  leave({ topic }) {
-    this.channels.get(topic).leave();
-  }
-
-  send({ topic, payload }) {
-    this.report(payload, send(this.channels.get(topic), "message", payload));
+  channelOf({ topic, screen }) {
+    return this.screens.get(`${screen} ${topic}`);
   }
 
   report({ id }, reply) {
@@ -76,11 +108,99 @@ class App {
   }
 }
 
+class ClientApp extends App {
+  constructor(command) {
+    super(command);
+    const { getToken, store, onError, wire } = this;
+    if (version || command.transport === "longpoll") this.client = new SkeinClient(new Socket(command.url, { ...backoff, ...wire }), { getToken, store, onError });
+    else this.client = new SkeinClient(command.url, { getToken, store, onError, ...wire });
+    this.client.onState(this.misbehave);
+  }
+
+  connect({ user }) {
+    this.client.connect(user);
+  }
+
+  disconnect() {
+    this.client.disconnect();
+  }
+
+  close() {
+    void this.client.close();
+  }
+
+  open(where, options) {
+    const channel = this.client.join(where.topic, options);
+    let shown = {};
+    channel.onChange(() => {
+      const { state, presence } = channel;
+      if (state !== shown.state && ["joined", "closed"].includes(state)) this.print(state, where);
+      if (presence !== shown.presence) this.print("presence", { ...where, keys: presence.map(({ key }) => key) });
+      shown = { state, presence };
+      this.misbehave();
+    });
+    return channel;
+  }
+
+  leave({ topic, screen, discard }) {
+    const channel = this.channelOf({ topic, screen });
+    channel.leave({ discard });
+    this.print(channel.state, { topic, screen });
+  }
+
+  send(command) {
+    this.report(command.payload, this.channelOf(command).send("message", command.payload));
+  }
+}
+
+class PhoenixApp extends App {
+  constructor(command) {
+    super(command);
+    this.socket = new Socket(command.url, { ...backoff, ...this.wire });
+    for (const name of ["onOpen", "onClose", "onError"]) this.socket[name](this.misbehave);
+    authenticate(this.socket, this.getToken, { onError: this.onError });
+  }
+
+  connect({ user }) {
+    if (user) identify(this.socket, () => user);
+    this.socket.connect();
+  }
+
+  disconnect() {
+    this.socket.disconnect();
+  }
+
+  close() {
+    this.disconnect();
+  }
+
+  open(where, { params, onLoad, onRestore }) {
+    const { store, onError } = this;
+    const channel = this.socket.channel(where.topic, params);
+    resume(channel, { onLoad, onError });
+    if (store) persist(channel, store, { onRestore, onError });
+    const presence = new Presence(channel);
+    presence.onSync(() => this.print("presence", { ...where, keys: presence.list((key) => key) }));
+    channel.onError(this.misbehave);
+    channel.onClose(() => this.print("closed", where));
+    channel.join().receive("ok", () => this.print("joined", where));
+    return channel;
+  }
+
+  leave(command) {
+    this.channelOf(command).leave();
+  }
+
+  send(command) {
+    this.report(command.payload, send(this.channelOf(command), "message", command.payload));
+  }
+}
+
 const apps = new Map();
-print({ event: "ready", features: ["store", "presence", "longpoll"] });
+print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens"] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);
-  if (command.do === "create") apps.set(command.client, new App(command));
+  if (command.do === "create") apps.set(command.client, command.shared ? new ClientApp(command) : new PhoenixApp(command));
   else apps.get(command.client)[command.do]?.(command);
 }
 process.exit();

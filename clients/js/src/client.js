@@ -1,0 +1,110 @@
+import { Authenticator } from "./authenticator.js";
+import { callListener, checkFunctions, patience, reporter, within } from "./callback.js";
+import { checkStore, writesOf } from "./item.js";
+import { checkJSON } from "./message.js";
+import { adoptSocket } from "./phoenix-socket.js";
+import { Screen, handleOf, subscribe } from "./screen.js";
+import { ChannelStore } from "./store.js";
+import { SharedTopic } from "./topic.js";
+import { WebSocketWire } from "./websocket.js";
+
+/** @import * as api from "../index.js" */
+/** @import { Socket } from "../phoenix.js" */
+/** @import { Hook } from "./screen.js" */
+
+/** SkeinClient has only closures, so a Proxy around it, as in reactive() of Vue, reaches no state. index.d.ts describes it. */
+export class SkeinClient {
+  /**
+   * @param {string | Socket} url
+   * @param {api.ClientOptions} options
+   */
+  constructor(url, options = {}) {
+    const client = new Client(url, options);
+    const { connection } = client;
+    const { connector } = connection;
+    Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
+    /** @type {api.SkeinClient["onState"]} */
+    this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
+    this.connect = client.connect.bind(client);
+    this.disconnect = () => connection.disconnect();
+    this.networkAvailable = () => connector.wake(true);
+    this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
+    this.join = client.join.bind(client);
+    this.close = client.close.bind(client);
+  }
+}
+
+/** Client is a connection with its topics. */
+class Client {
+  /**
+   * @param {string | Socket} url
+   * @param {api.ClientOptions} options
+   */
+  constructor(url, options) {
+    const { getToken, onError, param, prefix, store, transport } = options;
+    checkFunctions("SkeinClient", { getToken, onError, transport });
+    if (store) checkStore("SkeinClient", store);
+    this.connection = wireFor(url, options).connection;
+    this.store = store;
+    this.prefix = prefix;
+    this.topics = /** @type {Map<string, SharedTopic>} */ (new Map());
+    this.named = false; // the latest connect has named its user
+    this.closed = false;
+    if (onError) this.connection.report = reporter(onError);
+    if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+  }
+
+  /** @type {(user?: string | number | null) => void} */
+  connect(user = null) {
+    const { logins } = this.connection;
+    if (this.closed) throw new Error("connect: the client is closed; create a new one");
+    if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
+    if (user !== null) [logins.getUser, this.named] = [() => user, true];
+    else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
+    void this.connection.connect();
+  }
+
+  /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
+  join(name, options = {}, hook) {
+    const { onLoad, onGap, onRestore, onError, params } = options;
+    if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
+    if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
+    checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
+    checkJSON([name, params], `join "${name}": the topic or a parameter`);
+
+    const topic = this.topics.get(name) ?? this.open(name);
+    const { channel } = topic;
+    const report = reporter((error) => (options.onError ?? this.connection.report)(error));
+    const store = hook?.store ?? this.store;
+    if (store && !channel.wanted) channel.store ??= new ChannelStore(channel, store, { prefix: this.prefix, report: hook?.store ? report : this.connection.report });
+    const screen = new Screen(topic, options, report, hook);
+    topic.add(screen);
+    if (this.closed) topic.close(); // a component can mount during a logout
+    return handleOf(screen);
+  }
+
+  /** @type {(name: string) => SharedTopic} */
+  open(name) {
+    const { topics } = this;
+    /** @type {SharedTopic} */
+    const topic = new SharedTopic(this.connection.wire, name, () => topics.get(name) === topic && topics.delete(name));
+    topics.set(name, topic);
+    return topic;
+  }
+
+  /** @returns {Promise<void>} */
+  async close() {
+    const { connection, store } = this;
+    this.closed = true;
+    for (const topic of this.topics.values()) topic.close();
+    connection.disconnect();
+    if (store) await within(patience, "close: the store", writesOf(store)).catch(connection.report);
+  }
+}
+
+/** @type {(url: string | Socket, options: api.ClientOptions) => import("./wire.js").Wire} */
+function wireFor(url, options) {
+  if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
+  if (options.params || options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass params, transport and heartbeatIntervalMs to the Socket instead");
+  return adoptSocket(url);
+}

@@ -1,0 +1,198 @@
+import { backoff } from "./backoff.js";
+import { guarded, patience, reporter } from "./callback.js";
+import { Connector } from "./connector.js";
+import { Logins } from "./login.js";
+import { SizeGuard } from "./size.js";
+
+/** @import { Closing } from "../phoenix.js" */
+/** @import { Authenticator } from "./authenticator.js" */
+/** @import { ChannelState } from "./channel.js" */
+/** @import { Login } from "./login.js" */
+
+export const closeNormal = 1000;
+export const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
+const closeKicked = 1001;
+const closePolicy = 1008;
+const closeTooLarge = 1009;
+const closeRefused = 4429; // the reason is JSON with the time to wait
+const longestHandshake = 80_000;
+
+/** Connection owns what the channels of a socket share: the wire, the token and the user. It is the line of its Connector. */
+export class Connection {
+  /** @param {import("./wire.js").Wire} wire */
+  constructor(wire) {
+    this.wire = wire;
+    this.connector = new Connector(this);
+    this.channels = /** @type {Set<ChannelState>} */ (new Set());
+    this.logins = new Logins();
+    this.sizes = new SizeGuard(this.channels);
+    this.authenticator = /** @type {Authenticator | null} */ (null); // with getToken
+    this.report = reporter(undefined);
+    this.handshakeTime = patience; // it doubles after each timeout, so that a slow connect handler still succeeds
+    this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
+  }
+
+  /** @returns {boolean} */
+  get isOpen() {
+    return this.connector.state === "open";
+  }
+
+  /** @returns {Promise<void>} */
+  connect() {
+    this.logins.begin();
+    guarded(this.report, () => this.author());
+    return this.connector.start();
+  }
+
+  /** @type {(closing?: Closing) => void} */
+  disconnect(closing) {
+    this.connector.stop();
+    this.logins.end();
+    this.authenticator?.forget(); // the next connect may be that of another user
+    this.wire.hangUp(closing);
+  }
+
+  /** @returns {true | Promise<boolean>} */
+  prepare() {
+    const { authenticator } = this;
+    this.replyDue = Infinity;
+    this.learn(this.logins.current, authenticator ? null : this.wire.credentials());
+    return authenticator?.token.prepare() ?? true;
+  }
+
+  /** @returns {void} */
+  dial() {
+    this.expectOpen();
+    this.wire.dial();
+  }
+
+  /** @returns {void} */
+  redial() {
+    guarded(this.report, () => this.wire.redial());
+  }
+
+  /** @type {(failures: number) => number} */
+  pauseAfter(failures) {
+    return guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures)) ?? backoff.reconnectAfterMs(failures);
+  }
+
+  /** @returns {void} begins the time of a handshake */
+  expectOpen() {
+    this.logins.connected = this.logins.current;
+    this.authenticator?.dialed();
+    this.connector.enter("connecting");
+    this.replyDue = Infinity;
+    this.expectReply(Math.max(this.handshakeTime, this.wire.timing.timeout));
+  }
+
+  /** @type {(limit: number) => void} drops the connection unless the edge responds within the limit; an earlier limit stays */
+  expectReply(limit) {
+    this.replyDue = Math.min(this.replyDue, Date.now() + limit);
+    this.connector.after(Math.max(this.replyDue - Date.now(), 0), () => {
+      if (!this.isOpen) this.handshakeTime = Math.min(2 * this.handshakeTime, longestHandshake);
+      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
+    });
+  }
+
+  /** @type {(announce?: () => void) => void} calls announce before the channels join, unless the connection is useless */
+  opened(announce) {
+    if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
+    this.connector.enter("open");
+    this.handshakeTime = patience;
+    this.planHeartbeat();
+    this.sizes.reset();
+    this.authenticator?.token.trust();
+    announce?.();
+    for (const channel of this.channels) channel.opened();
+  }
+
+  /** @returns {void} follows each frame */
+  heard() {
+    if (!this.isOpen) return;
+    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    this.connector.hold.release();
+    if (this.replyDue < Infinity) this.planHeartbeat();
+  }
+
+  /** @returns {void} */
+  planHeartbeat() {
+    const { heartbeatIntervalMs } = this.wire.timing;
+    this.replyDue = Infinity;
+    this.connector.after(heartbeatIntervalMs, () => this.wire.polls || this.heartbeat(heartbeatIntervalMs));
+  }
+
+  /** @type {(limit: number) => void} */
+  heartbeat(limit) {
+    const { wire } = this;
+    this.expectReply(limit);
+    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref: wire.makeRef(), join_ref: null });
+  }
+
+  /** @returns {void} */
+  probe() {
+    this.authenticator?.wake();
+    if (this.isOpen) this.heartbeat(patience);
+    else this.expectReply(patience);
+  }
+
+  /** @returns {void} */
+  suspend() {
+    // The user may log out on another page. If tokens name nobody, only the old one is sure to be that of the same user.
+    if (this.logins.current.named) this.authenticator?.forget();
+    this.wire.hangUp();
+  }
+
+  /** @type {(closing: Closing) => void} gives up the current connection or attempt, after which the next one is due */
+  drop(closing) {
+    this.closed(closing);
+    this.wire.hangUp(closing);
+  }
+
+  /** @type {(closing: Closing) => void} */
+  closed({ code, reason = "" }) {
+    if (code === closeKicked || code === closeSessionGone) this.authenticator?.forget();
+    if (code === closePolicy) this.authenticator?.token.doubt();
+    if (code === closeTooLarge) this.sizes.refused();
+    if (code === closeRefused) this.refused(parseRefusal(reason));
+    this.connector.fail();
+  }
+
+  /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */
+  refused(refusal) {
+    this.connector.hold.refused(refusal);
+    this.authenticator?.token.trust(); // a new token would not help, and costs the busy backend a request
+  }
+
+  /** @returns {Login} the login to which a new message belongs */
+  author() {
+    if (this.logins.getUser) this.learn(this.logins.current, null);
+    return this.logins.current;
+  }
+
+  /** @type {(login: Login, credentials: string | null) => void} applies what the credentials of a login say about its user */
+  learn(login, credentials) {
+    const { logins } = this;
+    const before = logins.current;
+    if (!logins.learn(login, credentials)) return;
+    // A connection keeps its user, so the new one needs another.
+    if (logins.current !== before) {
+      this.authenticator?.forget();
+      this.drop({ reason: "user changed" });
+    }
+    this.identified();
+  }
+
+  /** @returns {void} */
+  identified() {
+    for (const channel of this.channels) channel.identified();
+  }
+}
+
+/** @type {(reason: string) => { retry_after_ms?: unknown } | null} */
+function parseRefusal(reason) {
+  try {
+    return JSON.parse(reason);
+  } catch {
+    return null; // a proxy has changed the reason, so the usual backoff applies
+  }
+}

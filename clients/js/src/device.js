@@ -1,0 +1,27 @@
+// What a browser reports about its page and its network. Other platforms have none of these events.
+
+/**
+ * watchDevice returns a function that ends the reports.
+ * @param {{ wake(networkChanged: boolean): void, suspend(): void }} listener
+ * @returns {() => void}
+ */
+export function watchDevice(listener) {
+  const scope = globalThis.window ?? globalThis; // a worker has no window
+  const { document } = scope;
+  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
+  /** @type {[EventTarget | undefined, string, () => void][]} */
+  const events = [
+    [scope, "online", () => listener.wake(true)],
+    [scope, "pagehide", () => listener.suspend()],
+    [scope, "pageshow", () => listener.wake(false)],
+    [document, "visibilitychange", shown],
+    [document, "resume", shown],
+  ];
+  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
+  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
+}
+
+/** @returns {boolean} whether the caller runs in a listener of pagehide */
+export function pageIsHiding() {
+  return globalThis.window?.event?.type === "pagehide";
+}

@@ -1,0 +1,75 @@
+/** @import { Store } from "../index.js" */
+
+/** @type {WeakMap<Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
+const latestTasks = new WeakMap();
+
+/** @type {(caller: string, store: Store) => void} */
+export function checkStore(caller, store) {
+  if (typeof store?.getItem !== "function") throw new TypeError(`${caller}: the store must have the methods getItem, setItem and removeItem`);
+}
+
+/** @type {(store: Store) => Promise<unknown>} waits for the writes that are planned */
+export const writesOf = (store) => Promise.all(latestTasks.get(store)?.values() ?? []);
+
+/** Item is one JSON value of a store. */
+export class Item {
+  /**
+   * @param {Store} store
+   * @param {string} key
+   * @param {(error: unknown) => void} report
+   */
+  constructor(store, key, report) {
+    this.store = store;
+    this.key = key;
+    this.report = report;
+    this.next = /** @type {(() => unknown) | null} */ (null);
+  }
+
+  /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
+  async read() {
+    const text = await this.store.getItem(this.key);
+    try {
+      return JSON.parse(text ?? "null");
+    } catch (error) {
+      this.report(error);
+      return null;
+    }
+  }
+
+  /** @type {(value: unknown) => Promise<void>} a value of null removes the item */
+  async write(value) {
+    await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
+  }
+
+  /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */
+  load() {
+    return this.inTurn(() => this.read());
+  }
+
+  /** @type {(value: unknown) => void} */
+  save(value) {
+    this.plan(() => this.write(value));
+  }
+
+  /** @type {(task: () => unknown) => void} runs a task in turn, unless a later one replaces it while it waits */
+  plan(task) {
+    if (!this.next) {
+      void this.inTurn(async () => {
+        const { next } = this;
+        this.next = null;
+        await next?.();
+      });
+    }
+    this.next = task;
+  }
+
+  /** @type {<T>(task: () => Promise<T>) => Promise<T | void>} runs a task after the earlier ones of all channels for this key, and reports its error */
+  inTurn(task) {
+    const { store, key } = this;
+    const tasks = latestTasks.get(store) ?? new Map();
+    const turn = Promise.resolve(tasks.get(key)).then(task).catch(this.report);
+    latestTasks.set(store, tasks.set(key, turn));
+    void turn.then(() => tasks.get(key) === turn && tasks.delete(key));
+    return turn;
+  }
+}
