@@ -13,11 +13,11 @@ export class Browser {
   complaints = [];
   hosts = new Set();
 
-  async start() {
+  async start(options) {
     const executablePath = candidates.find((candidate) => candidate && existsSync(candidate));
     if (!executablePath) throw new Error("Chromium not found: install the Debian package chromium, or set CHROMIUM to its path");
     // The sandbox of Chromium does not work for root in a container.
-    this.browser = await chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ["--no-sandbox"] : [] });
+    this.browser = await chromium.launch({ executablePath, args: process.getuid?.() === 0 ? ["--no-sandbox"] : [], ...options });
     return this;
   }
 

@@ -1,0 +1,265 @@
+// SkeinClient with a scripted edge and a mocked clock. tests/clients has the cases that all
+// clients share, and frameworks.test.mjs those that need a browser.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { SkeinClient, follow, resume } from "../../clients/js/index.js";
+import { versions } from "./client.mjs";
+import { Edge, settle } from "./scripted-edge.mjs";
+
+const range = (length) => Array.from({ length }, (_, n) => n);
+const never = () => new Promise(() => {});
+const mocked = new WeakSet();
+
+/** Storage keeps a copy of itself after each write, as an app that ends there leaves it. */
+class Storage extends Map {
+  written = 0;
+  copies = [];
+  fits = () => true;
+  getItem = async (key) => this.get(key);
+  setItem = async (key, value) => {
+    assert.ok(this.fits(value), "quota");
+    this.written += value.length;
+    this.copies.push([...this.set(key, value)]);
+  };
+  removeItem = async (key) => void (this.delete(key), this.copies.push([...this]));
+}
+
+/** App is a connected client of Ada, and the other end of its connections. */
+class App {
+  conns = [];
+  frames = [];
+  errors = [];
+
+  constructor(t, options) {
+    if (!mocked.has(t)) t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+    mocked.add(t);
+    this.pass = (milliseconds) => (t.mock.timers.tick(milliseconds), settle());
+    const { conns, frames } = this;
+    function transport(url) {
+      conns.push({ url, close() {}, send: (data) => frames.push(typeof data === "string" ? JSON.parse(data) : data) });
+      return conns.at(-1);
+    }
+    this.client = new SkeinClient("http://edge/socket/", { transport, heartbeatIntervalMs: 1e9, onError: ({ message }) => this.errors.push(message), ...options });
+    this.client.connect("ada");
+  }
+
+  write(...frame) {
+    this.conns.at(-1).onmessage({ data: JSON.stringify(frame) });
+  }
+
+  /** reply replies to the oldest frame, and returns its payload. */
+  async reply(response = {}, status = "ok") {
+    await settle();
+    const [joinRef, ref, topic, , payload] = this.frames.shift();
+    this.write(joinRef, ref, topic, "phx_reply", { status, response });
+    await settle();
+    return payload;
+  }
+
+  /** accept opens the connection, and replies to its join. */
+  accept(cursor = "s:1:0") {
+    this.conns.at(-1).onopen();
+    return this.reply({ _skein: { cursor, recovered: true, connection: "c" } });
+  }
+
+  publish(...numbers) {
+    for (const n of numbers) this.write(null, `s:1:${n.toString(36)}`, "room:1", "m", { n });
+    return settle();
+  }
+}
+
+/** restoredFrom returns the payloads that the next start finds in a copy of a store. */
+async function restoredFrom(t, items) {
+  const payloads = [];
+  new App(t, { store: new Storage(items) }).client.join("room:1", { onRestore: ({ payload }) => payloads.push(payload) });
+  await settle();
+  return payloads;
+}
+const numbersIn = async (t, items) => (await restoredFrom(t, items)).map(({ n }) => n);
+
+test("a store that 0.4.0 has written opens whole, and new messages follow its old ones", async (t) => {
+  const store = new Storage(Object.entries(JSON.parse(readFileSync(new URL("testdata/store-0.4.0.json", import.meta.url)))));
+  const old = [...range(40).map((n) => ({ n, text: "é😀" })), Uint8Array.of(0, 255, 7).buffer];
+  const app = new App(t, { store });
+  await app.client.join("room:1", { onLoad: assert.fail }).enqueue("m", { n: 40 }).stored;
+  assert.deepEqual(await restoredFrom(t, store), [...old, { n: 40 }]);
+  assert.deepEqual(await app.accept("s:1:7"), { _skein: { since: "s:1:7", connections: ["e/1/1"] } });
+  for (const payload of old.slice(0, 40)) assert.deepEqual(await app.reply(), payload);
+  assert.deepEqual([await restoredFrom(t, store), app.errors], [[old[40], { n: 40 }], []]);
+});
+
+test("the writes for a long list of 0.4.0 grow linearly", async (t) => {
+  const list = JSON.stringify(range(600).map((n) => ({ user: "ada", key: `k${n}`, event: "m", payload: { n } })));
+  const store = new Storage([["skein:unsent:room:1", list]]);
+  const app = new App(t, { store });
+  app.client.join("room:1");
+  await app.accept();
+  for (const n of range(600)) assert.deepEqual(await app.reply(), { n });
+  assert.ok(store.written < 30 * list.length, `${store.written} characters`);
+  assert.deepEqual(await numbersIn(t, store), []);
+});
+
+test("after each write, the store has the queue in order and without a hole", async (t) => {
+  const store = new Storage();
+  const app = new App(t, { store });
+  const room = app.client.join("room:1", { storeCursor: false });
+  for (const n of range(40)) await room.enqueue("m", { n }).stored;
+  assert.deepEqual(await numbersIn(t, store), range(40));
+  await app.accept();
+  while (app.frames.length > 0) await app.reply();
+  assert.deepEqual([...store.keys()], ["skein:user"]);
+  for (const copy of store.copies) {
+    const numbers = await numbersIn(t, copy);
+    assert.deepEqual(numbers, range(numbers.length).map((n) => n + numbers[0]));
+  }
+});
+
+test("tabs share the pages of a store", async (t) => {
+  const store = new Storage();
+  const rooms = range(2).map(() => new App(t, { store }).client.join("room:1"));
+  await settle();
+  for (const n of range(50)) await rooms[n % 2].enqueue("m", { n }).stored;
+  rooms[1].leave({ discard: true });
+  await settle();
+  assert.deepEqual(await numbersIn(t, store), range(25).map((n) => 2 * n));
+});
+
+test("a limit for each value fails only the message that is above it", async (t) => {
+  const store = Object.assign(new Storage(), { fits: ({ length }) => length < 2000 });
+  const room = new App(t, { store }).client.join("room:1");
+  const results = await Promise.allSettled([1500, 3000, 1500, 10].map((size, n) => room.enqueue("m", { n, text: "x".repeat(size) }).stored));
+  assert.deepEqual(results.map(({ reason }) => reason?.message), [undefined, "quota", undefined, undefined]);
+  assert.deepEqual(await numbersIn(t, store), [0, 2, 3]);
+});
+
+test("close keeps a message that was just sent, and discard deletes one that was not read yet", async (t) => {
+  const store = new Storage();
+  const { client } = new App(t, { store });
+  const { stored, response } = client.join("room:1").enqueue("m", { n: 1 });
+  await client.close();
+  assert.deepEqual(await numbersIn(t, store), [1]);
+  await Promise.all([stored, assert.rejects(response, { reason: "client closed" })]);
+  assert.throws(() => client.connect(), /closed/);
+  new App(t, { store }).client.join("room:1").leave({ discard: true });
+  await settle();
+  assert.deepEqual(await numbersIn(t, store), []);
+});
+
+test("cancel and a signal without a reason reject with an AbortError", async (t) => {
+  const room = new App(t).client.join("room:1");
+  const [signal, message] = [new EventTarget(), room.enqueue("m")];
+  const replies = [room.send("m", {}, { signal }), room.send("m", {}, { signal: { aborted: true } }), message.response];
+  signal.dispatchEvent(new Event("abort"));
+  message.cancel();
+  await Promise.all(replies.map((reply) => assert.rejects(reply, { name: "AbortError" })));
+});
+
+test("a handshake without a response is repeated with more time, unless the network changes", async (t) => {
+  const app = new App(t, { params: { a: { b: "c d" } } });
+  assert.equal(app.conns[0].url, "ws://edge/socket/websocket?a%5Bb%5D=c%20d&vsn=2.0.0&_skein_wait=1");
+  for (const [time, state] of [[10_000, "waiting"], [1000, "connecting"], [18_000, "connecting"], [2000, "waiting"], [2000, "connecting"]]) {
+    await app.pass(time);
+    assert.equal(app.client.state, state);
+  }
+  app.client.networkAvailable();
+  await app.pass(10_000);
+  assert.equal(app.client.state, "waiting");
+});
+
+test("parameters that throw are reported, and the attempt is repeated", async (t) => {
+  const once = (name, calls = 0) => () => (calls++ === 0 ? assert.fail(name) : {});
+  const app = new App(t, { params: once("socket") });
+  const room = app.client.join("room:1", { params: once("join") });
+  await app.pass(1000);
+  app.conns[0].onopen();
+  for (const time of [10_000, 1000]) await app.pass(time);
+  while (app.frames.length > 0) await app.reply();
+  assert.deepEqual([room.state, app.errors], ["joined", ["socket", "join"]]);
+});
+
+test("a rejected join and ignored parameters are reported once", async (t) => {
+  const app = new App(t);
+  const room = app.client.join("room:1", { params: { a: 1 } });
+  app.client.join("room:1", { params: { a: 2 } }).leave();
+  app.conns[0].onopen();
+  for (const pause of [1000, 2000]) {
+    assert.equal((await app.reply({ reason: "no" }, "error")).a, 1);
+    await app.pass(pause);
+  }
+  assert.deepEqual(room.error, { reason: "no" });
+  assert.match(app.errors.join("\n"), /^.*"a" is ignored.*\njoin "room:1": no$/);
+});
+
+test("a load that returns after its successor is followed by another", async (t) => {
+  const [app, loads] = [new App(t), []];
+  const room = app.client.join("room:1", { onLoad: (signal) => new Promise((resolve) => loads.push({ signal, resolve })) });
+  await app.accept();
+  for (const time of [10_000, 1000]) await app.pass(time);
+  assert.deepEqual(loads.map(({ signal }) => signal.aborted), [true, false]);
+  for (const [n, cursor] of [[1, "s:1:0"], [0, null], [2, "s:1:0"]]) {
+    loads[n].resolve();
+    await settle();
+    assert.equal(room.cursor, cursor);
+  }
+});
+
+test("a screen that hangs has a gap above its bound, and stops no other", async (t) => {
+  const app = new App(t);
+  const [slow, quick] = range(2).map(() => app.client.join("room:1"));
+  slow.on("m", never);
+  await app.accept();
+  await app.publish(...range(10_003));
+  await app.pass(10_000);
+  assert.deepEqual([slow.cursor, quick.cursor], ["s:1:0", `s:1:${(10_002).toString(36)}`]);
+  assert.match(app.errors.join("\n"), /^.*may be missing.*\n.*took more than 10000 ms$/);
+});
+
+test("the messages before the server closes a channel still follow the load", async (t) => {
+  const [app, seen] = [new App(t), []];
+  const room = app.client.join("room:1", { onLoad: () => new Promise((resolve) => setTimeout(resolve, 100)) });
+  room.on("m", ({ n }) => seen.push(n));
+  await app.accept();
+  await app.publish(1);
+  app.write(null, null, "room:1", "phx_close", { reason: "done" });
+  await app.pass(100);
+  assert.deepEqual([seen, room.state, room.error], [[1], "closed", { reason: "done" }]);
+});
+
+test("wrong arguments fail at once", (t) => {
+  const { client } = new App(t);
+  for (const url of [undefined, "example.com/socket", "/socket?token=a"]) assert.throws(() => new SkeinClient(url), /URL must be that of a mount/);
+  assert.throws(() => new SkeinClient("/socket", { getToken: "token" }), /getToken must be a function/);
+  assert.throws(() => new SkeinClient("/socket", { store: new Map() }), /must have the methods/);
+  assert.throws(() => client.connect({ id: 1 }), /string or a number/);
+  assert.throws(() => client.join(), /topic must be a string/);
+  assert.throws(() => client.join("room:1").on("m"), /listener must be a function/);
+});
+
+for (const [version, phoenix] of Object.entries(versions)) {
+  test(`${version}: after a listener throws, the others run, and the cursor waits for a load`, async (t) => {
+    const [edge, calls] = [new Edge(t, phoenix), []];
+    edge.channel.on("m", () => assert.fail("bug"));
+    const position = resume(edge.channel, { since: "s:1:1", onLoad: () => calls.push("load"), onError: ({ message }) => calls.push(message) });
+    edge.channel.on("m", () => calls.push("next"));
+    await edge.join({ _skein: { cursor: "s:1:1", recovered: true } });
+    edge.conn.onmessage({ data: JSON.stringify([null, "s:1:2", "room:1", "m", {}]) });
+    assert.equal(position.cursor, "s:1:1");
+    await edge.pass(1000);
+    assert.deepEqual([calls, position.cursor], [["bug", "next", "load"], "s:1:2"]);
+  });
+}
+
+test("follow forgets its token after a disconnect by the backend, and its position for another user", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  const [users, ids] = [["ada", null, null, "bob"], []];
+  const getToken = (sub = users.shift()) => sub && `e30.${Buffer.from(JSON.stringify({ sub })).toString("base64url")}.x`;
+  const fetch = async (url) => {
+    ids.push(new URL(url).searchParams.get("last_event_id"));
+    return new Response(`data: ${JSON.stringify({ topic: null, event: "skein:disconnected", payload: { reason: "logout" } })}\n\n`, { headers: { "content-type": "text/event-stream" } });
+  };
+  t.after(follow("http://edge/socket/sse?topic=a", getToken, {}, { since: "s:e:5", fetch, onError() {} }).close);
+  for (let i = 0; i < 8; i++) await settle().then(() => t.mock.timers.tick(10_000));
+  assert.match(ids.join(" "), /^\w+:e:5 -$/);
+});
