@@ -1932,11 +1932,12 @@ class Loader {
 const maxWaiting = 10_000; // messages of one reader; more are a gap
 
 class Reader {
-  constructor(topic, app, { report, listenersOf = () => [], ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
+    this.listens = listens;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
@@ -1982,7 +1983,7 @@ class Reader {
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
     this.started = true;
     if (loaders.length === 0) {
-      if (gap) this.report(gapError(this.topic));
+      if (gap && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
     this.complete = this.cursor;
@@ -2102,6 +2103,7 @@ class Screen {
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      listens: hook?.listens ?? (() => this.listeners.size > 0),
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),

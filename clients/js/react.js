@@ -132,6 +132,7 @@ class Member {
       component: this,
       stock: client !== source,
       store: this.options.store,
+      listens: () => Boolean(this.options.on),
       listenersOf: (event) => {
         const { on = {} } = this.options;
         return Object.hasOwn(on, event) && on[event] ? [on[event]] : []; // other clients choose the names
@@ -161,7 +162,7 @@ function optionsOf(member) {
       return member.options.onLoad;
     },
     get onGap() {
-      return member.options.onGap ?? (member.options.on ? undefined : () => {}); // without handlers, it misses nothing
+      return member.options.onGap;
     },
   };
 }

@@ -216,6 +216,14 @@ test("a screen that hangs has a gap above its bound, and stops no other", async 
   assert.match(app.errors.join("\n"), /^.*may be missing.*\n.*took more than 10000 ms$/);
 });
 
+test("a gap is reported only for a handle that has listeners", async (t) => {
+  const app = new App(t);
+  range(2).map(() => app.client.join("room:1", { since: "s:1:1" }))[0].on("m", () => {});
+  app.conns[0].onopen();
+  await app.reply();
+  assert.match(app.errors.join("\n"), /^.*may be missing.*$/);
+});
+
 test("the messages before the server closes a channel still follow the load", async (t) => {
   const [app, seen] = [new App(t), []];
   const room = app.client.join("room:1", { onLoad: () => new Promise((resolve) => setTimeout(resolve, 100)) });

@@ -12,6 +12,7 @@ import { Loader } from "./loader.js";
  * @typedef {object} ReaderOptions
  * @property {(error: unknown) => void} report
  * @property {(event: string) => MessageListener[]} [listenersOf]
+ * @property {() => boolean} [listens] false if it only sends or shows presence, and so misses nothing
  * @property {boolean} [ordered] messages wait for a running load, and for the promises of listeners
  * @property {boolean} [stored] the store keeps the cursor
  * @property {() => void} [onProgress] follows whatever may have moved the cursor
@@ -30,11 +31,12 @@ export class Reader {
    * @param {Pick<import("../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
    * @param {ReaderOptions} options
    */
-  constructor(topic, app, { report, listenersOf = () => [], ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
+    this.listens = listens;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
@@ -90,7 +92,7 @@ export class Reader {
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
     this.started = true;
     if (loaders.length === 0) {
-      if (gap) this.report(gapError(this.topic));
+      if (gap && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
     this.complete = this.cursor;

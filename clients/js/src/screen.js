@@ -11,6 +11,7 @@ import { currentParams } from "./websocket.js";
  * Hook is what react.js passes to join besides the options. It is no part of the API.
  * @typedef {object} Hook
  * @property {(event: string) => MessageListener[]} listenersOf
+ * @property {() => boolean} listens
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
  * @property {{ login?: import("./login.js").Login }} component keeps its state while it is hidden, and remembers whose that is
  * @property {api.Store} [store]
@@ -38,6 +39,7 @@ export class Screen {
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      listens: hook?.listens ?? (() => this.listeners.size > 0),
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),
