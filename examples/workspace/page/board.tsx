@@ -1,7 +1,7 @@
 // Live cursors. Edges relay them, so the server has no code for them.
 
+import type { SkeinClient } from "@skein-mesh/client";
 import { useChannel } from "@skein-mesh/client/react";
-import type { Socket } from "phoenix";
 import { type PointerEvent, useRef, useState } from "react";
 import { colorOf } from "./avatar";
 
@@ -18,10 +18,11 @@ const notes = [
   ["Follow", "The activity below is a plain EventSource, so curl can read it too."],
 ];
 
-export function Board({ socket, users }: { socket: Socket; users: string[] }) {
+export function Board({ client, users }: { client: SkeinClient; users: string[] }) {
   const [cursors, setCursors] = useState(new Map<string, Position>());
-  const { push } = useChannel<{ cursor: Position & { from: string } }, { cursor: Position }>(socket, "board", {
+  const { push } = useChannel<{ cursor: Position & { from: string } }, { cursor: Position }>(client, "board", {
     on: { cursor: ({ from, x, y }) => setCursors((old) => new Map(old).set(from, { x: Number(x), y: Number(y) })) },
+    onGap: () => setCursors(new Map()), // after a reconnect, the positions are out of date
   });
 
   // At most 30 pushes per second, of which the last one has the final position.

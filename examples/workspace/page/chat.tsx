@@ -1,7 +1,7 @@
 // The chat, and the answers of the assistant in it.
 
+import type { SkeinClient } from "@skein-mesh/client";
 import { useChannel } from "@skein-mesh/client/react";
-import type { Socket } from "phoenix";
 import { useState } from "react";
 import { append, type Chunk, maxText, type Message } from "../events";
 import { Avatar } from "./avatar";
@@ -13,10 +13,10 @@ function merge(old: Message[], more: Message[]): Message[] {
   return [...byId.values()].sort((a, b) => a.id - b.id);
 }
 
-export function Chat({ socket }: { socket: Socket }) {
+export function Chat({ client }: { client: SkeinClient }) {
   const [messages, setMessages] = useState<Message[]>([]);
   const add = (more: Message[]) => setMessages((old) => merge(old, more));
-  const { send } = useChannel<{ message: Message }, Record<"say" | "ask", { text: string }>>(socket, "chat", {
+  const { send } = useChannel<{ message: Message }, Record<"say" | "ask", { text: string }>>(client, "chat", {
     on: { message: (message) => add([message]) },
     onLoad: async (signal) => add(await (await fetch("/messages", { signal })).json()),
   });
@@ -30,7 +30,7 @@ export function Chat({ socket }: { socket: Socket }) {
             <li key={id}>
               <Avatar name={author} />
               <b>{author}</b>
-              {text === null ? <Answer socket={socket} id={id} /> : <p>{text}</p>}
+              {text === null ? <Answer client={client} id={id} /> : <p>{text}</p>}
             </li>
           ))}
         </ol>
@@ -40,9 +40,9 @@ export function Chat({ socket }: { socket: Socket }) {
   );
 }
 
-function Answer({ socket, id }: { socket: Socket; id: number }) {
+function Answer({ client, id }: { client: SkeinClient; id: number }) {
   const [answer, setAnswer] = useState("");
-  useChannel<{ chunk: Chunk }>(socket, `answer:${id}`, { on: { chunk: (chunk) => setAnswer((old) => append(old, chunk)) } });
+  useChannel<{ chunk: Chunk }>(client, `answer:${id}`, { on: { chunk: (chunk) => setAnswer((old) => append(old, chunk)) } });
   return <p className="streaming">{answer}</p>;
 }
 

@@ -1,8 +1,7 @@
-// Asks for a name, opens one socket, and shows the workspace.
+// Asks for a name, connects one client, and shows the workspace.
 
-import { backoff } from "@skein-mesh/client";
+import { SkeinClient } from "@skein-mesh/client";
 import { useChannel, usePresence } from "@skein-mesh/client/react";
-import { Socket } from "phoenix";
 import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";
 import { namePattern } from "../events";
@@ -13,8 +12,8 @@ import { Feed } from "./feed";
 
 const url = document.body.dataset.socket!;
 const name = new URLSearchParams(location.search).get("name") ?? "";
-const socket = new RegExp(`^${namePattern}$`, "u").test(name) ? new Socket(url, { ...backoff, params: { name } }) : null;
-socket?.connect();
+const client = new RegExp(`^${namePattern}$`, "u").test(name) ? new SkeinClient(url, { params: { name } }) : null;
+client?.connect();
 
 function Login() {
   return (
@@ -27,9 +26,9 @@ function Login() {
   );
 }
 
-function Workspace({ socket }: { socket: Socket }) {
-  const { status } = useChannel(socket, "board");
-  const users = usePresence(socket, "board").map(({ key }) => key);
+function Workspace({ client }: { client: SkeinClient }) {
+  const { status } = useChannel(client, "board");
+  const users = usePresence(client, "board").map(({ key }) => key);
   return (
     <main>
       <header>
@@ -37,11 +36,11 @@ function Workspace({ socket }: { socket: Socket }) {
         <span id="status" role="status" className={status}>{status === "joined" ? "Live" : "Connecting"}</span>
         <span id="users">{users.map((user) => <Avatar key={user} name={user} />)}</span>
       </header>
-      <Board socket={socket} users={users} />
-      <Chat socket={socket} />
+      <Board client={client} users={users} />
+      <Chat client={client} />
       <Feed url={`${url.replace(/^ws/, "http")}/sse?${new URLSearchParams({ topic: "feed", name })}`} />
     </main>
   );
 }
 
-createRoot(document.getElementById("root")!).render(<StrictMode>{socket ? <Workspace socket={socket} /> : <Login />}</StrictMode>);
+createRoot(document.getElementById("root")!).render(<StrictMode>{client ? <Workspace client={client} /> : <Login />}</StrictMode>);
