@@ -1,7 +1,7 @@
 // Measures a restart of skein serve with clients of phoenix.js, for docs/reference/restart.md:
 // node restart-cost.mjs [FOLDER ...]. Each folder has a program skein. SKEIN_CLIENTS lists the numbers of clients.
 
-import { spawn } from "node:child_process";
+import { fork, spawn } from "node:child_process";
 import console from "node:console";
 import { once } from "node:events";
 import path from "node:path";
@@ -31,6 +31,24 @@ async function serve(folder, listen) {
 }
 
 /**
+ * Restarts a server when the parent sends a message. It has its own process, because thousands of clients would delay it.
+ * @param {string} folder
+ * @param {string} listen
+ * @returns {Promise<void>}
+ */
+async function supervise(folder, listen) {
+  process.on("disconnect", () => process.exit());
+  const stop = await serve(folder, listen);
+  process.send("ready");
+  await once(process, "message");
+  const began = Date.now();
+  await stop();
+  const exit = Date.now() - began;
+  await serve(folder, listen);
+  process.send({ began, exit, ready: Date.now() - began });
+}
+
+/**
  * @param {string} folder
  * @param {number} clients
  * @param {boolean} silent Adds a client that no longer reads, like a phone without a network.
@@ -38,7 +56,8 @@ async function serve(folder, listen) {
  */
 async function measure(folder, clients, silent) {
   const [listen = ""] = await addresses(1);
-  let stop = await serve(folder, listen);
+  const supervisor = fork(process.argv[1], [folder, listen]);
+  await within("the start", once(supervisor, "message"));
   /** @type {Map<Socket, number>} */
   const joined = new Map();
   for (let n = 1; n <= clients; n++) {
@@ -52,25 +71,27 @@ async function measure(folder, clients, silent) {
   if (silent) further.pause();
 
   joined.clear();
-  const began = Date.now();
-  await stop();
-  const exit = Date.now() - began;
-  stop = await serve(folder, listen);
-  const ready = Date.now() - began;
+  supervisor.send("restart");
+  const [{ began, exit, ready }] = await within("the restart", once(supervisor, "message"));
   await eventually("the clients are back", () => joined.size === clients);
   const back = [...joined.values()].map((at) => at - began);
 
   further.terminate();
   for (const socket of joined.keys()) socket.disconnect();
-  await stop();
+  supervisor.disconnect();
+  await once(supervisor, "exit");
   return { folder, clients, silent, exit, ready, "half are back": back[clients >> 1], "all are back": back.at(-1) };
 }
 
-const rows = [];
-for (const folder of process.argv.length > 2 ? process.argv.slice(2) : [binaries]) {
-  for (const clients of (process.env.SKEIN_CLIENTS ?? "20,5000").split(",")) {
-    for (const silent of [false, true]) rows.push(await measure(folder, Number(clients), silent));
+if (process.send) {
+  await supervise(process.argv[2], process.argv[3]);
+} else {
+  const rows = [];
+  for (const folder of process.argv.length > 2 ? process.argv.slice(2) : [binaries]) {
+    for (const clients of (process.env.SKEIN_CLIENTS ?? "20,5000").split(",")) {
+      for (const silent of [false, true]) rows.push(await measure(folder, Number(clients), silent));
+    }
   }
+  console.table(rows);
+  process.exit();
 }
-console.table(rows);
-process.exit();
