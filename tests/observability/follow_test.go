@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/pkg/apikey"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/redistest"
@@ -232,14 +233,16 @@ func resumes(t *testing.T, c collector, f *fleet) {
 func withoutPersonalData(t *testing.T, c collector) {
 	const service = "private"
 	a, handler := process.Addresses(t, 2), adasHandler(t)
+	key, hash := apikey.Make() // a forwarded request needs it
 	dev := process.New(t, service, process.Built(t, "skein"), a[0], "dev", "--listen", a[0], "--http", a[1], "--demo=false", "--trace-clients",
 		"--otlp-endpoint", c.endpoint, "--trace-ratio", "1", "--connect", "handler", "--connect-handler", handler,
+		"--api-keys", fmt.Sprintf("[{name: app, sha256: %q, scopes: [publish, subscribe]}]", hash),
 		"--namespaces", fmt.Sprintf(`[{topics: "user:*", push: handler, handler: %q, history: {size: 10}}]`, handler))
 	dev.With("SKEIN_TRACE_PERSONAL_DATA=false", "OTEL_SERVICE_NAME="+service, "OTEL_BSP_SCHEDULE_DELAY=100").Start(t)
 	trace, parent := traceNumber(250)
 	post := func(path, body string) *http.Response {
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+a[1]+path, strings.NewReader(body))
-		req.Header = http.Header{"Traceparent": {parent}, "User-Agent": {"ada"}, "X-Forwarded-For": {"ada"}}
+		req.Header = http.Header{"Traceparent": {parent}, "User-Agent": {"ada"}, "X-Forwarded-For": {"ada"}, "Authorization": {"Bearer " + key}}
 		resp, err := http.DefaultTransport.RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
