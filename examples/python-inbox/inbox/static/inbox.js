@@ -1,12 +1,13 @@
 // Connects the page to Skein and to the web app.
 
-import { Presence, Socket } from "phoenix";
-import { backoff, resume } from "@skein-mesh/client";
+import { Socket } from "phoenix";
+import { SkeinClient, backoff } from "@skein-mesh/client";
 import { api, LoggedOut } from "./api.js";
 import * as view from "./view.js";
 
 const { $ } = view;
 const socket = new Socket(document.body.dataset.socket ?? "", { ...backoff });
+const client = new SkeinClient(socket, { onError: console.warn });
 
 /**
  * follow shows a list of the app, and each item that is added later.
@@ -15,16 +16,15 @@ const socket = new Socket(document.body.dataset.socket ?? "", { ...backoff });
  * @param {string} event
  * @param {string} path
  * @param {(item: T) => void} show ignores an item that the page has already
- * @returns {import("phoenix").Channel}
+ * @returns {import("@skein-mesh/client").SkeinChannel}
  */
 function follow(topic, event, path, show) {
-  const channel = socket.channel(topic);
-  resume(channel, { onLoad: async () => (await api("GET", path)).forEach(show) });
+  const channel = client.join(topic, { onLoad: async () => (await api("GET", path)).forEach(show) });
   channel.on(event, show);
   return channel;
 }
 
-/** @type {import("phoenix").Channel | undefined} */
+/** @type {import("@skein-mesh/client").SkeinChannel | undefined} */
 let ticket;
 
 /** @type {(me: string) => void} opens the ticket that the URL names */
@@ -37,8 +37,8 @@ function openTicket(me) {
   const path = `/tickets/${id}/messages`;
   const channel = (ticket = follow(`ticket:${id}`, "message", path, show));
   channel.on("typing", ({ from }) => view.showTyping(from));
-  channel.join().receive("error", ({ reason }) => {
-    if (reason !== "not your ticket") return; // phoenix.js tries again
+  channel.onChange(() => {
+    if (channel.error?.reason !== "not your ticket") return; // after other errors, the client tries again
     channel.leave();
     view.openTicket(0, me);
     $("#error").textContent = "This is not your ticket.";
@@ -46,7 +46,7 @@ function openTicket(me) {
 
   let typed = 0;
   $("#reply").oninput = () => {
-    if (channel.state !== "joined" || Date.now() - typed < 1000) return;
+    if (Date.now() - typed < 1000) return;
     typed = Date.now();
     channel.push("typing", {});
   };
@@ -56,22 +56,19 @@ function openTicket(me) {
 /** @returns {void} */
 function joinTeam() {
   const status = () => ({ status: $("#busy").matches(":checked") ? "busy" : "available" });
-  const team = socket.channel("team", status); // a function, so that a reconnect keeps the status
-  $("#busy").onchange = () => team.push("skein:presence", status());
-  const presence = new Presence(team);
-  presence.onSync(() => view.showTeam(presence.list((name, { metas }) => ({ name, status: metas.at(-1).status }))));
-  team.join();
+  const team = client.join("team", { params: status }); // a function, so that a reconnect keeps the status
+  $("#busy").onchange = () => team.send("skein:presence", status());
+  team.onChange(() => view.showTeam(team.presence.map(({ key, metas }) => ({ name: key, status: String(metas.at(-1)?.status) }))));
 }
 
 /** @type {(user: view.User) => void} */
 function start(user) {
   view.showUser(user);
-  socket.onOpen(() => view.showConnection(true));
-  socket.onClose(() => view.showConnection(false));
+  client.onState((state) => view.showConnection(state === "open"));
   socket.onError(() => api("GET", "/session")); // browsers hide why a socket was rejected
-  socket.connect();
+  client.connect(user.name);
 
-  follow(`inbox:${user.name}`, "ticket", "/tickets", view.showTicket).join();
+  follow(`inbox:${user.name}`, "ticket", "/tickets", view.showTicket);
   joinTeam();
   openTicket(user.name);
   addEventListener("hashchange", () => openTicket(user.name));
@@ -80,7 +77,7 @@ function start(user) {
 addEventListener("unhandledrejection", (event) => {
   event.preventDefault();
   if (event.reason instanceof LoggedOut) {
-    socket.disconnect();
+    client.disconnect();
     view.showUser(null);
   } else {
     $("#error").textContent = event.reason.message;
