@@ -2016,7 +2016,6 @@ class Reader {
 
   handle(message) {
     const done = () => {
-      if (this.current !== message) return; // it was a message of the previous user
       this.current = null;
       if (message.position !== undefined) this.handled = message.position;
     };
@@ -2033,7 +2032,7 @@ class Reader {
     const { event, payload, position = this.handled } = message;
     const before = this.cursor;
     const fail = (error) => {
-      if (this.current === message || !this.ordered) this.failed(before);
+      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
       this.report(error);
     };
     return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
@@ -2063,7 +2062,8 @@ class Reader {
   forget() {
     this.interrupt();
     this.continueAt(null);
-    [this.current, this.stuck] = [null, false];
+    this.stuck = false;
+    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
   }
 
   interrupt() {

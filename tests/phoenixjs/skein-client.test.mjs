@@ -216,6 +216,22 @@ test("a screen that hangs has a gap above its bound, and stops no other", async 
   assert.match(app.errors.join("\n"), /^.*may be missing.*\n.*took more than 10000 ms$/);
 });
 
+test("the messages of the next user do not overtake a listener that still runs", async (t) => {
+  const [app, ends] = [new App(t), []];
+  const room = app.client.join("room:1", { onLoad() {} });
+  room.on("m", () => new Promise((resolve) => ends.push(resolve)));
+  await app.accept();
+  await app.publish(1);
+  app.client.connect("bob");
+  await app.pass(1000);
+  await app.accept("s:1:5");
+  await app.publish(6);
+  assert.equal(ends.length, 1);
+  ends[0]();
+  await settle();
+  assert.deepEqual([ends.length, room.cursor], [2, "s:1:5"]);
+});
+
 test("a gap is reported only for a handle that has listeners", async (t) => {
   const app = new App(t);
   range(2).map(() => app.client.join("room:1", { since: "s:1:1" }))[0].on("m", () => {});

@@ -128,7 +128,6 @@ export class Reader {
   /** @type {(message: Incoming) => void} */
   handle(message) {
     const done = () => {
-      if (this.current !== message) return; // it was a message of the previous user
       this.current = null;
       if (message.position !== undefined) this.handled = message.position;
     };
@@ -147,7 +146,7 @@ export class Reader {
     const before = this.cursor;
     /** @type {(error: unknown) => void} */
     const fail = (error) => {
-      if (this.current === message || !this.ordered) this.failed(before);
+      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
       this.report(error);
     };
     return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
@@ -180,7 +179,8 @@ export class Reader {
   forget() {
     this.interrupt();
     this.continueAt(null);
-    [this.current, this.stuck] = [null, false];
+    this.stuck = false;
+    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
   }
 
   /** @returns {void} */
