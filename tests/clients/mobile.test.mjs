@@ -160,8 +160,8 @@ for (const start of [native, web]) {
   });
 }
 
-test("Dart: a new map shows couriers who stand still, and ignores an older position", async (t) => {
-  const [platform, { socket }] = [await native(t), fleet.edges[0]];
+test("Dart: a new map shows couriers who stand still, and its load does not overwrite a newer position", async (t) => {
+  const [platform, link, { socket }] = [await native(t), await network(t), fleet.edges[0]];
   const couriers = new Map(["a", "b", "c"].map((id) => [id, app(platform, id, socket)]));
   const move = (id, lat) => until("the position", () => listPositions().some((known) => known.courier === id && known.lat === lat) || void couriers.get(id).tell("move", { lat, lng: 0 }));
   for (const [id, courier] of couriers) {
@@ -170,14 +170,14 @@ test("Dart: a new map shows couriers who stand still, and ignores an older posit
   }
 
   const shown = () => Object.fromEntries(map.all("draw").map(({ courier, lat }) => [courier, lat]));
-  const map = app(platform, "dispatcher", socket, async () => {
+  const map = app(platform, "dispatcher", `${link.url}/socket`, async () => {
     const outdated = listPositions();
     await move("c", 2);
-    await until("the live position", () => shown().c === 2);
+    await until("the live position", () => link.received.some(({ payload }) => payload.lat === 2));
     return outdated.toReversed();
   });
   map.tell("watch");
-  await until("all couriers", () => shown().a && shown().b);
+  await until("all couriers", () => shown().a && shown().b && map.all("draw").some(({ lat }) => lat === 2));
   assert.deepEqual(shown(), { a: 1, b: 1, c: 2 });
 });
 
@@ -185,24 +185,23 @@ test("React Native: the code needs no global of a browser, and reconnects when t
   const [link, items, listeners] = [await network(t), new Map(), []];
   const jobs = { fetchToken: async () => tokenOf("van-7"), loadAll: t.mock.fn(), save: t.mock.fn() };
   // A new context has only the globals of the language: no crypto, btoa, TextEncoder, document or location.
-  const context = vm.createContext({ WebSocket: require("ws"), setTimeout, clearTimeout, console: { error() {} }, module: {}, jobs });
+  // Its timers of more than 0 ms never fire, so only the app's report can reconnect.
+  const timers = { setTimeout: (call, ms) => (ms > 0 ? 0 : setTimeout(call)), clearTimeout, setInterval() {}, clearInterval() {} };
+  const context = vm.createContext({ WebSocket: require("ws"), AbortController, ...timers, console: { error() {} }, jobs });
   const run = (code) => vm.runInContext(code.replace(/^import .*$/gm, "").replace(/^export /gm, ""), context);
   run("globalThis.window = globalThis.self = globalThis");
-  run(`(() => { ${readFileSync(require.resolve("phoenix"), "utf8")} })()`);
-  Object.assign(context, run(`(() => { ${read("clients/js/index.js")}\nreturn { authenticate, identify, persist, resume, send } })()`), {
-    Socket: context.module.exports.Socket,
-    backoff: { reconnectAfterMs: () => 3_600_000 }, // only the app's report can reconnect
+  Object.assign(context, run(`(() => { ${read("clients/js/index.js")}\nreturn { SkeinClient } })()`), {
     AsyncStorage: { getItem: async (key) => items.get(key), setItem: async (key, value) => items.set(key, value), removeItem: async (key) => items.delete(key) },
     NetInfo: { addEventListener: (listener) => listeners.push(() => listener({ isConnected: true })) },
     AppState: { addEventListener: (_, listener) => listeners.push(() => listener("active")) },
   });
   run(block("js", "AsyncStorage").replace("wss://example.com", link.url));
-  t.after(() => run("socket.disconnect()"));
+  t.after(() => run("client.close()"));
   await until("the first load", () => jobs.loadAll.mock.callCount() > 0);
 
   for (const [id, report] of listeners.entries()) {
     link.disconnect();
-    await until("the end of the connection", () => !run("socket.isConnected()"));
+    await until("the end of the connection", () => run("client.state") === "waiting");
     const reply = run(`delivered(${id})`);
     await assign("van-7", id);
     link.restore();

@@ -9,10 +9,15 @@ abstract interface class Jobs {
 
 class Courier {
   Courier(Uri url, String id, Store store, this._jobs)
-    : client = SkeinClient(url, getToken: _jobs.fetchToken, store: store) {
+    : client = SkeinClient(
+        url,
+        getToken: _jobs.fetchToken,
+        store: store,
+        sharedChannels: true,
+      ) {
     client.connect(user: id);
     _own = client.join('courier:$id', onLoad: _jobs.loadAll);
-    _fleet = client.join('fleet');
+    _fleet = client.join('fleet', onLoad: () {}); // It has no state.
   }
 
   final SkeinClient client;
@@ -21,11 +26,9 @@ class Courier {
   late final SkeinChannel _fleet;
 
   /// Saves each new job, until the client is closed.
-  Future<void> receiveJobs() async {
-    await for (final message in _own.messages) {
-      if (message.event == 'job') await _jobs.save(message.payload);
-    }
-  }
+  void receiveJobs() => _own.messages.listen((message) async {
+    if (message.event == 'job') await _jobs.save(message.payload);
+  });
 
   /// Completes when the backend has the report, however long that takes.
   Future<void> delivered(int job, {required void Function() onSaved}) async {

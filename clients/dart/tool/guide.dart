@@ -31,7 +31,7 @@ final class _Guide extends App implements Jobs {
     switch (command) {
       case {'do': 'work', 'id': final String id, 'store': final String store}:
         _courier = Courier(_url, id, openStore(store), this);
-        unawaited(_courier.receiveJobs());
+        _courier.receiveJobs();
       case {'do': 'deliver', 'job': final int job}:
         unawaited(
           _courier
@@ -42,10 +42,10 @@ final class _Guide extends App implements Jobs {
         _courier.moved(lat.toDouble(), lng.toDouble());
       case {'do': 'watch'}:
         followFleet(
-          SkeinClient(_url, getToken: fetchToken)..connect(),
+          SkeinClient(_url, getToken: fetchToken, sharedChannels: true)
+            ..connect(),
           fetchPositions: () async => await ask('positions') as List<Object?>,
-          draw: (courier, lat, lng) =>
-              report('draw', {'courier': courier, 'lat': lat, 'lng': lng}),
+          draw: (position) => report('draw', position! as Fields),
         );
     }
   }

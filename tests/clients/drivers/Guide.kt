@@ -13,16 +13,20 @@ import mobileapps.Courier
 import mobileapps.Jobs
 import java.io.File
 
-/** Runs the courier of docs/mobile-apps.md, who sends positions and delivers each job at once. */
+/** Runs the courier of docs/mobile-apps.md, who sends positions and delivers each job at once. The first save fails. */
 fun main(args: Array<String>): Unit = runBlocking {
     val (url, token) = args
     val open = Channel<Int>(Channel.UNLIMITED)
+    var saves = 0
     val jobs = object : Jobs {
         override suspend fun fetchToken() = token
 
         override suspend fun loadAll() = println("loaded")
 
-        override suspend fun save(job: JsonElement) = open.send(job.jsonObject.getValue("id").jsonPrimitive.int)
+        override suspend fun save(job: JsonElement) {
+            check(++saves > 1) { "the database is locked" }
+            open.send(job.jsonObject.getValue("id").jsonPrimitive.int)
+        }
     }
     val courier = Courier(url, "van-7", FileStore(File("store")), this, jobs)
     launch { courier.receiveJobs() }
