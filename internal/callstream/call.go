@@ -1,7 +1,8 @@
 // Package callstream carries the calls of handlers from an edge to a router, in batches over one
 // stream. It has both ends, and records the spans and metrics that gRPC would for unary calls.
 //
-// The stream has a connection that no delivery uses, so calls cannot delay these. unary.go has all
+// The stream has a connection that no delivery uses, so calls cannot delay these. kinds.go describes
+// the kinds of calls. unary.go has all
 // that is needed for releases without the stream.
 package callstream
 
@@ -25,8 +26,6 @@ const (
 	PublishTime = 5 * time.Second
 	// ExtraTime is how much longer than its handler a call with [Terms.Publish] may take.
 	ExtraTime = PublishTime + time.Second
-	// LeaveWait is how long a leave call may wait at a router before the timeout of its namespace begins.
-	LeaveWait = 30 * time.Second
 )
 
 // ErrStopping is the error of a call that a router has not begun, because it stops.
@@ -37,6 +36,9 @@ type Call struct {
 	Method  string // full name
 	Request proto.Message
 	Terms
+
+	Waited  time.Duration // at the edge
+	Timeout time.Duration // that the edge gives the handler; only routers have it, and 0 is none
 
 	Response proto.Message // the edge passes an empty one
 	Receipt  Receipt

@@ -177,10 +177,9 @@ func sleeps(d time.Duration) func(context.Context, *Call, func()) error {
 
 func TestTermsAndReceiptArrive(t *testing.T) {
 	eachForm(t, func(t *testing.T, w *world, streams bool) {
-		r := w.start(streams, func(ctx context.Context, c *Call, _ func()) error {
-			deadline, _ := ctx.Deadline()
-			if c.Terms != pushOf("").Terms || !c.Namespace.Calls("chat:1") || time.Until(deadline) != timeout+ExtraTime {
-				t.Errorf("got %+v with %s", c.Terms, time.Until(deadline))
+		r := w.start(streams, func(_ context.Context, c *Call, _ func()) error {
+			if c.Terms != pushOf("").Terms || !c.Namespace.Calls("chat:1") || c.Timeout != timeout {
+				t.Errorf("got %+v with %s", c.Terms, c.Timeout)
 			}
 			c.Receipt = Receipt{Owners: []string{"a", "b"}, Failed: channel.ErrHistoryBytes}
 			return nil
@@ -216,6 +215,19 @@ func TestOnlyPublishesMayExceedTheDeadline(t *testing.T) {
 		w.expect(w.push("-9s"), codes.DeadlineExceeded, timeout)
 		w.expect(w.push("9s"), codes.OK, 9*time.Second)
 		w.expect(w.push("1h"), codes.DeadlineExceeded, timeout+ExtraTime)
+	})
+}
+
+func TestTheTimeoutBeginsAgainAfterAWait(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.start(true, func(ctx context.Context, c *Call, extend func()) error {
+			time.Sleep(c.Waited) // virtual time
+			extend()
+			return sleeps(time.Hour)(ctx, c, nil)
+		})
+		call := pushOf("1")
+		call.Waited = 4 * time.Second
+		w.expect(w.do(t.Context(), call), codes.DeadlineExceeded, call.Waited+timeout+ExtraTime)
 	})
 }
 

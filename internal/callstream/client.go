@@ -57,7 +57,7 @@ func (c *Client) Close() {
 // The error is a gRPC status. sent is false if no handler has received the call, and another router
 // may accept it.
 func (c *Client) Do(ctx context.Context, call *Call) (sent bool, err error) {
-	if newRequest(call.Method) != nil {
+	if KindOf(call.Method).streamed() {
 		sent, err = c.streamed(ctx, call)
 	} else {
 		sent, err = c.unary(ctx, call)
@@ -126,7 +126,7 @@ func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bo
 	}
 	m := &meshv1.HandlerCall{
 		Method: call.Method, Request: request, Namespace: call.Namespace.Topics, HandlerDigest: []byte(call.Namespace.digest),
-		Publish: call.Publish, PushKey: []byte(call.Key),
+		Publish: call.Publish, PushKey: []byte(call.Key), WaitedUs: call.Waited.Microseconds(),
 	}
 	propagation.TraceContext{}.Inject(ctx, carrier{m})
 	r := s.exchange(ctx, m)

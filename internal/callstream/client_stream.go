@@ -40,9 +40,9 @@ type pending struct {
 	result   chan *meshv1.HandlerResult // capacity one
 
 	// Guarded by the mutex of the stream.
-	seq        uint64
-	message    *meshv1.HandlerCall // nil once it was passed to gRPC, so that a slow call does not keep it
-	publishing bool                // the handler has responded in time
+	seq      uint64
+	message  *meshv1.HandlerCall // nil once it was passed to gRPC, so that a slow call does not keep it
+	extended time.Time           // when the router has asked for more time; zero if it has not
 }
 
 func (p *pending) sent() bool { return p.message == nil }
@@ -120,21 +120,22 @@ func (s *clientStream) await(ctx context.Context) error {
 func (s *clientStream) exchange(ctx context.Context, m *meshv1.HandlerCall) *meshv1.HandlerResult {
 	p := &pending{message: m, result: make(chan *meshv1.HandlerResult, 1)}
 	p.deadline, _ = ctx.Deadline()
+	timeout := time.Until(p.deadline)
 	if err := s.add(p); err != nil {
 		return failed(err, true)
 	}
-	s.out.put(ctx, p, len(m.GetRequest())) // if it fails, the call ends below
+	s.out.put(ctx, p, len(m.GetRequest()), timeout) // if it fails, the call ends below
 	select {
 	case r := <-p.result:
 		return r
 	case <-ctx.Done():
 	}
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded)
-	if expired && s.publishes(p) { // a slow publish must not cost a response that the handler has returned in time
+	if extended := s.extended(p); expired && !extended.IsZero() {
 		select {
 		case r := <-p.result:
 			return r
-		case <-time.After(ExtraTime):
+		case <-time.After(time.Until(extended) + timeout + ExtraTime):
 		}
 	}
 	if s.remove(p) && !expired { // the router has the deadline, and must count a timeout
@@ -153,10 +154,10 @@ func (s *clientStream) add(p *pending) error {
 	return s.err
 }
 
-func (s *clientStream) publishes(p *pending) bool {
+func (s *clientStream) extended(p *pending) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return p.publishing
+	return p.extended
 }
 
 // remove gives a call up, and reports whether the router may have it.
@@ -194,7 +195,7 @@ func (s *clientStream) handle(m *meshv1.CallHandlersResponse) error {
 		switch p := s.calls[r.GetSeq()]; {
 		case p == nil: // it was given up
 		case r.GetPublishing():
-			p.publishing = true
+			p.extended = time.Now()
 		default:
 			delete(s.calls, r.GetSeq())
 			p.result <- r

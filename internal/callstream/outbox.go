@@ -2,6 +2,7 @@ package callstream
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -62,8 +63,8 @@ func newOutbox[T any](ended <-chan struct{}) outbox[T] {
 }
 
 // put queues an item whose content has this size. If it is large or the queue is full, put waits,
-// and returns false if ctx or the stream ends first.
-func (o outbox[T]) put(ctx context.Context, item T, size int) bool {
+// and returns false if ctx, the stream or its patience ends first.
+func (o outbox[T]) put(ctx context.Context, item T, size int, patience time.Duration) bool {
 	p := parcel[T]{item: item, size: overhead + size}
 	if size <= largeItem && o.queue.Push(p) == nil {
 		return true
@@ -74,12 +75,13 @@ func (o outbox[T]) put(ctx context.Context, item T, size int) bool {
 		o.queue.Add(p)
 		return true
 	case <-ctx.Done():
+	case <-time.After(patience):
 	case <-o.ended:
 	}
 	return false
 }
 
-// note queues an item without content. Each call has at most two of them.
+// note queues an item without content. Each call has only a few of them.
 func (o outbox[T]) note(item T) { o.queue.Add(parcel[T]{item: item, size: overhead}) }
 
 // open returns the item of a parcel that has left the queue.

@@ -25,16 +25,15 @@ import (
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/telemetry"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
 // Handler serves the calls of edges.
 type Handler interface {
-	// Serve sets the response and the receipt of a call, or returns a status. With [Terms.Publish],
-	// the deadline of ctx is [ExtraTime] after that of the backend, and Serve calls publishing before
-	// it waits for publishes. It must bound the number of calls that wait.
-	Serve(ctx context.Context, call *Call, publishing func()) error
+	// Serve sets the response and the receipt of a call, or returns a status. The edge waits for
+	// [Call.Timeout]. If Serve calls extend before that, the time begins again, with [ExtraTime] for
+	// publishes. Serve must bound the number and the duration of calls.
+	Serve(ctx context.Context, call *Call, extend func()) error
 	// Stopping is closed when the router begins no more calls.
 	Stopping() <-chan struct{}
 }
@@ -103,11 +102,7 @@ func (e *serverStream) handle(ctx context.Context, batch *meshv1.CallHandlersReq
 			e.refuse(m, ErrStopping)
 			continue
 		}
-		timeout := time.Duration(m.GetTimeoutUs()) * time.Microsecond
-		if m.GetPublish() {
-			timeout += ExtraTime
-		}
-		within, cancel := context.WithTimeout(ctx, timeout)
+		within, cancel := context.WithCancel(ctx)
 		e.running[m.GetSeq()] = cancel
 		e.calls.Go(func() {
 			proc.GrowStack()
@@ -133,7 +128,7 @@ func (e *serverStream) answer(ctx context.Context, m *meshv1.HandlerCall) {
 	switch {
 	case err != nil:
 		e.refuse(m, err)
-	case !e.out.put(ctx, r, len(r.GetResponse())):
+	case !e.out.put(ctx, r, len(r.GetResponse()), timeoutOf(m)+ExtraTime):
 		e.refuse(m, errLate)
 	}
 }
@@ -152,11 +147,13 @@ func failed(err error, unsent bool) *meshv1.HandlerResult {
 }
 
 func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *meshv1.HandlerResult, err error) {
-	call := &Call{Method: m.GetMethod(), Request: newRequest(m.GetMethod()), Terms: Terms{
-		Namespace: Namespace{m.GetNamespace(), string(m.GetHandlerDigest())}, Publish: m.GetPublish(), Key: string(m.GetPushKey()),
-	}}
-	if call.Request == nil {
-		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100q", call.Method)
+	kind := KindOf(m.GetMethod())
+	if !kind.streamed() {
+		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100q", m.GetMethod())
+	}
+	call := &Call{
+		Method: kind.Method, Request: kind.request.ProtoReflect().New().Interface(), Timeout: timeoutOf(m), Waited: time.Duration(m.GetWaitedUs()) * time.Microsecond,
+		Terms: Terms{Namespace: Namespace{m.GetNamespace(), string(m.GetHandlerDigest())}, Publish: m.GetPublish(), Key: string(m.GetPushKey())},
 	}
 	began := time.Now()
 	ctx = e.instruments.begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method)
@@ -180,21 +177,8 @@ func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *mes
 	}, err
 }
 
-// newRequest returns an empty request, or nil for a method that the stream does not carry.
-func newRequest(method string) proto.Message {
-	switch method {
-	case handlerv1.ChannelHandler_Connect_FullMethodName:
-		return &handlerv1.ConnectRequest{}
-	case handlerv1.ChannelHandler_CheckOrigin_FullMethodName:
-		return &handlerv1.CheckOriginRequest{}
-	case handlerv1.ChannelHandler_Join_FullMethodName:
-		return &handlerv1.JoinRequest{}
-	case handlerv1.ChannelHandler_Push_FullMethodName:
-		return &handlerv1.PushRequest{}
-	case handlerv1.ChannelHandler_Leave_FullMethodName:
-		return &handlerv1.LeaveRequest{}
-	}
-	return nil
+func timeoutOf(m *meshv1.HandlerCall) time.Duration {
+	return time.Duration(max(m.GetTimeoutUs(), 1)) * time.Microsecond
 }
 
 // decode applies the limits of unary requests.

@@ -2,6 +2,7 @@ package callstream
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -93,6 +94,12 @@ func ServeUnary[Response any](ctx context.Context, h Handler, call *Call) (*Resp
 	}
 	for _, key := range metadata.ValueFromIncomingContext(ctx, keyName) {
 		call.Publish, call.Key = true, key
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		if call.Publish {
+			deadline = deadline.Add(-ExtraTime)
+		}
+		call.Timeout = max(time.Until(deadline), 1)
 	}
 	// Header and trailer fail only if the edge no longer waits.
 	if err := h.Serve(ctx, call, func() { _ = grpc.SendHeader(ctx, nil) }); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
@@ -16,7 +17,7 @@ func TestReadsOfHistoriesAreNoActivityOfTheConnectHandler(t *testing.T) {
 			t.Fatal(err)
 		}
 		for method, took := range map[string]time.Duration{historyMethod: 5 * time.Second, "connect": 10 * time.Millisecond} {
-			w := m.begin(callSpec{method: method})
+			w := m.begin(callSpec{Kind: &callstream.Kind{Label: method}})
 			time.Sleep(took) // virtual time
 			w.ends(t.Context(), answered)
 		}

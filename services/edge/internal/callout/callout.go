@@ -223,9 +223,9 @@ func (c *Callout) poolsOf(ns *namespace.Namespace) *namespacePools {
 func (c *Callout) Join(ns *namespace.Namespace, who session.Caller, params session.Payload, done func(session.JoinResponse, error)) {
 	req := &handlerv1.JoinRequest{Caller: c.caller(who), Params: payloadTo(params)}
 	resp := &handlerv1.JoinResponse{}
-	call := &callstream.Call{Method: handlerv1.ChannelHandler_Join_FullMethodName, Request: req, Response: resp}
+	call := &callstream.Call{Request: req, Response: resp}
 	call.Namespace = callstream.NewNamespace(ns.Topics, ns.Handler)
-	c.send(c.spec(turns.Join, "join", ns, who, req), call, func(err error) {
+	c.send(c.spec(callstream.Join, ns, who), call, func(err error) {
 		if err != nil {
 			done(session.JoinResponse{}, err)
 			return
@@ -241,9 +241,9 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 ) {
 	req := &handlerv1.PushRequest{Caller: c.caller(who), Event: clean(event), Ref: clean(ref), Key: clean(who.Key), Payload: payloadTo(p)}
 	resp := &handlerv1.PushResponse{}
-	call := &callstream.Call{Method: handlerv1.ChannelHandler_Push_FullMethodName, Request: req, Response: resp}
+	call := &callstream.Call{Request: req, Response: resp}
 	call.Publish, call.Key = c.flush != nil, who.ScopedKey
-	c.send(c.spec(turns.Push, "push", ns, who, req), call, func(err error) {
+	c.send(c.spec(callstream.Push, ns, who), call, func(err error) {
 		if err != nil {
 			done(session.PushResponse{}, err)
 			return
@@ -260,71 +260,50 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 
 // callSpec describes a call without its content.
 type callSpec struct {
-	method    string
+	*callstream.Kind
+
 	namespace string // for metrics; empty for connections
 	topic     string // empty for connections
 	pool      *workerPool
-	class     turns.Class
-	caller    turns.Caller
-	latest    time.Time       // when it must leave the queue
 	ctx       context.Context // of the waiting caller; nil if the call must complete without it
-	deadline  time.Time
-	timeout   time.Duration // of one attempt of a call that is repeated after a refusal; else 0
-	cost      int           // in bytes
-	trace     []byte        // trace context; may be nil
-	root      bool          // the edge has no span for its cause, so the call can begin a trace
+	patience  time.Duration   // in the queue
+	timeout   time.Duration   // begins when it leaves the queue
+	cost      int             // beside its request, in bytes
+	trace     []byte          // trace context; may be nil
+	root      bool            // the edge has no span for its cause, so the call can begin a trace
 }
 
-const (
-	// overhead is the approximate size of a queued call without its request, in bytes.
-	overhead = 512
-	// maxEntryWait limits the wait of joins and connects, because phoenix.js gives up after 10 s.
-	maxEntryWait = 3 * time.Second
-)
+// overhead is the approximate size of a queued call without its request, in bytes.
+const overhead = 512
 
-// channelRequest is the request of a join, a push or a leave.
-type channelRequest interface {
-	proto.Message
-	GetCaller() *handlerv1.Caller
-}
-
-func (c *Callout) spec(class turns.Class, method string, ns *namespace.Namespace, who session.Caller, req channelRequest) callSpec {
-	o := callSpec{
-		method: method, namespace: ns.Topics, topic: who.Topic, pool: c.poolsOf(ns).calls, trace: who.Trace,
-		class: class, caller: turns.CallerOf(req.GetCaller(), c.cfg().TenantClaim), cost: overhead + proto.Size(req),
+func (c *Callout) spec(kind *callstream.Kind, ns *namespace.Namespace, who session.Caller) callSpec {
+	return callSpec{
+		Kind: kind, namespace: ns.Topics, topic: who.Topic, pool: c.poolsOf(ns).calls, trace: who.Trace,
+		cost: overhead, timeout: ns.Timeout, patience: kind.Patience(ns.Timeout),
 	}
-	return o.lasting(ns.Timeout)
-}
-
-// lasting sets the deadline. The last third of the time is kept for the router and the backend.
-func (o callSpec) lasting(timeout time.Duration) callSpec {
-	now, patience := time.Now(), timeout/3*2
-	if o.class == turns.Join || o.class == turns.Connect {
-		patience = min(patience, maxEntryWait)
-	}
-	o.deadline, o.latest = now.Add(timeout), now.Add(patience)
-	return o
 }
 
 // send queues a call. done receives nil when the call has its response, or one of the errors of
 // [session.Backend].
 func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 	watch := c.metrics.begin(o)
-	o.pool.submit(&turns.Entry[job]{Class: o.class, Caller: o.caller, Bytes: o.cost, Latest: o.latest, Value: func(err error) {
+	call.Method = o.Method
+	who, bytes := callstream.CallerOf(call.Request, c.cfg().TenantClaim), o.cost+proto.Size(call.Request)
+	o.pool.submit(&turns.Entry[job]{Class: o.Class, Caller: who, Bytes: bytes, Latest: watch.began.Add(o.patience), Value: func(err error) {
 		if err != nil {
 			watch.refused(outcomeOf(err))
 			done(err)
 			return
 		}
 		watch.starts()
-		err = c.attempt(o, call)
+		err = c.attempt(o, call, watch.began)
 		outcome := outcomeOf(err)
 		watch.ends(c.runCtx, outcome)
 		if outcome == unconfigured {
 			c.warnMisconfigured(c.runCtx, o, err)
 		}
 		switch {
-		case outcome == unconfigured && o.method == historyMethod:
+		case outcome == unconfigured && o.Label == historyMethod:
 			done(channel.ErrNoHistory)
 		case outcome == overloaded:
 			done(o.pool.refusedByRouter(callstream.RetryAfter(err)))
@@ -335,13 +314,16 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 }
 
 // attempt makes a call. If no client waits for it, a refusal only delays it.
-func (c *Callout) attempt(o callSpec, call *callstream.Call) error {
+func (c *Callout) attempt(o callSpec, call *callstream.Call, queued time.Time) error {
+	if !o.Outlives {
+		call.Waited = time.Since(queued)
+	}
 	for backoff := leavePause; ; backoff = min(2*backoff, maxLeavePause) {
 		ctx, cancel := c.within(o)
 		err := c.routers.call(ctx, o.topic, call)
 		cancel()
 		pause := max(callstream.RetryAfter(err), backoff)
-		if o.timeout == 0 || outcomeOf(err) != overloaded || time.Until(o.latest) < pause || !wait.Sleep(c.runCtx, pause) {
+		if !o.Outlives || outcomeOf(err) != overloaded || time.Since(queued)+pause > o.patience || !wait.Sleep(c.runCtx, pause) {
 			return err
 		}
 	}
@@ -355,20 +337,17 @@ const warnInterval = 10 * time.Second
 func (c *Callout) warnMisconfigured(ctx context.Context, o callSpec, err error) {
 	now, last := time.Now(), c.warned.Load()
 	if (last == nil || now.Sub(*last) >= warnInterval) && c.warned.CompareAndSwap(last, &now) {
-		c.log.WarnContext(ctx, "no router can call the handler, check that edges and routers have the same namespaces", "method", o.method, "namespace", o.namespace, "error", err)
+		c.log.WarnContext(ctx, "no router can call the handler, check that edges and routers have the same namespaces", "method", o.Label, "namespace", o.namespace, "error", err)
 	}
 }
 
-// within returns the context of a call. It ends at the deadline, with the context of the
+// within returns the context of a call. It ends after the timeout, with the context of the
 // caller, or when the callout stops.
 func (c *Callout) within(o callSpec) (context.Context, context.CancelFunc) {
-	if o.timeout > 0 && time.Until(o.deadline) > o.timeout {
-		o.deadline = time.Now().Add(o.timeout)
-	}
 	if o.ctx == nil {
-		return context.WithDeadline(o.sampling(telemetry.Context(c.runCtx, o.trace)), o.deadline)
+		return context.WithTimeout(o.sampling(telemetry.Context(c.runCtx, o.trace)), o.timeout)
 	}
-	ctx, cancel := context.WithDeadline(o.sampling(o.ctx), o.deadline)
+	ctx, cancel := context.WithTimeout(o.sampling(o.ctx), o.timeout)
 	stop := context.AfterFunc(c.runCtx, cancel)
 	return ctx, func() { stop(); cancel() }
 }

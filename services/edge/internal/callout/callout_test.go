@@ -217,8 +217,8 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 		if got := w.outcomes(); got["in_flight"] != 4 || got["waiting"] != 5 {
 			t.Errorf("counted %v", got)
 		}
-		for _, came := range waiting[4:] { // they could not finish any more
-			expect(t, came, channel.ErrOverloaded, 2*time.Second/3*2)
+		for _, came := range waiting[4:] { // their patience ends
+			expect(t, came, channel.ErrOverloaded, 1800*time.Millisecond)
 		}
 		for _, came := range waiting[:4] {
 			expect(t, came, channel.ErrTimeout, 2*time.Second)

@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/skein-mesh/skein/internal/callstream"
-	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 )
@@ -48,8 +45,8 @@ type ConnectResponse struct {
 func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []byte) (ConnectResponse, error) {
 	req := &handlerv1.ConnectRequest{ConnectionId: c.connectionID(r.Connection), Params: params(r), Info: c.info(r), Claims: clean(string(claims))}
 	resp := &handlerv1.ConnectResponse{}
-	call := &callstream.Call{Method: handlerv1.ChannelHandler_Connect_FullMethodName, Request: req, Response: resp}
-	if err := c.await(c.connectSpec(ctx, "connect", turns.CallerOf(req, c.cfg().TenantClaim), req), call); err != nil {
+	call := &callstream.Call{Request: req, Response: resp}
+	if err := c.await(c.connectSpec(ctx, callstream.Connect), call); err != nil {
 		return ConnectResponse{}, err
 	}
 	response := ConnectResponse{User: resp.GetUser(), Assigns: some(resp.GetAssigns()), Claims: some(resp.GetClaims())}
@@ -67,16 +64,16 @@ func (c *Callout) Connect(ctx context.Context, r *handshake.Request, claims []by
 func (c *Callout) CheckOrigin(ctx context.Context, r *handshake.Request) (bool, error) {
 	req := &handlerv1.CheckOriginRequest{Origin: clean(r.Origin), Info: c.info(r)}
 	resp := &handlerv1.CheckOriginResponse{}
-	call := &callstream.Call{Method: handlerv1.ChannelHandler_CheckOrigin_FullMethodName, Request: req, Response: resp}
-	o := c.connectSpec(ctx, "check_origin", turns.Caller{}, req)
+	call := &callstream.Call{Request: req, Response: resp}
+	o := c.connectSpec(ctx, callstream.CheckOrigin)
 	o.root = true
 	err := c.await(o, call)
 	return err == nil && resp.GetRejection() == nil, err
 }
 
-func (c *Callout) connectSpec(ctx context.Context, method string, who turns.Caller, req proto.Message) callSpec {
-	o := callSpec{method: method, pool: c.connect, ctx: ctx, class: turns.Connect, caller: who, cost: requestCost + proto.Size(req)}
-	return o.lasting(c.cfg().ConnectTimeout)
+func (c *Callout) connectSpec(ctx context.Context, kind *callstream.Kind) callSpec {
+	timeout := c.cfg().ConnectTimeout
+	return callSpec{Kind: kind, pool: c.connect, ctx: ctx, cost: requestCost, timeout: timeout, patience: kind.Patience(timeout)}
 }
 
 // await makes a call about a connection, and waits for the response.

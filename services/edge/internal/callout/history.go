@@ -25,10 +25,12 @@ func (c *Callout) ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.
 
 // ReadHistoryWithin is [Callout.ReadHistory] within a trace, which may be nil.
 func (c *Callout) ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error)) {
-	o := callSpec{method: historyMethod, topic: req.GetTopic(), pool: c.histories, cost: overhead, trace: trace}.lasting(historyTimeout)
-	o.latest = o.deadline // a router needs no time for it
+	o := callSpec{
+		Kind:  &callstream.Kind{Method: meshv1.MeshService_ReadHistory_FullMethodName, Label: historyMethod},
+		topic: req.GetTopic(), pool: c.histories, cost: overhead, trace: trace, timeout: historyTimeout, patience: historyTimeout,
+	}
 	resp := &meshv1.ReadHistoryResponse{}
-	c.send(o, &callstream.Call{Method: meshv1.MeshService_ReadHistory_FullMethodName, Request: req, Response: resp}, func(err error) {
+	c.send(o, &callstream.Call{Request: req, Response: resp}, func(err error) {
 		if err != nil {
 			done(nil, err)
 			return

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/callstream"
-	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -33,11 +32,11 @@ func (c *Callout) newLeavePool() *workerPool {
 // sends the event. Events that may not have reached the handler are counted and logged.
 func (c *Callout) Leave(ns *namespace.Namespace, who session.Caller, reason session.LeaveReason) {
 	req := &handlerv1.LeaveRequest{Caller: c.caller(who), Reason: reasonOf(reason)}
-	o := c.spec(turns.Background, "leave", ns, who, req)
-	o.root = true
-	o.pool, o.timeout, o.latest = c.poolsOf(ns).leaves, callstream.LeaveWait+ns.Timeout, time.Now().Add(maxLeaveWait)
-	o.deadline = o.latest.Add(ns.Timeout)
-	call := &callstream.Call{Method: handlerv1.ChannelHandler_Leave_FullMethodName, Request: req, Response: &handlerv1.LeaveResponse{}}
+	o := c.spec(callstream.Leave, ns, who)
+	o.root, o.pool = true, c.poolsOf(ns).leaves
+	o.timeout += o.patience // its wait at the router
+	o.patience = maxLeaveWait
+	call := &callstream.Call{Request: req, Response: &handlerv1.LeaveResponse{}}
 	c.send(o, call, func(err error) {
 		if err != nil {
 			c.lost.add(lostLeaves{ns.Topics, err.Error()})

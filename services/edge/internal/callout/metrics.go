@@ -107,7 +107,7 @@ type watch struct {
 }
 
 func (m *instruments) begin(o callSpec) watch {
-	k := kind{o.method, o.namespace}
+	k := kind{o.Label, o.namespace}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.kinds[k]

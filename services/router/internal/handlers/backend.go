@@ -30,8 +30,7 @@ import (
 // At least half of the instances always get calls. An instance that serves
 // grpc.health.v1 gets no calls while it reports NOT_SERVING.
 //
-// All methods except Push are retried after UNAVAILABLE, but not while many calls
-// fail. [resending] repeats a push that no instance has received.
+// The repeatable methods are retried after UNAVAILABLE, but not while many calls fail.
 //
 // A program that does not import google.golang.org/grpc/xds, such as skein dev, has no
 // outlier detection and uses the second policy.
@@ -42,24 +41,27 @@ const serviceConfig = `{
 		"childPolicy": [{"round_robin": {}}]
 	}}, {"round_robin": {}}],
 	"methodConfig": [{
-		"name": [
-			{"service": "skein.handler.v1.ChannelHandler", "method": "Connect"},
-			{"service": "skein.handler.v1.ChannelHandler", "method": "Join"},
-			{"service": "skein.handler.v1.ChannelHandler", "method": "CheckOrigin"},
-			{"service": "skein.handler.v1.ChannelHandler", "method": "Leave"}
-		],
+		"name": [%s],
 		"waitForReady": false,
 		"retryPolicy": {
 			"maxAttempts": 3, "initialBackoff": "0.05s", "maxBackoff": "0.5s", "backoffMultiplier": 3,
 			"retryableStatusCodes": ["UNAVAILABLE"]
 		}
-	}, {
-		"name": [{"service": "skein.handler.v1.ChannelHandler", "method": "Push"}],
-		"waitForReady": false
 	}],
 	"retryThrottling": {"maxTokens": 100, "tokenRatio": 0.1},
 	"healthCheckConfig": {"serviceName": ""}
 }`
+
+// repeatable lists the methods for the retry policy of serviceConfig.
+func repeatable() string {
+	var names []string
+	for _, k := range callstream.Kinds {
+		if parts := strings.Split(k.Method, "/"); k.Repeatable {
+			names = append(names, fmt.Sprintf(`{"service": %q, "method": %q}`, parts[1], parts[2]))
+		}
+	}
+	return strings.Join(names, ", ")
+}
 
 // Dial returns the function that connects a proxy to a backend, see [Deps].
 func Dial(tel *telemetry.Telemetry, extra ...grpc.DialOption) func(target string) (*grpc.ClientConn, error) {
@@ -68,7 +70,7 @@ func Dial(tel *telemetry.Telemetry, extra ...grpc.DialOption) func(target string
 		if strings.HasPrefix(target, "xds:") && resolver.Get("xds") == nil {
 			return nil, fmt.Errorf("this program does not support the target %s: start skein-router, or use host:port", target)
 		}
-		return rpc.DialBackend(target, serviceConfig, options...)
+		return rpc.DialBackend(target, fmt.Sprintf(serviceConfig, repeatable()), options...)
 	}
 }
 
@@ -132,6 +134,7 @@ type backend struct {
 	health *backendHealth
 	queue  *queue
 
+	outage      outage
 	leaves      missingRoute
 	unreachable atomic.Bool // the latest attempt found no connection
 

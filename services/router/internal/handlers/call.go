@@ -1,8 +1,10 @@
 package handlers
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/turns"
+	"github.com/skein-mesh/skein/internal/wait"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
@@ -21,6 +24,9 @@ import (
 type call struct {
 	*Proxy
 	route
+
+	edge   *callstream.Call
+	extend func() // makes the edge wait longer
 }
 
 // response defines how to handle the response of a method. Both fields may be nil.
@@ -29,15 +35,14 @@ type response[Req, Resp any] struct {
 	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
 }
 
-// forward calls the backend of a route when the scheduler allows it. The call ends at the timeout
-// of the route or at the deadline of ctx, whichever is earlier.
+// forward calls the backend of a route when the scheduler allows it. The timeout begins then.
 func forward[Req, Resp any](
 	ctx context.Context, r call, req *Req,
 	invoke func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
 	handle response[Req, Resp],
 ) (*Resp, error) {
 	if r.target == "" {
-		r.metrics.count(ctx, r.method, "", unconfigured)
+		r.metrics.count(ctx, r.kind.Label, "", unconfigured)
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
@@ -50,21 +55,26 @@ func forward[Req, Resp any](
 	conn, err := b.connection()
 	if err != nil {
 		outcome := outcomeOf(ctx, err)
-		r.metrics.count(ctx, r.method, b.target, outcome)
+		r.metrics.count(ctx, r.kind.Label, b.target, outcome)
 		b.health.called(ctx, outcome, err)
 		return nil, err
 	}
-	ticket := r.describe(ctx, req)
-	ctx, err = r.await(ctx, b, ticket)
-	if err != nil {
-		return nil, err
+	ticket := r.describe()
+	if decided := b.queue.submit(ticket); decided != nil {
+		if r.kind.Outlives { // edges before 0.4.0 give it up after the timeout of its namespace
+			ctx = context.WithoutCancel(ctx)
+		}
+		if err := r.await(ctx, b, ticket, decided); err != nil {
+			return nil, err
+		}
+		r.extend()
 	}
-	counted := r.metrics.begin(r.method, b.target)
-	granted := min(time.Until(ticket.Deadline), r.timeout)
-	within, cancel := context.WithTimeout(ctx, granted)
-	defer cancel()
-	sent, attempts := time.Now(), &resending{ClientConnInterface: conn, timeout: r.timeout, unsent: &b.unreachable}
-	resp, err := invoke(client{handlerv1.NewChannelHandlerClient(attempts), handlerv1.NewEventServiceClient(conn)}, within, req)
+	counted, sent := r.metrics.begin(r.kind.Label, b.target), time.Now()
+	var resp *Resp
+	resent, err := r.send(ctx, b, ticket, func(ctx context.Context) (err error) {
+		resp, err = invoke(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, ctx, req)
+		return err
+	})
 	if r := rejectionOf(err); r != nil && handle.reject != nil {
 		resp, err = handle.reject(r), nil
 	}
@@ -73,13 +83,14 @@ func forward[Req, Resp any](
 	}
 	outcome, asked, took := outcomeOf(ctx, err), callstream.RetryAfter(err), time.Since(sent)
 	load := outcome.load(err)
-	if attempts.resent || outcome == timeout && took < granted/2 { // not the time of the work
+	if resent || outcome == timeout && took < ticket.Timeout/2 { // not the time of the work
 		load = schedule.Failed
 	}
-	retryAfter := b.queue.done(ticket, load, asked)
+	retryAfter := max(b.queue.done(ticket, load), asked)
+	b.outage.called(outcome)
 	r.metrics.end(ctx, counted, outcome, took)
 	b.health.called(ctx, outcome, err)
-	if (outcome == crashed || outcome == invalidResponse) && handle.reject != nil { // no client waits for the other methods
+	if (outcome == crashed || outcome == invalidResponse) && r.kind.Class != turns.Background {
 		b.health.crashed(err)
 	}
 	if outcome != overloaded {
@@ -98,40 +109,28 @@ const (
 	maxEventKind = 64
 )
 
-// describe returns what the scheduler knows about a request.
-func (r call) describe(ctx context.Context, req any) *schedule.Call {
-	c := &schedule.Call{Class: turns.Background, Kind: r.method + " " + r.topics, Timeout: r.timeout, Deadline: time.Now().Add(r.timeout)}
-	if deadline, ok := ctx.Deadline(); ok && deadline.Before(c.Deadline) {
-		c.Deadline = deadline
+// describe returns what the scheduler knows about a call.
+func (r call) describe() *schedule.Call {
+	timeout := min(cmp.Or(r.edge.Timeout, r.timeout), r.timeout)
+	c := &schedule.Call{
+		Class: r.kind.Class, Kind: schedule.Kind{Method: r.kind.Label, Topics: r.topics}, Bytes: callOverhead + proto.Size(r.edge.Request),
+		Caller:  callstream.CallerOf(r.edge.Request, r.routes().settings.TenantClaim),
+		Timeout: timeout, Latest: time.Now().Add(r.kind.Patience(timeout) - r.edge.Waited),
 	}
-	message, _ := req.(proto.Message)
-	c.Bytes = callOverhead + proto.Size(message)
-	claim := r.routes().settings.TenantClaim
-	switch req := req.(type) {
-	case *handlerv1.PushRequest:
-		c.Class, c.Caller = turns.Push, turns.CallerOf(req.GetCaller(), claim)
-		c.Kind += " " + req.GetEvent()[:min(len(req.GetEvent()), maxEventKind)]
-	case *handlerv1.JoinRequest:
-		c.Class, c.Caller = turns.Join, turns.CallerOf(req.GetCaller(), claim)
-	case *handlerv1.ConnectRequest:
-		c.Class, c.Caller = turns.Connect, turns.CallerOf(req, claim)
-	case *handlerv1.CheckOriginRequest:
-		c.Class = turns.Connect
-	case *handlerv1.LeaveRequest:
-		c.Caller, c.Deadline = turns.CallerOf(req.GetCaller(), claim), time.Now().Add(callstream.LeaveWait+r.timeout/2)
+	if push, ok := r.edge.Request.(*handlerv1.PushRequest); ok {
+		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
+		c.Live = push.GetKey() == ""
+		c.Timeout = r.timeout // its broadcasts are published even if the edge has less time
 	}
 	return c
 }
 
-// await returns the context for a call as soon as it may be sent, or else the error for the edge.
-//
-// A leave call outlasts its caller while it waits, because edges before 0.4.0 give it up after the
-// timeout of its namespace. A router that stops returns it to the edge.
-func (r call) await(ctx context.Context, b *backend, c *schedule.Call) (context.Context, error) {
-	decided := b.queue.submit(c)
+// await returns when a call may be sent, or else with the error for the edge. A router that stops
+// returns the calls that would outlive their callers.
+func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided verdict) error {
 	var stopping <-chan struct{}
-	if len(decided) == 0 && r.method == leaveMethod {
-		ctx, stopping = context.WithoutCancel(ctx), r.calls.stopping
+	if r.kind.Outlives {
+		stopping = r.calls.stopping
 	}
 	retryAfter := time.Second
 	select {
@@ -142,20 +141,44 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call) (context.
 		}
 	case <-ctx.Done():
 		if !b.queue.withdraw(c) && <-decided == 0 {
-			b.queue.done(c, schedule.Failed, 0)
+			b.queue.done(c, schedule.Failed)
 		}
-		r.metrics.count(ctx, r.method, b.target, cancelled)
-		return nil, status.FromContextError(ctx.Err()).Err()
+		r.metrics.count(ctx, r.kind.Label, b.target, cancelled)
+		return status.FromContextError(ctx.Err()).Err()
 	}
 	if retryAfter == 0 {
-		return ctx, nil
+		return nil
 	}
 	if c.Class != turns.Background && b.unreachable.Load() { // the calls before it wait for a connection
-		r.metrics.count(ctx, r.method, b.target, unavailable)
-		return nil, status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
+		r.metrics.count(ctx, r.kind.Label, b.target, unavailable)
+		return status.Errorf(codes.Unavailable, "handler %s is unreachable; this call was not sent", b.target)
 	}
-	r.metrics.count(ctx, r.method, b.target, refused)
-	return nil, callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
+	r.metrics.count(ctx, r.kind.Label, b.target, refused)
+	return callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
+}
+
+// Pauses between the attempts of a call that finds no connection.
+const (
+	firstResend = 10 * time.Millisecond
+	maxResend   = 250 * time.Millisecond
+)
+
+// send makes the attempts of a call, so that a restart of the backend loses no push. The time without a
+// connection counts as a wait, and each attempt has the whole timeout.
+func (r call) send(ctx context.Context, b *backend, c *schedule.Call, attempt func(context.Context) error) (resent bool, err error) {
+	for backoff := firstResend; ; backoff = min(2*backoff, maxResend) {
+		within, cancel := context.WithTimeout(ctx, c.Timeout)
+		err = attempt(within)
+		cancel()
+		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
+		b.unreachable.Store(unsent)
+		pause := backoff/2 + rand.N(backoff/2) //nolint:gosec // spreads the attempts
+		if !unsent || !r.kind.Resent || time.Until(c.Latest) < pause || !wait.Sleep(ctx, pause) {
+			return resent, err
+		}
+		resent = true
+		r.extend()
+	}
 }
 
 // load returns what the outcome of a call says about the load of its backend.

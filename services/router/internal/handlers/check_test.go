@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -135,7 +136,7 @@ func FuzzCheckPush(f *testing.F) {
 	})
 }
 
-// Every method needs a rule. A push must not be retried, because it can have effects.
+// Every method is retried, except a push, because it can have effects.
 func TestServiceConfigHasEveryMethod(t *testing.T) {
 	var config struct {
 		MethodConfig []struct {
@@ -143,7 +144,7 @@ func TestServiceConfigHasEveryMethod(t *testing.T) {
 			RetryPolicy *struct{}
 		}
 	}
-	if err := json.Unmarshal([]byte(serviceConfig), &config); err != nil {
+	if err := json.Unmarshal(fmt.Appendf(nil, serviceConfig, repeatable()), &config); err != nil {
 		t.Fatal(err)
 	}
 	service := handlerv1.File_skein_handler_v1_handler_proto.Services().ByName("ChannelHandler")
@@ -159,7 +160,7 @@ func TestServiceConfigHasEveryMethod(t *testing.T) {
 			}
 		}
 	}
-	if named != service.Methods().Len() {
+	if named != service.Methods().Len()-1 {
 		t.Errorf("%d of %d methods have a rule", named, service.Methods().Len())
 	}
 }

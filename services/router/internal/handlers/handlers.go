@@ -132,18 +132,22 @@ func (p *Proxy) Run(ctx context.Context) error {
 func (p *Proxy) Findings() []*adminv1.Finding { return p.backends.findings() }
 
 // Serve implements [callstream.Handler].
-func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, publishing func()) (err error) {
+func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extend func()) (err error) {
+	routes := p.routes()
+	to := func(r route) call { return call{p, r, c, extend} }
 	switch req := c.Request.(type) {
 	case *handlerv1.PushRequest:
-		c.Response, c.Receipt, err = p.push(ctx, req, c.Terms, publishing)
+		c.Response, c.Receipt, err = to(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
 	case *handlerv1.JoinRequest:
-		c.Response, err = p.join(ctx, req, c.Namespace)
+		c.Response, err = to(routes.join(req.GetCaller().GetTopic(), c.Namespace)).join(ctx, req)
 	case *handlerv1.LeaveRequest:
-		c.Response, err = p.Leave(ctx, req)
+		c.Response, err = to(routes.topic(callstream.Leave, req.GetCaller().GetTopic())).leave(ctx, req)
 	case *handlerv1.ConnectRequest:
-		c.Response, err = p.Connect(ctx, req)
+		c.Response, err = to(routes.connect(callstream.Connect)).connect(ctx, req)
 	case *handlerv1.CheckOriginRequest:
-		c.Response, err = p.CheckOrigin(ctx, req)
+		c.Response, err = to(routes.connect(callstream.CheckOrigin)).checkOrigin(ctx, req)
+	case *handlerv1.HandleEventsRequest:
+		c.Response, err = forward(ctx, to(routes.events()), req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 	default:
 		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
 	}
@@ -152,7 +156,11 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, publishing func()
 
 // Connect implements skein.handler.v1.
 func (p *Proxy) Connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	return forward(ctx, call{p, p.routes().connect("connect")}, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
+	return callstream.ServeUnary[handlerv1.ConnectResponse](ctx, p, &callstream.Call{Request: req})
+}
+
+func (r call) connect(ctx context.Context, req *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
+	return forward(ctx, r, req, client.Connect, response[handlerv1.ConnectRequest, handlerv1.ConnectResponse]{
 		check: checkConnect,
 		reject: func(r *handlerv1.Rejection) *handlerv1.ConnectResponse {
 			return &handlerv1.ConnectResponse{Rejection: r}
@@ -165,9 +173,8 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 	return callstream.ServeUnary[handlerv1.JoinResponse](ctx, p, &callstream.Call{Request: req})
 }
 
-func (p *Proxy) join(ctx context.Context, req *handlerv1.JoinRequest, atEdge callstream.Namespace) (*handlerv1.JoinResponse, error) {
-	to := p.routes().join(req.GetCaller().GetTopic(), atEdge)
-	resp, err := forward(ctx, call{p, to}, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
+func (r call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
+	resp, err := forward(ctx, r, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
 		check:  checkJoin,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
 	})
@@ -179,7 +186,11 @@ func (p *Proxy) join(ctx context.Context, req *handlerv1.JoinRequest, atEdge cal
 
 // CheckOrigin implements skein.handler.v1.
 func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
-	return forward(ctx, call{p, p.routes().connect("check_origin")}, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
+	return callstream.ServeUnary[handlerv1.CheckOriginResponse](ctx, p, &callstream.Call{Request: req})
+}
+
+func (r call) checkOrigin(ctx context.Context, req *handlerv1.CheckOriginRequest) (*handlerv1.CheckOriginResponse, error) {
+	return forward(ctx, r, req, client.CheckOrigin, response[handlerv1.CheckOriginRequest, handlerv1.CheckOriginResponse]{
 		reject: func(r *handlerv1.Rejection) *handlerv1.CheckOriginResponse {
 			return &handlerv1.CheckOriginResponse{Rejection: r}
 		},
@@ -188,5 +199,5 @@ func (p *Proxy) CheckOrigin(ctx context.Context, req *handlerv1.CheckOriginReque
 
 // HandleEvents implements skein.handler.v1. Presence instances call it.
 func (p *Proxy) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
-	return forward(ctx, call{p, p.routes().events()}, req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+	return callstream.ServeUnary[handlerv1.HandleEventsResponse](ctx, p, &callstream.Call{Request: req})
 }

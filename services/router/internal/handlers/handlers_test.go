@@ -173,7 +173,7 @@ func TestHangingBackendDoesNotBlockOthers(t *testing.T) {
 		for range 4 {
 			go func() { failed <- w.call(context.Background(), "push", "room:1") }()
 		}
-		time.Sleep(600 * time.Millisecond) // virtual time, in which a silent backend gets all four
+		time.Sleep(time.Millisecond) // virtual time
 		w.expect(w.call(t.Context(), "push", "room:2"), codes.ResourceExhausted)
 		began := time.Now()
 		for range 10 {

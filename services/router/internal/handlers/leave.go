@@ -10,33 +10,36 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
 
-const leaveMethod = "leave"
-
 // Leave implements skein.handler.v1. It accepts a backend that has no use for the call.
 func (p *Proxy) Leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	to, invoke := p.routes().topic(leaveMethod, req.GetCaller().GetTopic()), client.Leave
-	if to.target != "" {
-		b, release := p.backends.hold(to.target)
+	return callstream.ServeUnary[handlerv1.LeaveResponse](ctx, p, &callstream.Call{Request: req})
+}
+
+func (r call) leave(ctx context.Context, req *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
+	invoke := client.Leave
+	if r.target != "" {
+		b, release := r.backends.hold(r.target)
 		defer release()
-		if b.leaves.skips(to.topics) {
-			p.metrics.count(ctx, leaveMethod, b.target, skipped)
+		if b.leaves.skips(r.topics) {
+			r.metrics.count(ctx, r.kind.Label, b.target, skipped)
 			return &handlerv1.LeaveResponse{}, nil
 		}
 		invoke = func(c client, ctx context.Context, req *handlerv1.LeaveRequest, opts ...grpc.CallOption) (*handlerv1.LeaveResponse, error) {
-			if b.leaves.skips(to.topics) { // that became known while it waited
+			if b.leaves.skips(r.topics) { // that became known while it waited
 				return &handlerv1.LeaveResponse{}, errSkipped
 			}
 			resp, err := c.Leave(ctx, req, opts...)
-			if b.leaves.missing(to.topics, err) {
+			if b.leaves.missing(r.topics, err) {
 				return &handlerv1.LeaveResponse{}, nil
 			}
 			return resp, err
 		}
 	}
-	return forward(ctx, call{p, to}, req, invoke, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
+	return forward(ctx, r, req, invoke, response[handlerv1.LeaveRequest, handlerv1.LeaveResponse]{})
 }
 
 // errSkipped ends a call that has waited for a route that does not exist.

@@ -22,45 +22,34 @@ func (p *Proxy) Push(ctx context.Context, req *handlerv1.PushRequest) (*handlerv
 
 // push continues if the edge cancels the call or ends, because the handler may have stored a message.
 // This router then publishes the broadcasts.
-func (p *Proxy) push(
-	ctx context.Context, req *handlerv1.PushRequest, terms callstream.Terms, publishing func(),
-) (resp *handlerv1.PushResponse, receipt callstream.Receipt, _ error) {
+func (r call) push(ctx context.Context, req *handlerv1.PushRequest) (resp *handlerv1.PushResponse, receipt callstream.Receipt, _ error) {
 	sender, err := cluster.ParseConnectionID(req.GetCaller().GetConnectionId())
-	if p.publish == nil || err != nil { // without the id, only the caller can exclude the sender
-		resp, err = p.callPush(ctx, req)
+	if r.publish == nil || err != nil { // without the id, only the caller can exclude the sender
+		resp, err = r.callPush(ctx, req)
 		return resp, receipt, err
 	}
-	if !p.calls.enter() {
+	if !r.calls.enter() {
 		return nil, receipt, callstream.ErrStopping
 	}
-	defer p.calls.leave()
-	within := context.WithoutCancel(ctx)
-	if deadline, ok := ctx.Deadline(); ok {
-		if terms.Publish {
-			deadline = deadline.Add(-callstream.ExtraTime)
-		}
-		var cancel context.CancelFunc
-		within, cancel = context.WithDeadline(within, deadline)
-		defer cancel()
-	}
-	resp, err = p.callPush(within, req)
-	if len(resp.GetBroadcasts()) == 0 || !terms.Publish && ctx.Err() == nil { // an edge of an earlier version publishes them
+	defer r.calls.leave()
+	resp, err = r.callPush(context.WithoutCancel(ctx), req)
+	if len(resp.GetBroadcasts()) == 0 || !r.edge.Publish && ctx.Err() == nil { // an edge of an earlier version publishes them
 		return resp, receipt, err
 	}
-	receipt = awaitOutcomes(p.publishAll(ctx, originOf(req, sender, terms.Key), resp.GetBroadcasts()), publishing)
+	receipt = awaitOutcomes(r.publishAll(ctx, originOf(req, sender, r.edge.Key), resp.GetBroadcasts()), r.extend)
 	resp.Broadcasts = nil
-	if len(receipt.Owners) > 0 && p.delivery != nil {
-		receipt.Delivery = p.delivery(sender.Edge)
+	if len(receipt.Owners) > 0 && r.delivery != nil {
+		receipt.Delivery = r.delivery(sender.Edge)
 	}
 	if receipt.Failed != nil && ctx.Err() != nil {
-		p.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
+		r.log.WarnContext(ctx, "broadcast of a handler was not published, and the sender's edge no longer waits",
 			"topic", req.GetCaller().GetTopic(), "error", receipt.Failed)
 	}
 	return resp, receipt, nil
 }
 
-func (p *Proxy) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	resp, err := forward(ctx, call{p, p.routes().topic("push", req.GetCaller().GetTopic())}, req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+func (r call) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
+	resp, err := forward(ctx, r, req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
 		check:  checkPush,
 		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
 	})

@@ -25,11 +25,15 @@ func newQueue(limits func() schedule.Limits) *queue {
 	return &queue{limits: limits, scheduler: schedule.New(limits(), rand.Uint64())} //nolint:gosec // spreads the retries
 }
 
-// submit adds a call. After the verdict to send it, the caller must call done.
-func (q *queue) submit(c *schedule.Call) verdict {
-	decided := make(verdict, 1)
-	c.Owner = decided
-	q.step(func(now time.Time) { q.scheduler.Submit(now, c) })
+// submit adds a call, and returns nil if it may be sent at once. After that, or after the verdict to
+// send it, the caller must call done.
+func (q *queue) submit(c *schedule.Call) (decided verdict) {
+	q.step(func(now time.Time) {
+		if !q.scheduler.Submit(now, c) {
+			decided = make(verdict, 1)
+			c.Owner = decided
+		}
+	})
 	return decided
 }
 
@@ -40,8 +44,8 @@ func (q *queue) withdraw(c *schedule.Call) (removed bool) {
 }
 
 // done is [schedule.Scheduler.Done].
-func (q *queue) done(c *schedule.Call, o schedule.Outcome, asked time.Duration) (retryAfter time.Duration) {
-	q.step(func(now time.Time) { retryAfter = q.scheduler.Done(now, c, o, asked) })
+func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Duration) {
+	q.step(func(now time.Time) { retryAfter = q.scheduler.Done(now, c, o) })
 	return retryAfter
 }
 

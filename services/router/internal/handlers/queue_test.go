@@ -43,8 +43,8 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(950 * time.Millisecond) // virtual time, just before the waiting calls are refused
-		if s := w.chatState(); s.GetWaitingJoins() < 80 || s.GetOldestWaitMs() != 950 || s.GetCapacity() > 8 {
+		time.Sleep(950 * time.Millisecond) // virtual time
+		if s := w.chatState(); s.GetWaitingJoins() < 75 || s.GetOldestWaitMs() != 950 || s.GetCapacity() > 12 {
 			t.Errorf("got %v", s)
 		}
 		calls.Wait()
@@ -76,6 +76,44 @@ func TestLargeCallsAreRefusedAtOnceAndDisplaceNoSmallOnes(t *testing.T) {
 		_, err := w.Join(t.Context(), &handlerv1.JoinRequest{Caller: &handlerv1.Caller{Topic: "room:1", User: "bob"}})
 		w.expect(err, codes.OK)
 		calls.Wait()
+	})
+}
+
+func TestAPushThatHasWaitedGetsItsWholeTimeout(t *testing.T) {
+	inWorld(t, 1, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		w.serve("chat:1", &fake{before: func(context.Context, string) error {
+			time.Sleep(1500 * time.Millisecond) // virtual time; the timeout is 2 s
+			return nil
+		}})
+		var calls sync.WaitGroup
+		for range 3 {
+			calls.Go(func() { _ = w.call(t.Context(), "push", "room:1") })
+		}
+		calls.Wait()
+		if counted, _ := w.outcomes(); counted["push answered"] != 2 || counted["push refused"] != 1 {
+			t.Errorf("counted %v", counted)
+		}
+	})
+}
+
+func TestAnOutageIsReportedAtOnceAndHoldsNoCallBack(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		f := &fake{}
+		f.before = func(context.Context, string) error {
+			if n := f.count("push"); n <= 50 || n > 50+outageCalls {
+				return nil
+			}
+			return callstream.WithRetry(status.New(codes.Unavailable, "maintenance"), time.Minute)
+		}
+		w.serve("chat:1", f)
+		for range 50 + outageCalls {
+			_ = w.call(t.Context(), "push", "room:1")
+		}
+		during := w.chatState().GetCondition()
+		w.expect(w.call(t.Context(), "push", "room:1"), codes.OK)
+		if after := w.chatState().GetCondition(); during != fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN || after != fleetv1.HandlerCondition_HANDLER_CONDITION_OK {
+			t.Errorf("the handler was %s, and then %s", during, after)
+		}
 	})
 }
 

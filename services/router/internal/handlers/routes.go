@@ -99,45 +99,45 @@ func (r *Routes) of(target string) *Routes {
 
 // route selects the backend and the timeout of one call.
 type route struct {
-	method  string
+	kind    *callstream.Kind
 	target  string // empty if none is configured
 	missing string // the missing setting, if target is empty
 	timeout time.Duration
 	topics  string // of the namespace; empty for other calls
 }
 
-func (r *Routes) connect(method string) route {
+func (r *Routes) connect(kind *callstream.Kind) route {
 	if found := r.latest(func(r *Routes) bool { return r.settings.ConnectHandler != "" }); found != nil {
-		return route{method: method, target: found.settings.ConnectHandler, timeout: found.settings.ConnectTimeout}
+		return route{kind: kind, target: found.settings.ConnectHandler, timeout: found.settings.ConnectTimeout}
 	}
-	return route{method: method, missing: "connect_handler"}
+	return route{kind: kind, missing: "connect_handler"}
 }
 
 func (r *Routes) events() route {
 	if found := r.latest(func(r *Routes) bool { return r.settings.EventsHandler != "" }); found != nil {
-		return route{method: "events", target: found.settings.EventsHandler, timeout: eventsTimeout}
+		return route{kind: callstream.Events, target: found.settings.EventsHandler, timeout: eventsTimeout}
 	}
-	return route{method: "events", missing: "events_handler"}
+	return route{kind: callstream.Events, missing: "events_handler"}
 }
 
-func (r *Routes) topic(method, topic string) route {
+func (r *Routes) topic(kind *callstream.Kind, topic string) route {
 	var n *namespace.Namespace
 	handles := func(r *Routes) bool {
 		n = r.topics.Of(topic)
 		return n != nil && n.CallsHandler()
 	}
 	if r.latest(handles) != nil {
-		return route{method: method, target: n.Handler, timeout: n.Timeout, topics: n.Topics}
+		return route{kind: kind, target: n.Handler, timeout: n.Timeout, topics: n.Topics}
 	}
-	return route{method: method, missing: fmt.Sprintf("handler for topic %q", topic)}
+	return route{kind: kind, missing: fmt.Sprintf("handler for topic %q", topic)}
 }
 
 // join is topic for a join. If its edge names a namespace that is unknown here, only the handler of
 // that one may decide.
 func (r *Routes) join(topic string, atEdge callstream.Namespace) route {
-	to := r.topic("join", topic)
+	to := r.topic(callstream.Join, topic)
 	if to.target == "" || atEdge.Topics == "" || r.latest(func(r *Routes) bool { return r.patterns[atEdge.Topics] }) != nil || atEdge.Calls(to.target) {
 		return to
 	}
-	return route{method: to.method, missing: fmt.Sprintf("namespace %q", atEdge.Topics)}
+	return route{kind: to.kind, missing: fmt.Sprintf("namespace %q", atEdge.Topics)}
 }

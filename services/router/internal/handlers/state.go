@@ -35,7 +35,7 @@ func (b *backend) state() *fleetv1.HandlerState {
 		WaitingConnects: count(s.Waiting[turns.Connect]), WaitingBackground: count(s.Waiting[turns.Background]),
 		WaitingBytes: uint64(max(s.Bytes, 0)), OldestWaitMs: milliseconds(s.Oldest), Deferred: count(s.Deferred), Refused: s.Refused,
 	}
-	if fails, busy := b.health.failing(); fails && !busy {
+	if fails, busy := b.health.failing(); fails && !busy || b.outage.lasts() {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_BROKEN
 	} else if s.Saturated || busy {
 		state.Condition = fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED
@@ -55,7 +55,7 @@ func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 	waiting := s.GetWaitingPushes() + s.GetWaitingJoins() + s.GetWaitingConnects() + s.GetWaitingBackground()
 	f := &adminv1.Finding{
 		Check: "handler-saturated", Subject: s.GetTarget(),
-		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity at this router is %.3g calls at a time or %.0f per second; %d calls wait now, and it has refused %d since its start",
+		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity here is %.3g calls at a time or %.0f per second; %d calls wait now, and it has refused %d since its start",
 			s.GetTarget(), strings.Join(s.GetUses(), ", "), s.GetCapacity(), s.GetRate(), waiting, s.GetRefused()),
 		Meaning: "The backend works, and gets as many calls as it can serve, now or within the last 10 s. Pushes go first. New clients wait, or receive overloaded and try again.",
 		Advice:  "After a restart or an outage, this ends by itself. If it lasts, add workers to the backend, or admit clients with tokens.",

@@ -2,124 +2,95 @@ package schedule
 
 import (
 	"container/list"
-	"slices"
 	"time"
 )
 
+// maxSilence is the longest time between two scouts, unless calls are slow anyway.
+const maxSilence = 2 * time.Second
+
 // flight is the time between the sending of a call and its end.
 type flight struct {
-	kind   *kind
-	sent   time.Time
-	place  *list.Element // nil if it takes no place
-	epoch  int           // of the capacity, when it was sent
-	load   float64       // calls in flight then, or the limit if they had reached it
-	pair   *pair
-	first  bool // its kind had no baseline
-	probed bool // it was sent during a probe
+	kind  *kind
+	load  int // calls at the backend when it was sent, with itself
+	sent  time.Time
+	place *list.Element // nil if it takes no place
 }
-
-// ghost keeps the place of a call that the router has given up.
-type ghost struct{ sent, until time.Time }
-
-const (
-	// sweepInterval is the least time between two searches for calls that hang.
-	sweepInterval = 20 * time.Millisecond
-	// minSilence is the least time without a response after which an extra call is sent.
-	minSilence = 100 * time.Millisecond
-	// firstSilence is that time before the first response.
-	firstSilence = 75 * time.Millisecond
-	// maxSilence is the longest time between extra calls, unless calls are slow anyway.
-	maxSilence = 2500 * time.Millisecond
-)
 
 // flights counts the calls that stand in the queue of the backend or keep a worker busy.
 //
 // A backend begins its requests in order. If it has answered a much later call, an earlier one is
 // therefore not in its queue: that call hangs, and gives up its place. If all places hang, no
-// later call would ever show this, so a silent backend gets extra calls, at growing intervals.
+// later call would ever show this, so a silent backend gets single calls beyond the limit, the scouts.
 type flights struct {
 	places list.List // of *flight, the oldest first
-	ghosts []ghost
-	live   int // calls in flight, with or without a place
-	bytes  int // of these
+	count  int       // calls in flight, with or without a place
+	bytes  int       // of these
 
-	heard   time.Time // the latest response or sending
-	extras  int       // since the latest response
-	answers time.Time // when the latest of the answered calls was sent
-	swept   time.Time
+	heard   time.Time // the latest response, or the first call after an idle time
+	sent    time.Time // the latest call
+	scouts  int       // since the latest response
+	reached time.Time // when the latest of the answered calls was sent
 }
 
-func (fs *flights) placed() int { return fs.places.Len() + len(fs.ghosts) }
+func (fs *flights) load() int { return fs.places.Len() }
 
-func (fs *flights) all() int { return fs.live + len(fs.ghosts) }
+func (fs *flights) silence(now time.Time) time.Duration { return now.Sub(fs.heard) }
 
-func (fs *flights) begin(now time.Time, c *Call, extra bool) {
-	c.flight.sent, c.flight.place = now, fs.places.PushBack(&c.flight)
-	fs.live, fs.bytes, fs.heard = fs.live+1, fs.bytes+c.Bytes, now
-	if extra {
-		fs.extras++
+func (fs *flights) begin(now time.Time, c *Call, scout bool) {
+	if fs.count == 0 && !scout {
+		fs.heard = now
+	}
+	if scout {
+		fs.scouts++
+	}
+	fs.count++
+	fs.bytes += c.Bytes
+	fs.sent = now
+	c.flight.place = fs.places.PushBack(&c.flight)
+	c.flight.sent, c.flight.load = now, fs.load()
+}
+
+// end removes a call. One that lingers at the backend keeps its place like one that hangs.
+func (fs *flights) end(c *Call, lingers bool) {
+	fs.count--
+	fs.bytes -= c.Bytes
+	if !lingers {
+		fs.vacate(&c.flight)
 	}
 }
 
-// end reports whether the call still had its place.
-func (fs *flights) end(c *Call) bool {
-	fs.live, fs.bytes = fs.live-1, fs.bytes-c.Bytes
-	return fs.vacate(&c.flight)
-}
-
-func (fs *flights) vacate(f *flight) bool {
-	if f.place == nil {
-		return false
-	}
-	fs.places.Remove(f.place)
-	f.place = nil
-	return true
-}
-
-// haunt keeps the place of a call that has ended until a time, or until a later call is answered.
-func (fs *flights) haunt(f *flight, until time.Time) {
-	fs.ghosts = append(fs.ghosts, ghost{f.sent, until})
-}
-
-func (fs *flights) answered(now time.Time, f *flight) {
-	fs.heard, fs.extras = now, 0
-	if f.sent.After(fs.answers) {
-		fs.answers = f.sent
+func (fs *flights) vacate(f *flight) {
+	if f.place != nil {
+		fs.places.Remove(f.place)
+		f.place = nil
 	}
 }
 
-// advance frees the places of calls that hang, and of ghosts that have probably finished.
-func (fs *flights) advance(now time.Time) {
-	fs.ghosts = slices.DeleteFunc(fs.ghosts, func(g ghost) bool { return !now.Before(g.until) || fs.answers.After(g.sent) })
-	if now.Sub(fs.swept) < sweepInterval {
-		return
+func (fs *flights) overtaken(f *flight) bool { return f.sent.Before(fs.reached) }
+
+// answered notes a response, and frees the places of calls that hang.
+func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
+	fs.heard, fs.scouts = now, 0
+	if !fs.overtaken(f) {
+		fs.reached = f.sent
 	}
-	fs.swept = now
-	for e := fs.places.Front(); e != nil; {
-		f, _ := e.Value.(*flight)
-		e = e.Next()
-		if !f.sent.Before(fs.answers) {
+	for e := fs.places.Front(); e != nil; e = fs.places.Front() {
+		oldest, _ := e.Value.(*flight)
+		if fs.reached.Sub(oldest.sent) < overdue(typical) {
 			return
 		}
-		if now.Sub(f.sent) > max(2*f.kind.longest(), minSilence) {
-			fs.vacate(f)
-		}
+		fs.vacate(oldest)
 	}
 }
 
-// vacated returns the time at which the next ghost ends, or zero.
-func (fs *flights) vacated() time.Time {
-	if len(fs.ghosts) == 0 {
-		return time.Time{}
+// scoutDue reports whether the backend has been silent for so long that it gets another scout.
+func (fs *flights) scoutDue(now time.Time, typical time.Duration) bool {
+	pause := min(overdue(typical)<<min(fs.scouts, 8), max(maxSilence, overdue(typical)))
+	if typical == 0 { // it may need so long that scouts alone overload it
+		pause = max(pause, fs.silence(now)/4)
 	}
-	return slices.MinFunc(fs.ghosts, func(a, b ghost) int { return a.until.Compare(b.until) }).until
+	return min(fs.silence(now), now.Sub(fs.sent)) >= pause
 }
 
-// stalls returns the time at which an extra call is due, if the backend stays silent.
-func (fs *flights) stalls(typical time.Duration) time.Time {
-	silence := max(3*typical, minSilence)
-	if typical == 0 {
-		silence = firstSilence
-	}
-	return fs.heard.Add(min(silence<<min(fs.extras, 8), max(maxSilence, 8*typical)))
-}
+// overdue returns a time that few calls need.
+func overdue(typical time.Duration) time.Duration { return 4*typical + moment }

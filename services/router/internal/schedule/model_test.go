@@ -28,7 +28,10 @@ type world struct {
 	app     app
 	routers []*router
 
+	fixed               bool // the routers have only the ceiling, like those of 0.3.0
 	sent, late, refused int
+	cutShort            int // pushes that the application finished within the timeout, but after the router's
+	sendings            []time.Duration
 	answers             []time.Duration // when each response came in time
 }
 
@@ -132,17 +135,35 @@ type app struct {
 	work          work
 	queue         []func()
 	frozen        bool
+	slices        int     // times that a request queues again, as with threads or several queries
+	outside       float64 // part of the work that needs no worker, which are then a pool behind many more
 	hits          float64 // part of the calls that a cache answers, without a worker
 	refuses       func(c *Call) (bool, time.Duration)
 	transit       time.Duration // of a response on its way, without a worker
 }
 
-func (a *app) request(kind string, done func()) {
+func (a *app) request(work time.Duration, done func()) {
+	// Requests that are sent together arrive in any order.
+	a.after(a.within(ms/10)+scale(work, a.outside), func() { a.occupy(scale(work, 1-a.outside), a.slices, done) })
+}
+
+func (a *app) occupy(work time.Duration, again int, done func()) {
+	slice := work / time.Duration(again+1)
 	a.queue = append(a.queue, func() {
-		a.after(a.work(a.random, kind), func() { a.busy--; a.next(); a.respond(done) })
+		a.after(slice, func() {
+			a.busy--
+			a.next()
+			if again > 0 {
+				a.occupy(work-slice, again-1, done)
+			} else {
+				a.respond(done)
+			}
+		})
 	})
 	a.next()
 }
+
+func scale(d time.Duration, by float64) time.Duration { return time.Duration(float64(d) * by) }
 
 func (a *app) respond(done func()) {
 	if a.transit == 0 {
@@ -161,18 +182,18 @@ func (a *app) next() {
 }
 
 // pages requests pages of the application, and collects their durations.
-func (a *app) pages(rate float64) *durations {
-	var all durations
+func (a *app) pages(rate float64) *times {
+	var all times
 	a.often(rate, func() {
 		began := a.now
-		a.request("page", func() { all = append(all, a.now.Sub(began)) })
+		a.request(a.work(a.random, "page"), func() { all = append(all, a.now.Sub(began)) })
 	})
 	return &all
 }
 
-type durations []time.Duration
+type times []time.Duration
 
-func (d durations) quantile(q float64) time.Duration {
+func (d times) quantile(q float64) time.Duration {
 	if len(d) == 0 {
 		return math.MaxInt64
 	}
@@ -186,6 +207,7 @@ type router struct {
 
 	skew time.Duration // of its clock
 	wake time.Time
+	open int // calls in flight
 }
 
 // reply is the result of a call for its client.
@@ -193,9 +215,30 @@ type reply func(ok bool, retryAfter time.Duration)
 
 func (r *router) clock() time.Time { return r.now.Add(r.skew) }
 
+// job is the owner of a call. Without work, the application decides about it.
+type job struct {
+	work func() time.Duration
+	done reply
+}
+
 func (r *router) call(class turns.Class, kind string, who turns.Caller, done reply) {
-	r.Submit(r.clock(), &Call{Class: class, Caller: who, Kind: kind, Bytes: 8 << 10, Timeout: timeout, Deadline: r.clock().Add(timeout), Owner: done})
-	r.decide()
+	r.submit(class, kind, who, job{done: done})
+}
+
+// submit makes a call. A push of the kind "send" has a key, so its client repeats it.
+func (r *router) submit(class turns.Class, kind string, who turns.Caller, j job) {
+	c := &Call{Class: class, Caller: who, Kind: Kind{Event: kind}, Bytes: 8 << 10, Timeout: timeout, Latest: r.clock().Add(timeout * 3 / 4), Owner: j}
+	if class == turns.Push {
+		c.Live, c.Latest = kind != "send", r.clock().Add(timeout*9/10)
+	}
+	switch {
+	case r.fixed && r.open >= defaults.Calls:
+		r.after(ms, func() { j.done(false, 0) })
+	case r.fixed, r.Submit(r.clock(), c):
+		r.forward(c)
+	default:
+		r.decide()
+	}
 }
 
 func (r *router) decide() {
@@ -206,7 +249,7 @@ func (r *router) decide() {
 			continue
 		}
 		r.refused++
-		r.after(ms, func() { d.Call.Owner.(reply)(false, d.RetryAfter) })
+		r.after(ms, func() { d.Call.Owner.(job).done(false, d.RetryAfter) })
 	}
 	if !wake.IsZero() && (wake.Before(r.wake) || !r.wake.After(r.clock())) {
 		r.wake = wake
@@ -216,21 +259,26 @@ func (r *router) decide() {
 
 func (r *router) forward(c *Call) {
 	r.sent++
-	ended := false
+	r.sendings = append(r.sendings, r.elapsed())
+	r.open++
+	j, sent, ended := c.Owner.(job), r.now, false
 	end := func(outcome Outcome, asked time.Duration) {
 		if ended {
 			return
 		}
 		ended = true
-		after := r.Done(r.clock(), c, outcome, asked)
-		r.decide()
+		r.open--
+		if !r.fixed {
+			asked = max(asked, r.Done(r.clock(), c, outcome))
+			r.decide()
+		}
 		switch outcome {
 		case Answered:
 			r.answers = append(r.answers, r.elapsed())
 		case TimedOut:
 			r.late++
 		}
-		r.after(ms/5, func() { c.Owner.(reply)(outcome == Answered, after) })
+		r.after(ms/5, func() { j.done(outcome == Answered, asked) })
 	}
 	if r.app.refuses != nil {
 		if refused, asked := r.app.refuses(c); refused {
@@ -238,11 +286,19 @@ func (r *router) forward(c *Call) {
 			return
 		}
 	}
-	r.after(c.Deadline.Sub(r.clock()), func() { end(TimedOut, 0) })
+	r.after(c.Timeout, func() { end(TimedOut, 0) })
 	if r.app.hits > 0 && r.random.Float64() < r.app.hits {
 		r.after(ms, func() { end(Answered, 0) })
-	} else if c.Kind != "hangs" {
-		r.app.request(c.Kind, func() { end(Answered, 0) })
+	} else if c.Kind.Event != "hangs" {
+		if j.work == nil {
+			j.work = func() time.Duration { return r.app.work(r.random, c.Kind.Event) }
+		}
+		r.app.request(j.work(), func() {
+			if ended && c.Class == turns.Push && r.now.Sub(sent) < timeout {
+				r.cutShort++
+			}
+			end(Answered, 0)
+		})
 	}
 }
 
@@ -257,10 +313,13 @@ var stockPauses = map[turns.Class][]int{
 
 // insist repeats a call until it succeeds. A stock client ignores the time of a refusal, but its edge holds the reply.
 func (w *world) insist(pick func() *router, class turns.Class, who turns.Caller, stock bool, done func()) {
-	tries := 0
+	tries, kind := 0, class.String()
+	if class == turns.Push {
+		kind = "send"
+	}
 	var attempt func()
 	attempt = func() {
-		pick().call(class, class.String(), who, func(ok bool, after time.Duration) {
+		pick().call(class, kind, who, func(ok bool, after time.Duration) {
 			switch tries++; {
 			case ok:
 				done()
@@ -306,8 +365,8 @@ func (r *router) flood(n int, class turns.Class, kind string, who func(int) turn
 }
 
 // pushes makes single pushes, and collects the durations of the successful ones.
-func (w *world) pushes(rate float64, who turns.Caller) (took *durations, failed *int) {
-	took, failed = new(durations), new(int)
+func (w *world) pushes(rate float64, who turns.Caller) (took *times, failed *int) {
+	took, failed = new(times), new(int)
 	w.often(rate, func() {
 		began := w.now
 		w.anyRouter().call(turns.Push, "push", who, func(ok bool, _ time.Duration) {

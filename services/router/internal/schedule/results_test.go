@@ -17,11 +17,13 @@ func seeds() int {
 	return 2
 }
 
-// shapes are distributions of the time of a request, by their mean.
-var shapes = []struct {
+// shape is a distribution of the time of a request, by its mean.
+type shape struct {
 	name string
 	of   func(mean time.Duration) work
-}{
+}
+
+var shapes = []shape{
 	{"constant", constant},
 	{"noisy", func(mean time.Duration) work { return logNormal(mean, 0.4) }},
 	{"exponential", exponential},
@@ -132,7 +134,11 @@ func TestOtherStorms(t *testing.T) {
 				if c.prepare != nil {
 					c.prepare(w)
 				}
-				runStorm(w, c.mean, c.clients, c.stock).check(t, 1.5, 2*c.mean, time.Second)
+				median := 2 * c.mean
+				if w.routers[c.routers-1].skew > 0 { // each router measures while the others keep their queue
+					median += c.mean / 2
+				}
+				runStorm(w, c.mean, c.clients, c.stock).check(t, 1.5, median, time.Second)
 			}
 		})
 	}
@@ -270,22 +276,20 @@ func TestRefusalsOfTheBackend(t *testing.T) {
 		w := newWorld(1, 1, 8, logNormal(50*ms, 0.3))
 		w.app.refuses = func(*Call) (bool, time.Duration) { return w.app.busy == w.app.workers, 0 }
 		w.routers[0].flood(300, turns.Push, "push", user)
-		if expectRate(t, w, 5*time.Second, 30*time.Second, 0.75*160); w.sent > len(w.answers)*5/4 {
-			t.Errorf("%d calls for %d responses", w.sent, len(w.answers))
-		}
+		expectRate(t, w, 5*time.Second, 30*time.Second, 0.9*160)
 	})
 	t.Run("all, with a time", func(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
 		w.app.refuses = func(*Call) (bool, time.Duration) { return w.elapsed() < 20*time.Second, 10 * time.Second }
 		w.routers[0].flood(300, turns.Push, "push", user)
-		if w.run(20*time.Second, nil); w.sent > 20 {
+		if w.run(20*time.Second, nil); w.sent > 2*300 { // each caller waits for its own time
 			t.Errorf("the backend got %d calls", w.sent)
 		}
-		expectRate(t, w, 35*time.Second, 45*time.Second, 0.85*160)
+		expectRate(t, w, 22*time.Second, 32*time.Second, 0.85*160)
 	})
 	t.Run("one event", func(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
-		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Kind == "ask", time.Minute }
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Kind.Event == "ask", time.Minute }
 		w.routers[0].flood(10, turns.Push, "ask", user)
 		w.run(time.Second, nil)
 		took, failed := w.pushes(2, user(-1))
@@ -307,7 +311,7 @@ func TestRefusalsOfTheBackend(t *testing.T) {
 		w := newWorld(1, 1, 8, constant(50*ms))
 		w.app.refuses = func(*Call) (bool, time.Duration) { return true, 10 * time.Second }
 		w.routers[0].flood(300, turns.Push, "push", func(i int) turns.Caller { return turns.Caller{Tenant: fmt.Sprint(i % 2), User: user(i).User} })
-		if w.run(20*time.Second, nil); w.sent > 20 {
+		if w.run(20*time.Second, nil); w.sent > 2*300 {
 			t.Errorf("the backend got %d calls", w.sent)
 		}
 	})

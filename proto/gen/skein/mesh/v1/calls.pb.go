@@ -103,7 +103,10 @@ type HandlerCall struct {
 	Publish bool `protobuf:"varint,9,opt,name=publish,proto3" json:"publish,omitempty"`
 	// PushKey is the key of the push within its user and topic; empty for none. The idempotency
 	// keys of the broadcasts follow from it.
-	PushKey       []byte `protobuf:"bytes,10,opt,name=push_key,json=pushKey,proto3" json:"push_key,omitempty"`
+	PushKey []byte `protobuf:"bytes,10,opt,name=push_key,json=pushKey,proto3" json:"push_key,omitempty"`
+	// WaitedUs is the time for which the call has waited at the edge, in microseconds. It shortens
+	// the wait at the router.
+	WaitedUs      int64 `protobuf:"varint,11,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +211,13 @@ func (x *HandlerCall) GetPushKey() []byte {
 	return nil
 }
 
+func (x *HandlerCall) GetWaitedUs() int64 {
+	if x != nil {
+		return x.WaitedUs
+	}
+	return 0
+}
+
 // CallHandlersResponse is a batch from a router.
 type CallHandlersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -268,8 +278,8 @@ type HandlerResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Seq of the call.
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// Publishing is set in a notice, which the result follows: the handler has responded in time,
-	// and the router waits up to 5 seconds for its publishes.
+	// Publishing is set in a notice, which the result follows: the call has waited for its turn and
+	// gets its whole timeout now, or the router waits up to 5 seconds for its publishes.
 	Publishing bool `protobuf:"varint,2,opt,name=publishing,proto3" json:"publishing,omitempty"`
 	// Response is the encoded response of the method, if the call has succeeded.
 	Response []byte `protobuf:"bytes,3,opt,name=response,proto3" json:"response,omitempty"`
@@ -446,7 +456,7 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\x19skein/mesh/v1/calls.proto\x12\rskein.mesh.v1\x1a\x18skein/mesh/v1/mesh.proto\"e\n" +
 	"\x13CallHandlersRequest\x120\n" +
 	"\x05calls\x18\x01 \x03(\v2\x1a.skein.mesh.v1.HandlerCallR\x05calls\x12\x1c\n" +
-	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xac\x02\n" +
+	"\tcancelled\x18\x02 \x03(\x04R\tcancelled\"\xc9\x02\n" +
 	"\vHandlerCall\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x18\n" +
@@ -461,7 +471,8 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\x0ehandler_digest\x18\b \x01(\fR\rhandlerDigest\x12\x18\n" +
 	"\apublish\x18\t \x01(\bR\apublish\x12\x19\n" +
 	"\bpush_key\x18\n" +
-	" \x01(\fR\apushKey\"b\n" +
+	" \x01(\fR\apushKey\x12\x1b\n" +
+	"\twaited_us\x18\v \x01(\x03R\bwaitedUs\"b\n" +
 	"\x14CallHandlersResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.skein.mesh.v1.HandlerResultR\aresults\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\"\xa5\x02\n" +

@@ -42,7 +42,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 		c.gate.observe(ctx, c.cfg.Log, resp, body)
 	}
 	switch {
-	case at.optional && resp.StatusCode == http.StatusNotFound:
+	case at.Optional && resp.StatusCode == http.StatusNotFound:
 		return status.Errorf(codes.Unimplemented, "POST %s returned status 404", at.path)
 	case !success:
 		return failure(at, resp, body, decides(into))

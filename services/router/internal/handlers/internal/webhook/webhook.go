@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/version"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -49,23 +50,12 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// endpoint is the HTTP form of a method.
+// endpoint is the HTTP form of one call.
 type endpoint struct {
-	path     string // below the URL of the backend
-	once     bool   // a call has only one attempt
-	durable  bool   // its sender repeats it, so the same body keeps its id
-	optional bool   // the backend may respond with 404
+	*callstream.Kind
 
-	settings *Settings // of one call
-}
-
-var endpoints = map[string]endpoint{ //nolint:gochecknoglobals // a constant table
-	handlerv1.ChannelHandler_Connect_FullMethodName:     {path: "/connect"},
-	handlerv1.ChannelHandler_CheckOrigin_FullMethodName: {path: "/check-origin"},
-	handlerv1.ChannelHandler_Join_FullMethodName:        {path: "/join"},
-	handlerv1.ChannelHandler_Push_FullMethodName:        {path: "/push", once: true},
-	handlerv1.ChannelHandler_Leave_FullMethodName:       {path: "/leave", optional: true},
-	handlerv1.EventService_HandleEvents_FullMethodName:  {path: "/events", once: true, durable: true},
+	path     string // with the final slash, if the settings have one
+	settings *Settings
 }
 
 // Conn calls one backend. All methods may be called concurrently.
@@ -83,8 +73,8 @@ type Conn struct {
 func New(base *url.URL, cfg Config) *Conn {
 	size := func() int { return cfg.Settings().Calls }
 	urls := map[string]*url.URL{}
-	for _, at := range endpoints {
-		for _, path := range []string{at.path, at.path + "/"} {
+	for _, kind := range callstream.Kinds {
+		for _, path := range []string{kind.Path, kind.Path + "/"} {
 			to := base.JoinPath(path)
 			if !strings.HasPrefix(to.Path, "/") { // the base has no path
 				to.Path = "/" + to.Path
@@ -99,23 +89,24 @@ func New(base *url.URL, cfg Config) *Conn {
 // Invoke implements [grpc.ClientConnInterface]. Its error is a gRPC status, an [UnsentError] or
 // an [InvalidError].
 func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
-	at, known := endpoints[method]
+	kind := callstream.KindOf(method)
 	req, isRequest := args.(proto.Message)
 	resp, isResponse := reply.(proto.Message)
-	if !known || !isRequest || !isResponse {
+	if kind == nil || !isRequest || !isResponse {
 		return status.Errorf(codes.Unimplemented, "%s has no HTTP form", method)
 	}
+	at := endpoint{Kind: kind, path: kind.Path, settings: c.cfg.Settings()}
 	span := trace.SpanFromContext(ctx)
 	if span.IsRecording() {
 		ctx, span = span.TracerProvider().Tracer("skein").Start(ctx, "POST "+at.path, trace.WithSpanKind(trace.SpanKindClient))
 		defer span.End()
 	}
-	if at.settings = c.cfg.Settings(); at.settings.FinalSlash {
+	if at.settings.FinalSlash {
 		at.path += "/"
 	}
 	body := appendMessage(make([]byte, 0, 512), req.ProtoReflect())
 	header := c.header(ctx, at, req, body)
-	err := c.retries.do(ctx, at.once, func() error { return c.post(ctx, at, header, body, resp) })
+	err := c.retries.do(ctx, !at.Repeatable, func() error { return c.post(ctx, at, header, body, resp) })
 	telemetry.Fail(span, err)
 	return err
 }
@@ -138,7 +129,7 @@ func (c *Conn) header(ctx context.Context, at endpoint, req proto.Message, body 
 		(&http.Request{Header: h}).SetBasicAuth(user.Username(), password)
 	}
 	id := "msg_" + rand.Text()
-	if at.durable {
+	if at.Durable {
 		id = fmt.Sprintf("msg_%.16x", sha256.Sum256(body))
 	}
 	at.settings.Secrets.sign(h, id, time.Now(), body)

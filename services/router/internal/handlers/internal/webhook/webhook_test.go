@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 )
@@ -34,9 +35,9 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 	if err := json.Unmarshal(text, &document); err != nil {
 		t.Fatal(err)
 	}
-	for method, at := range endpoints {
-		if !strings.HasSuffix(method, "/"+document.Paths[at.path].Post.OperationID) {
-			t.Errorf("%s is not described", at.path)
+	for _, at := range callstream.Kinds {
+		if !strings.HasSuffix(at.Method, "/"+document.Paths[at.Path].Post.OperationID) {
+			t.Errorf("%s is not described", at.Path)
 		}
 	}
 	for _, file := range []protoreflect.FileDescriptor{handlerv1.File_skein_handler_v1_handler_proto, handlerv1.File_skein_handler_v1_events_proto} {

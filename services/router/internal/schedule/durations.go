@@ -1,0 +1,145 @@
+package schedule
+
+import (
+	"cmp"
+	"math"
+	"strings"
+	"time"
+)
+
+const (
+	jitter    = 10 * time.Millisecond // differences of this size are no queue
+	together  = 2 * time.Millisecond  // calls that are sent within this time arrive in any order
+	maxKinds  = 128                   // clients choose the names of events; further ones share a kind
+	groupSize = 4                     // calls of which the fastest is a sample
+	memory    = 16                    // calls after which a mean forgets
+)
+
+// mean is an average and the number of values behind it.
+type mean[T time.Duration | float64] struct {
+	value T
+	n     int
+}
+
+func (m *mean[T]) add(x T) { m.follow(x, m.n) }
+
+// follow adds a value, beside which the earlier ones count at most n times.
+func (m *mean[T]) follow(x T, n int) {
+	m.n = min(m.n, n) + 1
+	m.value += (x - m.value) / T(m.n)
+}
+
+// kind has what is known about one kind of calls.
+type kind struct {
+	baseline time.Duration // of samples without a queue; 0 if it is unknown
+	reached  time.Time     // when the latest of the answered calls was sent
+	previous time.Duration // of the latest call that counts
+
+	samples mean[time.Duration] // of the current round
+	fastest time.Duration       // of the current group
+	grouped int                 // its size so far
+}
+
+// round has the calls since the latest decision.
+type round struct {
+	began time.Time
+	took  mean[time.Duration] // of all calls
+	wait  mean[time.Duration] // of the samples
+	load  mean[float64]       // when these were sent
+	held  bool                // a call has waited at the router
+}
+
+// stretch returns how many times longer the calls took because they waited.
+func (r round) stretch() float64 {
+	wait := max(r.wait.value, 0)
+	return 1 + float64(wait)/float64(max(r.took.value-wait, 0)+jitter)
+}
+
+// workers returns how many of the calls the backend has worked on at a time.
+func (r round) workers() float64 { return r.load.value / r.stretch() }
+
+// durations estimates the queue of a backend. A queue delays every call, and slow work only some. So
+// the wait is the time by which even the fastest of a few calls exceeds the baseline of its kind.
+type durations struct {
+	kinds   map[Kind]*kind
+	typical mean[time.Duration] // of the latest calls; 0 before the first response
+	noise   mean[time.Duration] // difference between calls in a row, which meet the same queue
+	wait    time.Duration       // of the latest call
+	round   round
+	last    round // the latest one that had samples
+}
+
+func (d *durations) kind(name Kind) *kind {
+	if d.kinds[name] == nil && len(d.kinds) >= maxKinds {
+		name = Kind{}
+	}
+	if d.kinds[name] == nil {
+		name.Event = strings.Clone(name.Event) // it may be a part of a long one
+		d.kinds[name] = &kind{}
+	}
+	return d.kinds[name]
+}
+
+// cached reports whether a call was so fast that it has passed any queue of the others.
+func (d *durations) cached(took time.Duration) bool { return took < min(2*jitter, d.typical.value/8) }
+
+func (d *durations) record(f *flight, took time.Duration) {
+	k := f.kind
+	k.baseline = cmp.Or(k.baseline, max(took-d.wait, took/groupSize))
+	d.round.took.add(took)
+	if k.reached.Sub(f.sent) > together { // a call that a later one has overtaken was slow by itself
+		return
+	}
+	d.noise.follow((took - cmp.Or(k.previous, took)).Abs(), memory/2)
+	d.wait = max(took-k.baseline, 0)
+	d.round.load.add(float64(f.load))
+	if f.sent.After(k.reached) {
+		k.reached = f.sent
+	}
+	k.previous = took
+	k.fastest = min(cmp.Or(k.fastest, took), took)
+	k.grouped++
+	if k.grouped < groupSize {
+		return
+	}
+	k.samples.add(k.fastest)
+	d.round.wait.add(k.fastest - k.baseline)
+	if k.fastest < k.baseline/2 { // the backend has become faster
+		k.baseline -= (k.baseline - k.fastest) / groupSize
+	}
+	k.fastest, k.grouped = 0, 0
+}
+
+// certain returns the part of a wait that noise does not explain.
+func (d *durations) certain(wait time.Duration, samples int) time.Duration {
+	return wait - time.Duration(float64(d.noise.value)/math.Sqrt(float64(samples)))
+}
+
+// gain returns how many times longer the calls of the last round took than those of this one, because they waited.
+func (d *durations) gain() float64 {
+	saved := d.certain(d.last.wait.value-d.round.wait.value, min(d.last.wait.n, d.round.wait.n))
+	return 1 + float64(saved)/float64(d.round.took.value+jitter)
+}
+
+// learn takes the calls of the round as calls that did not wait. After a clear change, the baselines
+// of the kinds without samples are void too.
+func (d *durations) learn() {
+	for _, k := range d.kinds {
+		if d.round.wait.value.Abs() > d.round.took.value/5 {
+			k.baseline = k.samples.value
+		} else if k.samples.n > 0 {
+			k.baseline = (k.baseline + k.samples.value) / 2
+		}
+	}
+	d.wait, d.round.wait.value = 0, 0
+}
+
+func (d *durations) endRound(now time.Time) {
+	for _, k := range d.kinds {
+		*k = kind{baseline: k.baseline, reached: k.reached, previous: k.previous}
+	}
+	if d.round.wait.n > 0 {
+		d.last = d.round
+	}
+	d.round = round{began: now}
+}

@@ -1,0 +1,270 @@
+package schedule
+
+import (
+	"math"
+	"time"
+)
+
+// state says what a scheduler knows about the queue of its backend.
+//
+//	from       when                                  to
+//	open       calls are slower at their usual rate  checking
+//	open       calls are slower in a surge           measuring
+//	checking   fewer calls are no faster             open
+//	checking   they are faster                       measuring
+//	measuring  fewer calls are no faster             limited
+//	limited    a period ends, or the limit halves    measuring
+//	limited    the backlog has ended                 open
+//	any        a call times out, and no later one has a response: stalled, until the next response
+type state int
+
+const (
+	open      state = iota // knows of no queue; the limit follows the demand, and only spreads sudden bursts
+	checking               // halves the calls for one round, to tell a queue from work that has become slower
+	measuring              // halves the calls until they become no faster; that round gives the baselines
+	limited                // moves the limit so that the queue stays short
+	stalled                // sends only scouts, because the backend may still work on calls that have timed out
+)
+
+const (
+	firstLimit = 8                      // concurrent calls that an open backend always gets
+	moment     = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
+	rampTime   = 3 * moment             // in which an open limit doubles while live calls wait
+	forgetTime = 5 * time.Minute        // in which an unused limit halves
+	minPeriod  = 4 * time.Second        // between two measurements
+	calmRounds = 3                      // without a wait, from which a limit grows faster
+
+	prompt = 1.1     // the stretch up to which calls have not waited
+	faster = 4.0 / 3 // the gain that confirms a queue
+	queued = 1.5     // the stretch that looks like a queue
+)
+
+// limit finds the number of concurrent calls that a backend can work on.
+type limit struct {
+	durations
+	demand
+	overload
+
+	state    state
+	after    state   // follows stalled
+	draining bool    // no call of this state has been answered yet
+	calls    float64 // the limit
+	reduced  float64 // takes its place while checking or measuring
+	workers  float64 // according to the latest response
+
+	now, entered, resumed time.Time // the latest event, change of the state, and end of stalled
+}
+
+// overload has what is forgotten when the state returns to open.
+type overload struct {
+	needed   time.Time // the latest moment with a backlog
+	settled  float64   // the limit after the latest measurement
+	calm     int       // rounds in a row without a wait
+	queues   bool      // calls wait in the backend, according to fresh baselines
+	timedOut bool
+	sheds    bool // a live call was refused
+}
+
+func newLimit() limit {
+	return limit{durations: durations{kinds: map[Kind]*kind{}}, calls: firstLimit}
+}
+
+func (l *limit) allowed() int {
+	switch l.state {
+	case checking, measuring:
+		return int(l.reduced)
+	case stalled:
+		return 0
+	default:
+		return int(l.calls)
+	}
+}
+
+// hopeless reports whether the backend has shown that it cannot serve the demand within a timeout,
+// even without a limit. Slow calls give too few rounds for that, so with them only a timeout counts.
+func (l *limit) hopeless(timeout time.Duration) bool {
+	rate := l.calls / l.typical.value.Seconds()
+	if !l.timedOut {
+		rate = max(rate, 2*l.usual)
+	}
+	sure := l.timedOut || l.queues && l.settled > 0 && l.surge() && min(l.last.took.value, l.typical.value) < timeout/5
+	l.sheds = l.sheds || sure && float64(l.load+l.waiting+l.deferred) > rate*timeout.Seconds()
+	return l.sheds || l.state == stalled
+}
+
+func (l *limit) enter(next state) {
+	l.state, l.entered = next, l.now
+	l.draining = true
+	l.endRound(l.now)
+	if next == open {
+		l.calls, l.overload = max(l.calls, firstLimit), overload{}
+	}
+}
+
+func (l *limit) reduce(next state, calls float64) {
+	l.reduced = max(calls, 1)
+	l.enter(next)
+}
+
+// advance makes the changes that time alone causes.
+func (l *limit) advance(now time.Time) {
+	elapsed := now.Sub(l.now)
+	l.now = now
+	l.round.held = l.round.held || l.waiting > 0
+	if elapsed <= 0 {
+		return
+	}
+	l.pass(l.state, elapsed)
+	if l.backlog() || l.state == open || l.state == stalled || l.state == checking && l.waiting > 0 {
+		l.needed = now
+	}
+	switch {
+	case l.state == open:
+		l.ramp(elapsed.Seconds())
+	case now.Sub(l.needed) > minRetry:
+		l.enter(open)
+	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)):
+		l.reduce(measuring, l.calls/2)
+	}
+}
+
+// period returns the time between two measurements. They begin at its multiples on the wall clock, so
+// all routers step back together, and none takes the queue of the others for the baseline.
+func (l *limit) period() time.Duration {
+	period := minPeriod
+	for period < memory*l.typical.value {
+		period *= 2
+	}
+	return period
+}
+
+// wanted returns the limit that open aims at.
+func (l *limit) wanted() float64 { return max(2*float64(l.load), firstLimit) }
+
+// ramp moves an open limit. Live calls soon get all that they need. The others keep twice their usual
+// rate, and beyond it they wait for responses.
+func (l *limit) ramp(seconds float64) {
+	doubling := l.calls * (math.Exp2(seconds/rampTime.Seconds()) - 1)
+	switch {
+	case l.calls > l.wanted():
+		l.calls = max(l.wanted(), l.calls*math.Exp2(-seconds/forgetTime.Seconds()))
+	case l.live > 0:
+		l.grow(doubling)
+	default:
+		l.grow(min(doubling, 2*l.usual*seconds))
+	}
+}
+
+// grow raises an open limit, unless the latest call seems to have waited.
+func (l *limit) grow(calls float64) {
+	if l.calls < l.wanted() && l.wait < l.typical.value/3+jitter {
+		l.calls = min(l.calls+calls, l.wanted())
+	}
+}
+
+// answered learns from a response, and decides if it completes a round.
+func (l *limit) answered(f *flight, took time.Duration) {
+	if earlier := f.sent.Before(l.entered); earlier && !l.draining {
+		return
+	} else if !earlier && l.draining { // the calls of the previous state are a round of their own
+		l.draining, f.kind.previous = false, 0
+		l.endRound(f.sent)
+	}
+	l.record(f, took)
+	l.workers = float64(f.load) * float64(took-l.wait) / float64(took)
+	if l.state == open && l.live == 0 {
+		l.grow(min(took.Seconds()/moment.Seconds(), 1))
+	}
+	age, trip := l.now.Sub(l.round.began), l.round.took.value
+	switch {
+	case l.draining || l.round.wait.n == 0 || age < moment:
+	case l.state == open:
+		l.watch()
+	case l.state == checking && l.gain() > faster, l.state == measuring && age >= 2*trip:
+		l.measure()
+	case l.state == checking && age >= 2*rampTime: // other routers have had the time to step back too
+		l.learn()
+		l.enter(open)
+	case l.state == limited && age >= trip:
+		l.adjust()
+	}
+}
+
+// watch ends a round of open.
+func (l *limit) watch() {
+	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
+	r := l.round
+	// A queue needs many calls, and leaves the workers as busy as before.
+	few, slower := r.load.value <= firstLimit/2 && !r.held, r.stretch() > 2 && r.workers() < l.last.workers()/2
+	slow := r.took.value > minRetry && r.stretch() > faster && !l.surge() // a check would delay calls for seconds
+	if !l.last.held && (few || slower) || slow {
+		l.learn()
+	}
+	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
+	l.endRound(l.now)
+	switch {
+	case r.held && r.stretch() > queued && l.surge():
+		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
+	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
+		l.reduce(checking, float64(l.load)/2)
+	}
+}
+
+// measure ends a round that had fewer calls than the one before it.
+func (l *limit) measure() {
+	gain := l.gain()
+	if gain > faster {
+		l.queues = l.queues || l.last.wait.n > 1
+		l.calls = min(l.calls, max(l.last.load.value/min(gain, 2), l.reduced))
+	}
+	if gain > queued && l.reduced >= 2 || l.state == checking {
+		l.reduce(measuring, l.reduced/2)
+		return
+	}
+	if l.round.stretch() > faster && gain <= faster { // the work has become slower, and the limit has fallen for nothing
+		l.calls, l.queues = max(l.calls, l.settled), false
+	}
+	if l.live > 0 && !l.queues && !l.timedOut {
+		l.calm = 2 * calmRounds
+	}
+	l.learn()
+	l.settled = l.calls
+	l.enter(limited)
+}
+
+// adjust ends a round of limited. The target is higher for a small limit, so that a router with a small
+// share of a backend grows while one with a large share shrinks.
+func (l *limit) adjust() {
+	l.endRound(l.now)
+	l.calm++
+	if l.last.stretch() > prompt {
+		l.calm = 0
+		l.queues = l.queues || l.typical.value < 2*moment // many rounds will have corrected a mistake before a wait ends
+	}
+	target := prompt + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
+	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)
+	if l.calls < l.settled/2 { // the baselines may be outdated
+		l.reduce(measuring, l.calls/2)
+	}
+}
+
+// stall follows a timeout. A first one without a sign of a queue counts as an outage.
+func (l *limit) stall(f *flight) {
+	if l.state == stalled || f.sent.Before(l.resumed) {
+		return
+	}
+	l.after, l.timedOut = limited, true
+	if l.state == open && l.now.Sub(l.resumed) > l.period() {
+		l.after = open
+	}
+	l.calls = max(min(l.calls, l.workers), 1)
+	l.enter(stalled)
+}
+
+// resume follows every response.
+func (l *limit) resume() {
+	if l.state == stalled {
+		l.settled, l.resumed = l.calls, l.now
+		l.enter(l.after)
+	}
+}
