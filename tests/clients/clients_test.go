@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ func TestClientsConform(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			node(t, "run.mjs", driver)
+			conforms(t, driver)
 		})
 	}
 }
@@ -29,7 +30,18 @@ func TestSuiteFindsKnownFaults(t *testing.T) {
 	node(t, "--test", "--test-reporter=spec", "faults.test.mjs")
 }
 
-func node(t *testing.T, args ...string) {
+// conforms runs the suite for a client of this repository, which must have every feature but long-poll.
+func conforms(t *testing.T, args ...string) {
+	t.Helper()
+	out := node(t, append([]string{"run.mjs"}, args...)...)
+	for line := range strings.Lines(out) {
+		if strings.HasPrefix(line, "skip") && !strings.Contains(line, "feature longpoll") {
+			t.Errorf("the driver lacks a feature: %s", line)
+		}
+	}
+}
+
+func node(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "node", args...)
 	cmd.Env = append(os.Environ(), "SKEIN_BIN="+filepath.Dir(process.Built(t, "skein")), "SKEIN_LOGS="+t.TempDir())
@@ -40,4 +52,5 @@ func node(t *testing.T, args ...string) {
 		t.Errorf("node: %v", err)
 	}
 	t.Logf("%s", out)
+	return string(out)
 }

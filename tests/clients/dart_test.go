@@ -18,7 +18,7 @@ func TestDart(t *testing.T) {
 	if err != nil {
 		t.Fatalf(".ci/dart: %v\n%s", err, out)
 	}
-	t.Run("native", func(t *testing.T) { node(t, "run.mjs", "'"+built+"/driver'") })
-	t.Run("web", func(t *testing.T) { node(t, "run.mjs", "node drivers/dart-web.mjs '"+built+"/driver.js'") })
+	t.Run("native", func(t *testing.T) { conforms(t, "'"+built+"/driver'") })
+	t.Run("web", func(t *testing.T) { conforms(t, "node drivers/dart-web.mjs '"+built+"/driver.js'") })
 	t.Run("guide", func(t *testing.T) { node(t, "mobile.test.mjs", built) })
 }

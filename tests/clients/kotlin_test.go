@@ -16,5 +16,5 @@ func TestKotlinClient(t *testing.T) {
 	}
 	t.Logf("%s", out)
 	node(t, "--test", "--test-reporter=spec", "kotlin.test.mjs")
-	node(t, "run.mjs", script+" driver")
+	conforms(t, script+" driver")
 }
