@@ -1,7 +1,7 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web release images go-client
+.PHONY: help dev test check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web deb release images go-client
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
@@ -9,7 +9,7 @@ go := source .ci/lib.sh && go
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-11s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-dev: ## build, and run a complete fleet in one process on http://127.0.0.1:4000
+dev: ## build, and run Skein with its demo on http://127.0.0.1:4000
 	@.ci/build skein
 	@exec bin/skein dev $(ARGS)
 
@@ -39,6 +39,9 @@ build: ## build bin/skein, bin/skein-edge, bin/skein-router and bin/skein-presen
 
 web: ## regenerate web/dist, the pages of the demo and the dashboard
 	@.ci/web
+
+deb: ## build only the Debian package, in dist/: make deb, or make deb ARCH=arm64 TO=FOLDER
+	@.ci/deb "$(ARCH)" "$(TO)"
 
 release: ## build reproducible archives, Debian packages, images and checksums for all systems, in dist/
 	@.ci/release

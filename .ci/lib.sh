@@ -62,6 +62,22 @@ binaries() {
     -ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.build=$3" -o "$4/" ./cmd/...
 }
 
+# documents FOLDER: adds the manual, and the protos from which backends generate their code.
+documents() {
+  git ls-files -z LICENSE README.md 'docs/*.md' 'docs/*.png' 'docs/*.svg' 'proto/skein/*.proto' | tar -cf - --null -T - | tar -xof - -C "$1"
+  chmod -R u=rwX,go=rX "$1"
+  find "$1" -exec touch -d 1970-01-01T00:00:00Z {} +
+}
+
+# debian_package ARCHITECTURE CONTENTS FOLDER: packs a folder with binaries and documents, and prints
+# the path of the package.
+debian_package() {
+  local file=$3/skein-$version-$1.deb
+  ARCH=$1 VERSION=$version BINARIES=$2 SOURCE_DATE_EPOCH=0 \
+    .ci/tool nfpm package --config deploy/package/nfpm.yaml --packager deb --target "$file" >/dev/null
+  echo "$file"
+}
+
 # go_files: prints all Go files that are not generated, including untracked files,
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }

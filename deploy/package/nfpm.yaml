@@ -1,4 +1,4 @@
-# The Debian package. .ci/release builds it for each architecture, and sets the variables
+# The Debian package. make deb and make release build it, and set the variables
 # ARCH, VERSION and BINARIES.
 name: skein
 arch: ${ARCH}
