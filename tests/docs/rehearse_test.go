@@ -15,14 +15,13 @@ import (
 
 // standIns maps the scripts of testdata/rehearsal to the programs that they replace.
 var standIns = map[string][]string{
-	"program":   {"skein", "skein-edge", "skein-router", "skein-presence"},
-	"make":      {"make"},
-	"docker":    {"docker"},
-	"git":       {"git"},
-	"sudo":      {"sudo"},
-	"sysctl":    {"sysctl"},
-	"systemctl": {"systemctl"},
-	"paths":     {"apt", "editor", "go", "haproxy", "install", "kubectl", "nginx", "node", "npm", "openssl"},
+	"program": {"skein", "skein-edge", "skein-router", "skein-presence"},
+	"make":    {"make"},
+	"docker":  {"docker"},
+	"git":     {"git"},
+	"sudo":    {"sudo"},
+	"sysctl":  {"sysctl"},
+	"paths":   {"go", "haproxy", "kubectl", "nginx", "node", "npm", "openssl"},
 }
 
 // rehearse runs a block with scripts instead of the real programs.

@@ -25,16 +25,11 @@ func startedFleet(r *reader) {
 	r.next(first)
 	r.next(second)
 	r.browse("http://127.0.0.1:8080/#ada")
-	r.until(third, "bin/skein presence presence:garden", "ada")
-	r.next(third) // with curl
-	r.next(third) // with the command line
-	third.paste(r.t, `bin/skein publish presence:garden message '{"text": "once more"}'`)
-	r.expect("bin/skein tail", "once more")
-	if written := r.next(third); !contains(written, "ada") {
-		r.t.Errorf("who is online:\n%s", written)
+	r.until(third, `curl -s http://127.0.0.1:5002/v1/presence/list -d '{"topic": "presence:garden"}'`, "ada")
+	if written := r.next(third); !contains(written, `"owner"`) {
+		r.t.Errorf("the publish failed:\n%s", written)
 	}
-	r.interrupt("bin/skein tail")
-	r.interrupt("make dev")
+	r.interrupt("skein dev")
 
 	r.next(first)
 	r.until(third, "bin/skein doctor", "Nothing is wrong", "3 routers, 1 presence instance and 2 edges")
@@ -44,6 +39,9 @@ func startedFleet(r *reader) {
 	r.next(third)
 	r.drain(third)
 	r.next(third) // other pages use this fleet, too
+	third.paste(r.t, `skein publish room:1 message '{"text": "once more"}'`)
+	r.expect("skein tail", "once more")
+	r.interrupt("skein tail")
 	if written := r.next(third); !contains(written, "room:lobby") {
 		r.t.Errorf("unexpected list of traced topics: %s", written)
 	}

@@ -19,10 +19,7 @@ const readme = "README.md"
 // stories run their blocks unchanged.
 var stories = []story{
 	{"getting started", slices.Concat(
-		blocksOf("docs/getting-started.md",
-			`make dev ARGS="--grpc 127.0.0.1:5000 --http`, "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish",
-			"bin/skein publish presence:garden", "bin/skein presence presence:garden",
-		),
+		blocksOf("docs/getting-started.md", "skein dev", "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish"),
 		blocksOf("docs/try-a-fleet.md", "make build", "bin/skein members", "edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`),
 		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/traces.md", "skein trace room:lobby"}},
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),

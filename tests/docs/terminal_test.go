@@ -86,8 +86,7 @@ func (r *reader) process(name, program string, args ...string) *process.Process 
 
 // endless lists commands that run until ctrl-C, and what they write when they are ready.
 var endless = []struct{ command, sign string }{
-	{"make dev ", "is up"},
-	{"bin/skein tail ", "Listening"},
+	{"skein tail ", "Listening"},
 	{"bin/skein top ", "elected"},
 	{"skein dev ", "is up"},
 	{"flask run ", "Running on"},
