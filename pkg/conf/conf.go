@@ -63,7 +63,7 @@ type Source struct {
 	Stderr io.Writer           // receives the output of --help and --version
 
 	Environ []string // [os.Environ], to warn of misspelled variables; nil for no warnings
-	Alone   bool     // no other service reads these sources, so that their options cause warnings
+	Alone   bool     // no other service reads these sources, so that their options cause warnings, and --help is short
 }
 
 // ErrHelp means that the command line requested help or the version, which has been

@@ -27,7 +27,7 @@ func flags(opts []*option) *pflag.FlagSet {
 	}
 	fs.String(configFlag, "", "YAML file with the same options; their names are in snake case, such as log_level")
 	fs.BoolP(helpFlag, "h", false, "print this help")
-	fs.Bool(helpAllFlag, false, "print this help with the options for tuning")
+	fs.Bool(helpAllFlag, false, "print this help with all options")
 	fs.Bool(versionFlag, false, "print the version")
 	return fs
 }
@@ -137,24 +137,25 @@ func FlagUsages(fs *pflag.FlagSet) string {
 	return strings.ReplaceAll(fs.FlagUsagesWrapped(120), noise, strings.Repeat(" ", len(noise)))
 }
 
-// usage prints the help. It omits the options for tuning unless all is true.
+// usage prints the help. It has only the common options unless all is true.
 func usage(src Source, fs *pflag.FlagSet, all bool) {
 	var b strings.Builder
 	if src.About != "" {
 		fmt.Fprintf(&b, "%s\n\n", src.About)
 	}
 	fmt.Fprintf(&b, "Usage:\n  %s [flags]\n\n", src.Name)
-	for _, s := range sections(visible(fs), func(f *pflag.Flag) string { return f.Name }) {
-		if s.title == tuningTitle && !all {
-			fmt.Fprintf(&b, "--%s also lists %d options for tuning, which few installations need.\n", helpAllFlag, len(s.options))
-			continue
-		}
+	shown := slices.DeleteFunc(visible(fs), func(f *pflag.Flag) bool { return !all && !inHelp(f.Name, src.Alone) })
+	for _, s := range sections(shown, func(f *pflag.Flag) string { return f.Name }) {
 		below := pflag.NewFlagSet("", pflag.ContinueOnError)
 		below.SortFlags = false
 		for _, f := range s.options {
 			below.AddFlag(f)
 		}
 		fmt.Fprintf(&b, "%s:\n%s\n", s.title, FlagUsages(below))
+	}
+	omitted := len(visible(fs)) - len(shown)
+	if omitted > 0 {
+		fmt.Fprintf(&b, "--%s lists %d more options, such as those for tuning.\n", helpAllFlag, omitted)
 	}
 	fmt.Fprintf(&b, "Each flag is also an environment variable (--log-level is SKEIN_LOG_LEVEL) and a key of the YAML file (log_level).\n"+
 		"Flags take precedence over the environment, and the environment over the file.\n")

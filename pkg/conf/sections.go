@@ -27,7 +27,7 @@ var headings = []struct{ title, options string }{ //nolint:gochecknoglobals // a
 	{"Kubernetes", "kubernetes-*"},
 	{"Logs, traces and metrics", "output otlp-endpoint trace-* allowed-hosts"},
 	{OtherOptions, "*"},
-	{tuningTitle, tuning},
+	{"Tuning", tuning},
 }
 
 // tuning lists the options that only --help-all and the reference show. They belong to no other
@@ -36,7 +36,18 @@ const tuning = `engine writer loops uplink-bytes edge-bytes peer-bytes buffer-by
 	join-rejection-delay rejection-* min-move* move-spread reconnect-wait max-arrivals-per-second
 	discovery-interval token-jwks-refresh max-pending-pushes drain-wait`
 
-const tuningTitle = "Tuning"
+// oneServer lists the options in the --help of a process that runs alone.
+const oneServer = `namespaces config listen http grpc presence-grpc admin check-origin connect token-keys api-keys log-level
+	demo sse supabase token-jwks token-issuer token-audience connect-cookies connect-handler events-handler handler-secret
+	database watch-config public-tls-* dashboard output help* version`
+
+// inHelp reports whether --help shows an option. --help-all shows the others, too.
+func inHelp(option string, alone bool) bool {
+	if alone {
+		return matches(oneServer, option)
+	}
+	return !matches(tuning, option)
+}
 
 // firstOption precedes all others, because every application sets it.
 const firstOption = "namespaces"

@@ -13,11 +13,11 @@ import (
 // Settings contains the options that must be the same for edges and routers. One file can
 // configure both.
 type Settings struct {
-	Namespaces     []Namespace   `conf:"namespaces" reload:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. Edges and routers need the same list"`
-	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051; routers call it"`
+	Namespaces     []Namespace   `conf:"namespaces" reload:"true" usage:"rules for topics, as a list of mappings. An exact name takes precedence over a prefix, and a longer prefix over a shorter one. A topic without a namespace cannot be joined. All processes need the same list"`
+	ConnectHandler string        `conf:"connect-handler" reload:"true" usage:"URL or gRPC target of the backend that authorizes client connections and origins, such as https://app.example/skein or dns:///chat:50051"`
 	ConnectTimeout time.Duration `conf:"connect-timeout" reload:"true" usage:"timeout for calls of connect-handler"`
 	TenantClaim    string        `conf:"tenant-claim" reload:"true" usage:"claim of the token, or else assign, that names the tenant of a client, such as org_id or app_metadata.org; tenants then take turns at a busy handler. Empty lets only users take turns. Set it for edges and routers"`
-	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. Set it for edges and routers"`
+	Supabase       bool          `conf:"supabase" usage:"serve Supabase clients: adds the mount /realtime/v1, and gives the topics realtime:* the dialect supabase. Set it for all processes"`
 	Compatibility  compat.Level  `conf:"compatibility" reload:"true" omit:"empty" usage:"release whose behaviour to keep where a later one has changed it: 0.3 restores status 503 after failures of handlers, the rejection of a whole HTTP batch, and drain-spread as a maximum. Empty, 0.4 and 0.5 change nothing. Set it for edges and routers"`
 
 	BackendEvents `reload:"true"`

@@ -150,9 +150,10 @@ func (c *common) json() bool { return c.Output == "json" }
 func newRoot(a *app) *cobra.Command {
 	cobra.EnableCommandSorting = false // the most important command of a group comes first
 	root := &cobra.Command{
-		Use:                        "skein",
-		Version:                    version.Version, // adds the flag --version
-		Long:                       "skein runs, inspects and operates a fleet of edges, routers and presence instances.",
+		Use:     "skein",
+		Version: version.Version, // adds the flag --version
+		Long: "Skein is a real-time server for Phoenix Channels clients. Try it with skein dev, run it with skein serve, and check it\n" +
+			"with skein doctor. The commands for a fleet also inspect a single server.",
 		SilenceErrors:              true,
 		SilenceUsage:               true,
 		SuggestionsMinimumDistance: 2,
@@ -179,7 +180,7 @@ func newRoot(a *app) *cobra.Command {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Run a fleet", []*cobra.Command{a.devCommand(), a.serveCommand(), a.outboxCommand(), a.configCommand()}},
+		{"Run Skein", []*cobra.Command{a.devCommand(), a.serveCommand(), a.outboxCommand(), a.configCommand()}},
 		{"Inspect a fleet", []*cobra.Command{
 			a.doctorCommand(), a.dashboardCommand(), a.membersCommand(), a.topCommand(), a.topicCommand(), a.logLevelCommand(), a.traceCommand(),
 		}},

@@ -18,11 +18,11 @@ func (a *app) devCommand() *cobra.Command {
 	cfg := server.Default()
 	return a.serverCommand(&cfg, &cfg.Admin, server.Load, &cobra.Command{
 		Use:   "dev",
-		Short: "Run a complete fleet in one process, with a demo page",
-		Long: "Runs an edge, a router and a presence instance in one process, for development and tests. It opens only the port\n" +
-			"for clients, unless you enable more ports.",
+		Short: "Run Skein for development and tests, with a demo page",
+		Long:  "Runs Skein for development and tests. It opens only the port for clients, unless you enable more ports.",
 		Example: "  skein dev\n" +
-			"  skein dev --grpc 127.0.0.1:5000 --presence-grpc 127.0.0.1:6000\n" +
+			"  skein dev --http 127.0.0.1:5002                                                 # lets your backend publish\n" +
+			"  skein dev --grpc 127.0.0.1:5000 --presence-grpc 127.0.0.1:6000                  # for the other commands\n" +
 			"  skein dev --config skein.yaml --listen 127.0.0.1:0 --http 127.0.0.1:0 -o json   # for tests\n" +
 			"  skein dev check --config skein.yaml                                             # starts nothing",
 	})
@@ -33,9 +33,8 @@ func (a *app) serveCommand() *cobra.Command {
 	return a.serverCommand(&cfg, &cfg.Admin, server.LoadProduction, &cobra.Command{
 		Use:   "serve",
 		Short: "Run Skein in one process, for one production server",
-		Long: "Runs an edge, a router and a presence instance in one process, with defaults for production. Clients can join\n" +
-			"only the topics of your namespaces, and other machines need a key for the API and the dashboard. SIGHUP reloads\n" +
-			"the file, and SIGTERM drains the clients.",
+		Long: "Runs Skein with defaults for production. Clients can join only the topics of your namespaces, and other machines\n" +
+			"need a key for the API and the dashboard. SIGHUP reloads the file, and SIGTERM stops Skein cleanly.",
 		Example: "  skein serve --config skein.yaml\n" +
 			"  skein serve --config skein.yaml --listen :443 --public-tls-cert fullchain.pem --public-tls-key privkey.pem\n" +
 			"  skein serve check --config skein.yaml   # starts nothing\n" +

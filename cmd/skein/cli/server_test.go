@@ -5,9 +5,28 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
+
+func TestHelpOfOneProcessNeedsNoTermOfAFleet(t *testing.T) {
+	terms := regexp.MustCompile(`(?i)\b(edge|router|fleet|instance)s?\b|--max-moves-per-second`)
+	for _, command := range []string{"dev", "serve"} {
+		help := skein(t, nil, "", command, "--help").stdout
+		if terms.MatchString(help) {
+			t.Errorf("skein %s --help mentions %q", command, terms.FindAllString(help, -1))
+		}
+		for flag := range strings.FieldsSeq("namespaces connect connect-handler connect-cookies check-origin handler-secret help-all") {
+			if !strings.Contains(help, "  --"+flag+" ") {
+				t.Errorf("skein %s --help lacks --%s", command, flag)
+			}
+		}
+		if !strings.Contains(skein(t, nil, "", command, "--help-all").stdout, "--max-moves-per-second") {
+			t.Errorf("skein %s --help-all is incomplete", command)
+		}
+	}
+}
 
 func TestAFaultyFileDoesNotMakeAServerUnhealthy(t *testing.T) {
 	ready := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -22,7 +22,7 @@ const (
 func banner(cfg *Config, n *network, program string) string {
 	var b strings.Builder
 	public := browsable(n.clients.Addr())
-	fmt.Fprintf(&b, "\nSkein %s is up: one edge, one router, one presence instance.\n\n", version.Version)
+	fmt.Fprintf(&b, "\nSkein %s is up.\n\n", version.Version)
 	switch problem := cfg.demoProblem(); {
 	case cfg.Demo && problem != "":
 		fmt.Fprintf(&b, "  Demo       http://%s  (it cannot join its room: %s)\n", public, problem)
