@@ -88,10 +88,10 @@ reloads() {
   delivers added:1
 }
 
-# crash UNIT: SIGSEGV takes the same way as a panic.
+# crash UNIT: kills the process. tests/e2e checks the status of a panic, whose stacks would take a minute here.
 crash() {
   local before
   before=$(pid "$1")
-  systemctl kill --signal SEGV "$1"
+  systemctl kill --signal KILL "$1"
   eventually replaced "$1" "$before"
 }
