@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// TestWhatARestartOfOneServerCosts checks the table in docs/one-server.md.
+// TestWhatARestartOfOneServerCosts checks the table in docs/one-server-operations.md.
 func TestWhatARestartOfOneServerCosts(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
