@@ -52,14 +52,16 @@ proxies_of_debian_accept_the_recipes() {
   not grep -r private-token /var/log/nginx
 }
 
-server_stays_down_without_its_certificate() {
-  block one-server-operations.md SKEIN_PUBLIC_TLS_CERT >>/etc/skein/skein.env
+server_stays_down_with_invalid_settings() {
+  echo 'colour: red' >>/etc/skein/skein.yaml
   not systemctl start skein
-  eventually logged skein fullchain.pem
+  eventually logged skein colour
   systemctl --quiet is-failed skein
+  sed -i /colour/d /etc/skein/skein.yaml
 }
 
 server_ends_tls() {
+  block one-server-operations.md SKEIN_PUBLIC_TLS_CERT >>/etc/skein/skein.env
   skein keys certs router presence edge operator public --san skein.internal --san localhost --dir .
   install -D -m 0640 -g skein public.crt /etc/skein/tls/fullchain.pem
   install -m 0640 -g skein public.key /etc/skein/tls/privkey.pem
@@ -144,7 +146,7 @@ removal_stops_all_and_keeps_the_keys() {
 
 steps=(
   server_starts server_reloads server_survives_a_crash proxies_of_debian_accept_the_recipes
-  server_stays_down_without_its_certificate server_ends_tls
+  server_stays_down_with_invalid_settings server_ends_tls
   fleet_starts fleet_gets_keys_after_its_first_start fleet_reloads fleet_rotates_its_gossip_key fleet_survives_crashes
   purge_keeps_only_certificates
   last_release_runs upgrade_needs_no_step fleet_rotates_its_gossip_key removal_stops_all_and_keeps_the_keys
