@@ -2655,7 +2655,7 @@ export class SkeinClient {
     Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
     this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
     this.connect = client.connect.bind(client);
-    this.disconnect = () => connection.disconnect();
+    this.disconnect = client.disconnect.bind(client);
     this.networkAvailable = () => connector.wake(true);
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
@@ -2685,6 +2685,12 @@ class Client {
     if (user !== null) [logins.getUser, this.named] = [() => user, true];
     else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
     void this.connection.connect();
+  }
+
+  disconnect() {
+    // A request that is under way can return the token of the next user, who would then own the unsent messages.
+    this.connection.logins.current.asking = undefined;
+    this.connection.disconnect();
   }
 
   join(name, options = {}, hook) {

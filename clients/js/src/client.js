@@ -26,7 +26,7 @@ export class SkeinClient {
     /** @type {api.SkeinClient["onState"]} */
     this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
     this.connect = client.connect.bind(client);
-    this.disconnect = () => connection.disconnect();
+    this.disconnect = client.disconnect.bind(client);
     this.networkAvailable = () => connector.wake(true);
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
@@ -62,6 +62,13 @@ class Client {
     if (user !== null) [logins.getUser, this.named] = [() => user, true];
     else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
     void this.connection.connect();
+  }
+
+  /** @returns {void} */
+  disconnect() {
+    // A request that is under way can return the token of the next user, who would then own the unsent messages.
+    this.connection.logins.current.asking = undefined;
+    this.connection.disconnect();
   }
 
   /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */

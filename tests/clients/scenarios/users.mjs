@@ -66,6 +66,20 @@ export default allNeed("app", {
     await slow.receives([...earlier, "for-bob"]);
   }),
 
+  "a token that comes after a logout does not give messages to the next user": needs("screens", async (scene) => {
+    const [room, app, slow] = [scene.topic("room"), await scene.create(), gate()];
+    const { token } = app;
+    app.token = () => slow.then(token);
+    app.connect();
+    app.open(room);
+    app.send(room, "old");
+    await app.reports("token");
+    app.logIn("bob");
+    await app.caughtUp();
+    slow.open();
+    await app.fails("old", "user changed");
+  }),
+
   async "after a disconnect by the backend, only a new token connects"(scene) {
     const room = scene.topic("room");
     const app = await scene.start(room, { user: scene.topic("user") });
