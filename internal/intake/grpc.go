@@ -17,6 +17,14 @@ func (b *Budget) Registrar(server grpc.ServiceRegistrar) grpc.ServiceRegistrar {
 	return registrar{server, b, bounds.NewCodec()}
 }
 
+// SmallWindow returns an option with which a request that waits stays with its sender, so that many more
+// can wait. It would slow down the streams of a fleet. Call it before the first request.
+func (b *Budget) SmallWindow() grpc.ServerOption {
+	const least = 64 << 10 // grpc-go ignores smaller windows
+	b.window = least
+	return grpc.StaticStreamWindowSize(least)
+}
+
 type registrar struct {
 	server grpc.ServiceRegistrar
 	budget *Budget
@@ -34,10 +42,10 @@ func (r registrar) RegisterService(service *grpc.ServiceDesc, implementation any
 }
 
 func (r registrar) count(handle grpc.MethodHandler) grpc.MethodHandler {
-	return func(service any, ctx context.Context, _ func(any) error, checks grpc.UnaryServerInterceptor) (any, error) {
+	return func(service any, ctx context.Context, uncounted func(any) error, checks grpc.UnaryServerInterceptor) (any, error) {
 		claim := Claim{Of: r.budget}
 		defer claim.Release()
-		resp, err := handle(service, ctx, func(req any) error { return claim.receive(ctx, r.codec, req) }, checks)
+		resp, err := handle(service, ctx, func(req any) error { return claim.receive(ctx, r.codec, req, uncounted) }, checks)
 		if checks != nil && errors.Is(err, errStranger) {
 			return handle(service, ctx, func(any) error { return nil }, withoutService(checks))
 		}
@@ -75,5 +83,5 @@ type subscription struct {
 func (s subscription) RecvMsg(req any) error {
 	claim := Claim{Of: s.budget}
 	defer claim.Release()
-	return claim.receive(s.Context(), s.codec, req)
+	return claim.receive(s.Context(), s.codec, req, s.ServerStream.RecvMsg)
 }

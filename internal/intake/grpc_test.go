@@ -52,7 +52,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 func serve(t *testing.T, b *intake.Budget, options ...grpc.ServerOption) *client {
 	t.Helper()
 	listener, c := bufconn.Listen(1<<16), new(client)
-	server := grpc.NewServer(append(options, b.Streams(), grpc.StaticStreamWindowSize(limits.Window))...)
+	server := grpc.NewServer(append([]grpc.ServerOption{b.Streams(), grpc.StaticStreamWindowSize(limits.Window)}, options...)...)
 	healthv1.RegisterHealthServer(b.Registrar(server), health.NewServer())
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
@@ -108,6 +108,40 @@ func TestCallsWaitUnreadOrAreRefused(t *testing.T) {
 			}
 			fill(t, b) // also the open streams have returned their room
 		})
+	}
+}
+
+func TestASmallWindowLetsMoreCallsWait(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := intake.New(memory)
+		c, others := serve(t, b, b.SmallWindow()), fill(t, b)
+		waiting := make([]grpc.ClientStream, 30)
+		for i := range waiting {
+			waiting[i] = c.send(t, unary, megabytes(1))
+		}
+		if n := c.written.Load(); n > memory/8 {
+			t.Errorf("the server has read %d bytes", n)
+		}
+		others.Release()
+		for _, call := range waiting {
+			if got := result(call); got != handled {
+				t.Errorf("got %s after waiting", got)
+			}
+		}
+	})
+}
+
+// opaque is a server whose calls have no transport.
+type opaque struct{ service *grpc.ServiceDesc }
+
+func (o *opaque) RegisterService(service *grpc.ServiceDesc, _ any) { o.service = service }
+
+func TestCallsWorkWithAnUnknownTransport(t *testing.T) {
+	server, checks, decoded := new(opaque), health.NewServer(), false
+	healthv1.RegisterHealthServer(intake.New(memory).Registrar(server), checks)
+	_, err := server.service.Methods[0].Handler(checks, t.Context(), func(any) error { decoded = true; return nil }, nil)
+	if err != nil || !decoded {
+		t.Errorf("got %v; decoded: %t", err, decoded)
 	}
 }
 

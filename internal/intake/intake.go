@@ -27,7 +27,10 @@ const (
 const Patience = 30 * time.Second
 
 // Budget is the memory for requests. nil has no limit. All methods may be called concurrently.
-type Budget struct{ medium, large room }
+type Budget struct {
+	medium, large room
+	window        int64 // bytes that gRPC buffers for a request that waits
+}
 
 // room is the part of a budget for one class of requests.
 type room struct {
@@ -44,6 +47,7 @@ func New(memory uint64) *Budget {
 	return &Budget{
 		medium: room{admitted: semaphore.NewWeighted(admitted), maxWaiting: bytes / 4},
 		large:  room{admitted: semaphore.NewWeighted(admitted), maxWaiting: bytes / 8},
+		window: limits.Window,
 	}
 }
 

@@ -18,18 +18,19 @@ import (
 
 // wire is the stream below a gRPC call. The API of grpc-go reveals the size of a request only after
 // reading all of it, so this package needs these methods of its transport. If an update removes
-// one, every call fails, and with it the tests.
+// one, the tests fail.
 type wire interface {
 	ReadMessageHeader(header []byte) error
 	Read(n int) (mem.BufferSlice, error)
 	RecvCompress() string
 }
 
-// receive reads and decodes the only request of a call.
-func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any) error {
+// receive reads and decodes the only request of a call. A program that imports Skein can select a later
+// grpc-go without a [wire], and then uses uncounted.
+func (c *Claim) receive(ctx context.Context, codec encoding.CodecV2, req any, uncounted func(any) error) error {
 	w, ok := grpc.ServerTransportStreamFromContext(ctx).(wire)
 	if !ok {
-		return status.Error(codes.Internal, "this version of grpc-go does not reveal the size of requests; build with the version in Skein's go.mod")
+		return uncounted(req)
 	}
 	data, err := c.readMessage(ctx, w)
 	if err == nil {
@@ -56,7 +57,11 @@ func (c *Claim) readMessage(ctx context.Context, w wire) (mem.BufferSlice, error
 	if size > limits.Request {
 		return nil, status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, limits.Request)
 	}
-	if err := c.Grow(ctx, size, min(size, limits.Window)); err != nil {
+	var buffered int64
+	if c.Of != nil {
+		buffered = min(size, c.Of.window)
+	}
+	if err := c.Grow(ctx, size, buffered); err != nil {
 		return nil, err
 	}
 	data, err := c.await(w, int(size))

@@ -139,8 +139,10 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
 	counting := []grpc.ServerOption{grpc.ChainUnaryInterceptor(publishes.unary)}
 	common := slices.Concat(counting, deps.Security.Server(access()), further, []grpc.ServerOption{requests.Streams()})
+	if r.inner = newInnerServer(deps, common); r.inner != nil { // then the port has only backends
+		followed = append(followed, requests.SmallWindow())
+	}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
-	r.inner = newInnerServer(deps, common)
 	r.setReady(false)
 	histories := &historyReader{counted, x, m, r.hasHistory}
 	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)

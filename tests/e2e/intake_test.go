@@ -29,8 +29,8 @@ func TestTheMemoryLimitBoundsRequestsInProgress(t *testing.T) {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), process.Patience)
 	defer cancel()
-	request := &routerv1.PublishRequest{Topic: "t", Event: "e", Payload: &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: make([]byte, 2<<20)}}}
-	calls := make([]grpc.ClientStream, 48)
+	request := &routerv1.PublishRequest{Topic: "t", Event: "e", Payload: &payloadv1.Payload{Kind: &payloadv1.Payload_Binary{Binary: make([]byte, 257<<10)}}}
+	calls := make([]grpc.ClientStream, 480)
 	results := make(chan error, len(calls))
 	for i := range calls {
 		if calls[i], err = conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, routerv1.RouterService_Publish_FullMethodName); err != nil {
@@ -49,7 +49,7 @@ func TestTheMemoryLimitBoundsRequestsInProgress(t *testing.T) {
 	for range calls[1:] {
 		counts[status.Code(<-results)]++
 	}
-	const admitted, waiting = 7, 25
+	const admitted, waiting = 63, 400
 	if len(counts) != 2 || counts[codes.OK] < admitted+waiting {
 		t.Errorf("got %v", counts)
 	}
