@@ -137,3 +137,11 @@ func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainAllowsForTheWaitOfAPush(t *testing.T) {
+	cfg := Default()
+	cfg.Namespaces = []namespace.Namespace{{Push: namespace.PushHandler, Timeout: 10 * time.Second}}
+	if got := cfg.draining().Timeout; got != 19*time.Second {
+		t.Errorf("a busy client stays for %s", got)
+	}
+}

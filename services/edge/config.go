@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -269,7 +270,7 @@ func (c Config) draining() drain.Config {
 	d.MaxLifetime = c.MaxLifetime
 	for _, n := range c.Namespaces {
 		if n.Push == namespace.PushHandler {
-			d.Timeout = max(d.Timeout, n.Timeout)
+			d.Timeout = max(d.Timeout, callstream.Push.Patience(n.Timeout)+n.Timeout)
 		}
 	}
 	return d

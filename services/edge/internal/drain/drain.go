@@ -53,7 +53,7 @@ type Config struct {
 	Even        bool          // use all of Spread, even for few connections
 	Deadline    time.Duration // time to which waiting for handlers may extend Spread
 	Wait        time.Duration // maximum time for clients to respond to the close
-	Timeout     time.Duration // longest timeout of handlers; busy connections stay open as long, within Spread
+	Timeout     time.Duration // longest call of a handler, with its wait; busy connections stay open as long, within Spread
 	Calls       time.Duration // maximum wait for [Deps.Work] after the last connection
 	MaxLifetime time.Duration // of a connection, with a variation of 10 %; 0 for no limit
 }

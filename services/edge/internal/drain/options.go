@@ -8,10 +8,10 @@ import (
 // Options are the settings of a drain that operators write.
 type Options struct {
 	Delay    time.Duration `conf:"drain-delay" reload:"true" usage:"time between the start of a drain and its first disconnect, so that load balancers notice the drain; set it longer than HAProxy's agent-inter"`
-	Spread   time.Duration `conf:"drain-spread" reload:"true" explicit:"SpreadSet" usage:"time over which a drain spreads its disconnects evenly. Without this option, it is a maximum: small edges need only 10ms for each client, but at least 2s, or the timeout of push handlers, if requests are pending"`
+	Spread   time.Duration `conf:"drain-spread" reload:"true" explicit:"SpreadSet" usage:"time over which a drain spreads its disconnects evenly. Without this option, it is a maximum: small edges need only 10ms for each client, but at least 2s, or twice the timeout of push handlers, if requests are pending"`
 	Deadline time.Duration `conf:"drain-deadline" reload:"true" usage:"time to which a drain may extend its disconnects while handlers admit the moved clients slowly; raise it for a small backend, together with the time that an edge has to stop. 0s means 45s, or drain-spread if that option is set"`
 	Wait     time.Duration `conf:"drain-wait" usage:"maximum time for a client to respond when its connection is closed"`
-	Calls    time.Duration `conf:"drain-calls" reload:"true" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above the timeout of your handlers"`
+	Calls    time.Duration `conf:"drain-calls" reload:"true" usage:"maximum time after the last disconnect for which a drain waits for pushes and calls of handlers in progress; keep it above twice the timeout of your handlers"`
 
 	// SpreadSet makes a drain use all of Spread even if that equals the default.
 	SpreadSet bool
