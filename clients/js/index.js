@@ -309,7 +309,10 @@ class Authenticator {
   }
 
   async refresh() {
+    const { logins } = this.owner;
+    const wasActive = logins.active;
     await this.token.renewal; // it may have begun before the change that the caller knows of
+    if (wasActive && !logins.active) return false;
     if (!(await this.token.renew())) return false;
     await Promise.all(Array.from(this.owner.channels, ({ renewal }) => renewal.refresh()));
     return true;
@@ -575,6 +578,7 @@ class Logins {
     this.over = false; // the next connect begins a new login
     this.first = this.current; // only its user can be the last one of a store
     this.getUser = (null); // with identify
+    this.name = (null); // the argument of connect
   }
 
   begin() {
@@ -588,11 +592,19 @@ class Logins {
   }
 
   learn(login, credentials) {
-    const found = this.getUser ? { user: String(this.getUser() ?? ""), named: true } : credentials !== null && userOf(credentials);
+    const claimed = credentials === null ? null : userOf(credentials);
+    if (claimed?.named && login === this.current) this.checkSubject(claimed.user);
+    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    const found = name === null ? claimed : { user: name, named: true };
     if (!found || (found.user === login.user && found.named === login.named)) return false;
     if (!login.named) Object.assign(login, found);
     else if (found.named && login === this.current) this.current = found;
     return true;
+  }
+
+  checkSubject(subject) {
+    this.current.subject ??= subject;
+    if (subject !== this.current.subject) this.name = null;
   }
 
   compare(login) {
@@ -696,6 +708,7 @@ class Connection {
   }
 
   connect() {
+    if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
     this.logins.begin();
     guarded(this.report, () => this.author());
     return this.connector.start();
@@ -805,7 +818,7 @@ class Connection {
   }
 
   author() {
-    if (this.logins.getUser) this.learn(this.logins.current, null);
+    this.learn(this.logins.current, null);
     return this.logins.current;
   }
 
@@ -1339,6 +1352,7 @@ class ChannelState {
     if (this.login.user !== undefined && logins.compare(this.login) === "other") this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
+    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
   }
 
   forgetUser() {
@@ -1932,12 +1946,13 @@ class Loader {
 const maxWaiting = 10_000; // messages of one reader; more are a gap
 
 class Reader {
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
     this.listens = listens;
+    this.held = held;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
@@ -2006,7 +2021,7 @@ class Reader {
   }
 
   proceed() {
-    while (this.placed && !this.current && !(this.ordered && this.loaders.some(({ call }) => call))) {
+    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
       const message = this.waiting.shift();
       if (!message) break;
       this.handle(message);
@@ -2104,6 +2119,7 @@ class Screen {
       report,
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
       listens: hook?.listens ?? (() => this.listeners.size > 0),
+      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),
@@ -2492,7 +2508,7 @@ class ChannelStore {
 
   saveCursor() {
     const { cursor, login, readers } = this.owner;
-    const positions = [...readers].filter(({ stored, placed }) => stored && placed).map((reader) => reader.cursor);
+    const positions = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens()).map((reader) => reader.cursor);
     if (!this.cursorItem || !cursor || positions.length === 0) return;
     const next = { user: this.nameOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
     if (next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections) return;
@@ -2672,7 +2688,6 @@ class Client {
     this.store = store;
     this.prefix = prefix;
     this.topics = (new Map());
-    this.named = false; // the latest connect has named its user
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
     if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
@@ -2682,8 +2697,9 @@ class Client {
     const { logins } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
     if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
-    if (user !== null) [logins.getUser, this.named] = [() => user, true];
-    else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
+    const name = user === null ? null : String(user);
+    if (logins.active && name !== null && name !== logins.current.user) this.disconnect(); // a connection keeps its user, even a guest
+    if (!logins.active) logins.name = name;
     void this.connection.connect();
   }
 

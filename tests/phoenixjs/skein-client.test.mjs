@@ -4,12 +4,13 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { SkeinClient, follow, resume } from "../../clients/js/index.js";
+import { SkeinClient, authenticate, follow, resume } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
 import { Edge, settle } from "./scripted-edge.mjs";
 
 const range = (length) => Array.from({ length }, (_, n) => n);
 const never = () => new Promise(() => {});
+const tokenOf = (sub) => `e30.${Buffer.from(JSON.stringify({ sub })).toString("base64url")}.x`;
 const mocked = new WeakSet();
 
 /** Storage keeps a copy of itself after each write, as an app that ends there leaves it. */
@@ -32,7 +33,7 @@ class App {
   frames = [];
   errors = [];
 
-  constructor(t, options) {
+  constructor(t, { user = "ada", ...options } = {}) {
     if (!mocked.has(t)) t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
     mocked.add(t);
     this.pass = (milliseconds) => (t.mock.timers.tick(milliseconds), settle());
@@ -42,7 +43,7 @@ class App {
       return conns.at(-1);
     }
     this.client = new SkeinClient("http://edge/socket/", { transport, heartbeatIntervalMs: 1e9, onError: ({ message }) => this.errors.push(message), ...options });
-    this.client.connect("ada");
+    this.client.connect(user);
   }
 
   write(...frame) {
@@ -232,6 +233,66 @@ test("the messages of the next user do not overtake a listener that still runs",
   assert.deepEqual([ends.length, room.cursor], [2, "s:1:5"]);
 });
 
+test("a disconnect ends a refresh of the token", async (t) => {
+  const { client } = new App(t, { getToken: () => tokenOf("ada") });
+  const refreshed = client.refreshToken();
+  client.disconnect();
+  assert.equal(await refreshed, false);
+});
+
+test("a guest who logs in gets a new connection, once", async (t) => {
+  const app = new App(t, { user: null });
+  app.client.join("room:1");
+  await app.accept();
+  for (const user of [7, "7", null]) app.client.connect(user);
+  await app.pass(1000);
+  assert.equal(app.conns.length, 2);
+  assert.equal((await app.accept())._skein.since, null);
+});
+
+for (const [next, same] of [["account:1", true], ["account:2", false]]) {
+  test(`a named user's message ${same ? "goes out with a token of the same" : "fails with a token of another"} subject`, async (t) => {
+    let sub = "account:1";
+    const app = new App(t, { getToken: () => tokenOf(sub) });
+    const room = app.client.join("room:1");
+    await settle();
+    await app.accept();
+    app.conns[0].onclose({ code: 1001 });
+    room.send("m", {}).catch(({ reason }) => app.errors.push(reason));
+    sub = next;
+    await app.pass(1000);
+    await app.pass(2000);
+    await app.accept();
+    assert.deepEqual([app.frames.length, app.errors], same ? [1, []] : [0, ["user changed"]]);
+  });
+
+  test(`waiting messages ${same ? "continue for the same" : "never reach another"} user whose token is slow`, async (t) => {
+    let token = tokenOf("account:1");
+    const [app, seen] = [new App(t, { user: null, getToken: () => token }), []];
+    app.client.join("room:1", { onLoad: () => new Promise((resolve) => setTimeout(resolve, 100)) }).on("m", ({ n }) => seen.push(n));
+    await settle();
+    await app.accept();
+    await app.publish(1);
+    app.client.disconnect();
+    token = new Promise((resolve) => setTimeout(resolve, 200, tokenOf(next)));
+    app.client.connect();
+    await app.pass(100);
+    await app.pass(100);
+    assert.deepEqual(seen, same ? [1] : []);
+  });
+}
+
+test("a handle without listeners leaves the stored cursor to the next screen", async (t) => {
+  const stored = JSON.stringify({ user: "ada", cursor: "s:1:0", connections: [] });
+  const app = new App(t, { store: new Storage([["skein:cursor:room:1", stored]]) });
+  const sender = app.client.join("room:1");
+  await app.accept();
+  await app.publish(1);
+  sender.leave();
+  app.client.join("room:1");
+  assert.equal((await app.reply())._skein.since, "s:1:0");
+});
+
 test("a gap is reported only for a handle that has listeners", async (t) => {
   const app = new App(t);
   range(2).map(() => app.client.join("room:1", { since: "s:1:1" }))[0].on("m", () => {});
@@ -262,6 +323,16 @@ test("wrong arguments fail at once", (t) => {
 });
 
 for (const [version, phoenix] of Object.entries(versions)) {
+  test(`${version}: a token from the time between two logins does not connect`, async (t) => {
+    let [user, refresh] = ["ada", null];
+    const edge = await new Edge(t, phoenix, {}, (socket) => ({ refresh } = authenticate(socket, () => user, { param: "token" }))).join();
+    edge.socket.disconnect();
+    await refresh();
+    user = "bob";
+    await edge.socket.connect();
+    assert.match(edge.conn.url, /token=bob/);
+  });
+
   test(`${version}: after a listener throws, the others run, and the cursor waits for a load`, async (t) => {
     const [edge, calls] = [new Edge(t, phoenix), []];
     edge.channel.on("m", () => assert.fail("bug"));
@@ -278,7 +349,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
 test("follow forgets its token after a disconnect by the backend, and its position for another user", async (t) => {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   const [users, ids] = [["ada", null, null, "bob"], []];
-  const getToken = (sub = users.shift()) => sub && `e30.${Buffer.from(JSON.stringify({ sub })).toString("base64url")}.x`;
+  const getToken = (sub = users.shift()) => sub && tokenOf(sub);
   const fetch = async (url) => {
     ids.push(new URL(url).searchParams.get("last_event_id"));
     return new Response(`data: ${JSON.stringify({ topic: null, event: "skein:disconnected", payload: { reason: "logout" } })}\n\n`, { headers: { "content-type": "text/event-stream" } });

@@ -83,7 +83,10 @@ export class Authenticator {
 
   /** @returns {Promise<boolean>} */
   async refresh() {
+    const { logins } = this.owner;
+    const wasActive = logins.active;
     await this.token.renewal; // it may have begun before the change that the caller knows of
+    if (wasActive && !logins.active) return false;
     if (!(await this.token.renew())) return false;
     await Promise.all(Array.from(this.owner.channels, ({ renewal }) => renewal.refresh()));
     return true;

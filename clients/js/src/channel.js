@@ -164,6 +164,7 @@ export class ChannelState {
     if (this.login.user !== undefined && logins.compare(this.login) === "other") this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
+    for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
   }
 
   /** @returns {void} */

@@ -48,7 +48,6 @@ class Client {
     this.store = store;
     this.prefix = prefix;
     this.topics = /** @type {Map<string, SharedTopic>} */ (new Map());
-    this.named = false; // the latest connect has named its user
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
     if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
@@ -59,8 +58,9 @@ class Client {
     const { logins } = this.connection;
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
     if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
-    if (user !== null) [logins.getUser, this.named] = [() => user, true];
-    else if (this.named && !logins.active) [logins.getUser, this.named] = [null, false];
+    const name = user === null ? null : String(user);
+    if (logins.active && name !== null && name !== logins.current.user) this.disconnect(); // a connection keeps its user, even a guest
+    if (!logins.active) logins.name = name;
     void this.connection.connect();
   }
 

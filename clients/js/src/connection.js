@@ -39,6 +39,7 @@ export class Connection {
 
   /** @returns {Promise<void>} */
   connect() {
+    if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
     this.logins.begin();
     guarded(this.report, () => this.author());
     return this.connector.start();
@@ -165,7 +166,7 @@ export class Connection {
 
   /** @returns {Login} the login to which a new message belongs */
   author() {
-    if (this.logins.getUser) this.learn(this.logins.current, null);
+    this.learn(this.logins.current, null);
     return this.logins.current;
   }
 

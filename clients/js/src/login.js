@@ -5,6 +5,7 @@ import { claimsOf } from "./token.js";
  * @typedef {object} Login
  * @property {string} [user] absent until it is known
  * @property {boolean} [named] the user is a name; otherwise it is a text that a new token can change
+ * @property {string} [subject] the claim sub of its first token
  * @property {object} [asking] the latest request for a token, while it may still reveal the user
  */
 
@@ -17,6 +18,7 @@ export class Logins {
     this.over = false; // the next connect begins a new login
     this.first = this.current; // only its user can be the last one of a store
     this.getUser = /** @type {(() => unknown) | null} */ (null); // with identify
+    this.name = /** @type {string | null} */ (null); // the argument of connect
   }
 
   /** @returns {void} */
@@ -33,11 +35,20 @@ export class Logins {
 
   /** @type {(login: Login, credentials: string | null) => boolean} reports whether there is news about a user */
   learn(login, credentials) {
-    const found = this.getUser ? { user: String(this.getUser() ?? ""), named: true } : credentials !== null && userOf(credentials);
+    const claimed = credentials === null ? null : userOf(credentials);
+    if (claimed?.named && login === this.current) this.checkSubject(claimed.user);
+    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    const found = name === null ? claimed : { user: name, named: true };
     if (!found || (found.user === login.user && found.named === login.named)) return false;
     if (!login.named) Object.assign(login, found);
     else if (found.named && login === this.current) this.current = found;
     return true;
+  }
+
+  /** @type {(subject?: string) => void} drops a name that has outlasted its user, as after a login in another tab */
+  checkSubject(subject) {
+    this.current.subject ??= subject;
+    if (subject !== this.current.subject) this.name = null;
   }
 
   /** @type {(login: Login) => "same" | "other" | "undecided"} compares the user of a login with the current one */

@@ -12,7 +12,8 @@ import { Loader } from "./loader.js";
  * @typedef {object} ReaderOptions
  * @property {(error: unknown) => void} report
  * @property {(event: string) => MessageListener[]} [listenersOf]
- * @property {() => boolean} [listens] false if it only sends or shows presence, and so misses nothing
+ * @property {() => boolean} [listens] false if it only sends or shows presence, and so neither misses nor handles messages
+ * @property {() => boolean} [held] the waiting messages may be those of another user
  * @property {boolean} [ordered] messages wait for a running load, and for the promises of listeners
  * @property {boolean} [stored] the store keeps the cursor
  * @property {() => void} [onProgress] follows whatever may have moved the cursor
@@ -31,12 +32,13 @@ export class Reader {
    * @param {Pick<import("../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
    * @param {ReaderOptions} options
    */
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
     this.listens = listens;
+    this.held = held;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
@@ -117,7 +119,7 @@ export class Reader {
 
   /** @returns {void} passes on the messages that need not wait */
   proceed() {
-    while (this.placed && !this.current && !(this.ordered && this.loaders.some(({ call }) => call))) {
+    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
       const message = this.waiting.shift();
       if (!message) break;
       this.handle(message);

@@ -40,6 +40,7 @@ export class Screen {
       report,
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
       listens: hook?.listens ?? (() => this.listeners.size > 0),
+      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),

@@ -140,7 +140,7 @@ export class ChannelStore {
   /** @returns {void} writes the cursor of the slowest reader in a later microtask, so after the listeners of phoenix.js */
   saveCursor() {
     const { cursor, login, readers } = this.owner;
-    const positions = [...readers].filter(({ stored, placed }) => stored && placed).map((reader) => reader.cursor);
+    const positions = [...readers].filter(({ stored, placed, listens }) => stored && placed && listens()).map((reader) => reader.cursor);
     if (!this.cursorItem || !cursor || positions.length === 0) return;
     const next = { user: this.nameOf(login), cursor: cursor.earliest(positions), connections: cursor.connections };
     if (next.cursor === this.cursor?.cursor && next.connections === this.cursor.connections) return;
