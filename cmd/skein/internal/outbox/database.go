@@ -98,6 +98,23 @@ func (d *database) inspect(ctx context.Context, lease time.Duration, f func(pgx.
 	return pgx.BeginTxFunc(ctx, d.pool, pgx.TxOptions{BeginQuery: query}, f)
 }
 
+// closeTime is enough to say goodbye to a server, which does not respond to that.
+const closeTime = 100 * time.Millisecond
+
+// close closes all connections before the process ends. It leaves those of a silent server behind,
+// because pgx waits 15 s for them, and clients may be waiting for the next process.
+func (d *database) close() {
+	closed := make(chan struct{})
+	go func() {
+		d.pool.Close()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-time.After(closeTime):
+	}
+}
+
 // release ends a transaction that may be complete already.
 func release(ctx context.Context, tx pgx.Tx) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)

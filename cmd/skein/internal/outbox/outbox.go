@@ -41,6 +41,8 @@ type Deps struct {
 	Persistent bool
 	// Embedded is true if the only router is part of this process.
 	Embedded bool
+	// Delay is the time for which [Reader.Run] only checks the table, and takes no rows.
+	Delay time.Duration
 }
 
 // Reader sends the rows of one table.
@@ -49,6 +51,7 @@ type Reader struct {
 	options      Options
 	restartable  bool
 	persistent   bool
+	delay        time.Duration
 	log          *slog.Logger
 	tracer       telemetry.Tracer
 	db           *database
@@ -58,6 +61,7 @@ type Reader struct {
 	fresh, retry *worker
 
 	failures atomic.Int64
+	begins   time.Time // the end of the delay; static once Run has started the workers
 }
 
 // New returns a reader. It does not connect yet.
@@ -68,7 +72,7 @@ func New(o Options, d Deps) (*Reader, error) {
 		return nil, &conf.Error{Problems: []string{"database: " + err.Error()}}
 	}
 	r := &Reader{
-		options: o, restartable: d.Restartable, persistent: d.Persistent, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
+		options: o, restartable: d.Restartable, persistent: d.Persistent, delay: d.Delay, log: tel.Log, tracer: tel.Tracer, db: db, schedule: newSchedule(),
 		routers: &routers{conns: d.Routers, timeout: d.Timeout, log: tel.Log},
 	}
 	r.claim = newClaim(r, d.Embedded)
@@ -81,7 +85,7 @@ func New(o Options, d Deps) (*Reader, error) {
 // Claim keeps the table for the fleet of this reader, or waits for another fleet, until ctx ends.
 // It must run for at least as long as [Reader.Run], because it closes the connections.
 func (r *Reader) Claim(ctx context.Context) error {
-	defer r.db.pool.Close()
+	defer r.db.close()
 	return r.claim.Run(ctx)
 }
 
@@ -96,6 +100,10 @@ func (r *Reader) reconnect() {
 func (r *Reader) Run(ctx context.Context) error {
 	if r.db.current.Load().unchecked() {
 		r.log.WarnContext(ctx, "the certificate of the database is not checked", "fix", checkCertificate)
+	}
+	if r.delay > 0 {
+		r.log.InfoContext(ctx, "the outbox waits for clients to return", "wait", r.delay)
+		r.begins = time.Now().Add(r.delay)
 	}
 	return lifecycle.Run(ctx, lifecycle.Func(r.listen), r.fresh.finder, r.retry, r.fresh)
 }

@@ -23,7 +23,7 @@ const (
 // report describes a round.
 type report struct {
 	permit   *permit
-	excluded bool // the table belongs to another fleet, or may do so
+	excluded bool // the table may belong to another fleet, or [Deps.Delay] has not passed
 
 	table  *table
 	more   bool   // the search for topics is incomplete
@@ -79,7 +79,7 @@ func (w *worker) read(ctx context.Context, tx pgx.Tx, r *report) (turns []*turn,
 	// Without a router, the round goes on to report the rows that it cannot send.
 	r.permit = w.claim.permit.Load()
 	valid, lock := r.permit.valid(), w.lock
-	if !valid && r.permit.router == nil {
+	if !valid && r.permit.router == nil || time.Now().Before(w.begins) {
 		r.excluded, lock = true, 0
 	}
 	t, locked, err := describe(ctx, tx, lock)

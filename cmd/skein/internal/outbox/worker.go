@@ -195,6 +195,8 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 		w.searching += took
 	}
 	switch due := w.until(time.Hour) == 0; {
+	case r.excluded && time.Now().Before(w.begins):
+		wait.Sleep(ctx, time.Until(w.begins))
 	case r.excluded:
 		select {
 		case <-r.permit.replaced:

@@ -4,13 +4,11 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
-	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -33,17 +31,18 @@ func (s *server) addOutbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reader, err := outbox.New(s.plan.Options, outbox.Deps{
-		Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Persistent: s.plan.production, Embedded: true,
-	})
+	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Embedded: true}
+	if s.plan.production {
+		deps.Persistent, deps.Delay = true, returnTime
+	}
+	reader, err := outbox.New(s.plan.Options, deps)
 	if err != nil {
 		return err
 	}
 	s.outbox = reader
-	var reading atomic.Bool
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
 		problem := reader.Ready(ctx)
-		if problem == nil || !reading.Load() || ctx.Err() != nil {
+		if problem == nil || ctx.Err() != nil {
 			return nil
 		}
 		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
@@ -60,11 +59,6 @@ func (s *server) addOutbox(ctx context.Context) error {
 	s.components = slices.Insert(s.components, slices.Index(s.components, lifecycle.Component(s.router))+1, claim)
 	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
 		s.awaitEdge(ctx) // an earlier row would reach no client
-		if s.plan.production {
-			s.tel.Log.InfoContext(ctx, "the outbox waits for clients to return", "wait", returnTime)
-			wait.Sleep(ctx, returnTime)
-		}
-		reading.Store(true)
 		return reader.Run(ctx)
 	}))
 	return nil
