@@ -1,6 +1,7 @@
 package drain
 
 import (
+	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/solo"
@@ -21,13 +22,27 @@ func (d *Drain) prepareSolo() time.Time {
 	if d.solo.Stop == nil || d.solo.prepared || d.sweep == nil && now.Sub(since) < d.cfg().Delay {
 		return now
 	}
-	// A handler often publishes before it responds, which would soon fail. All clients are still served meanwhile.
-	for d.work() > 0 && time.Since(now) < d.solo.Patience {
-		<-time.After(tick)
-	}
+	d.awaitCalls()
 	d.solo.Closing.Run()
 	d.solo.prepared = true
 	return time.Now()
+}
+
+// awaitCalls waits for the requests in progress, and briefly for a moment without calls. All clients are
+// still served meanwhile. Later, a slow call would extend their outage, and the publishes of its handler would fail.
+func (d *Drain) awaitCalls() {
+	began, busy := time.Now(), slices.Collect(d.deps.Conns)
+	for d.work() > 0 {
+		busy = slices.DeleteFunc(busy, func(c Conn) bool {
+			info := c.Info()
+			return info.NoPending || info.Closing
+		})
+		spent := time.Since(began)
+		if spent >= d.solo.Patience && (len(busy) == 0 || spent >= min(d.cfg().Spread, maxBusyTime)) {
+			return
+		}
+		<-time.After(tick)
+	}
 }
 
 // limitCloseWait prevents that a client without a network keeps all others waiting for the next process.

@@ -60,3 +60,25 @@ func TestTheOnlyEdgeLetsShortCallsPublishBeforeItCloses(t *testing.T) {
 		})
 	}
 }
+
+func TestTheOnlyEdgeServesAllClientsDuringASlowRequest(t *testing.T) {
+	for request, want := range map[time.Duration]time.Duration{3*time.Second - tick/2: 3 * time.Second, time.Hour: maxBusyTime} {
+		bubble.Test(t, func(t *testing.T) {
+			e, began := newEdge(t, Config{Spread: time.Minute}), time.Now()
+			e.deps.Abandon = func() {}
+			e.deps.Work = func() int { return 1 }
+			conns := e.add(2)
+			slow, later := conns[0], conns[1]
+			slow.busy = true
+			defer time.AfterFunc(request, func() { slow.set(func(c *conn) { c.busy = false }) }).Stop()
+			time.AfterFunc(time.Second, func() { later.set(func(c *conn) { c.busy = true }) })
+			stop, got := &solo.Stop{Patience: time.Second}, time.Duration(-1)
+			stop.Closing.Add(func() { got = time.Since(began) })
+			stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
+			cancel()
+			if err := e.Run(stopped); err != nil || got != want {
+				t.Errorf("a request of %s: began to close after %s, want %s: %v", request, got, want, err)
+			}
+		})
+	}
+}
