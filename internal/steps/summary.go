@@ -120,9 +120,13 @@ func (s *Summary) Finding() *adminv1.Finding {
 	if !fails {
 		return nil
 	}
+	fix := remedyFor(s.step, cause.Reason)
+	meaning := fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed)
+	if fix.usual {
+		meaning += " These refusals may be right, as for a user who has logged out. Try it as a user who should succeed: one success ends this finding."
+	}
 	return &adminv1.Finding{
 		Check: Check, Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
-		Meaning: fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed),
-		Advice:  remedyFor(s.step, cause.Reason).text,
+		Meaning: meaning, Advice: fix.text,
 	}
 }

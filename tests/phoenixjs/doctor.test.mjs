@@ -89,6 +89,7 @@ const cases = [
   ["no mistake", {}, /^Nothing is wrong: checked Skein.*connect +1 +0.*join +1 +0.*push +[1-9]\d* +0.*publish +[1-9]\d* +0.*delivery +[1-9]/s],
   ["another origin", { headers: { origin: "http://app.example" } }, /every connect fails.*http:\/\/app.example.*check_origin/s],
   ["another cookie", { headers: { cookie: "sid=private" } }, /every connect fails.*passed \[\] of the cookies \["sid"\]/],
+  ["no cookie", { headers: { cookie: "" } }, /sent no cookie.*may\s+be\s+right/s],
   ["a URL with the transport", { path: "/socket/websocket" }, /every connect fails: path.*websocket\/websocket/],
   ["a page at the port of the API", { port: "api" }, /every connect fails: wrong_port/],
   ["a gateway before the handler", { routes: { connect: [403, {}] } }, /handler-rejects-all.*every connect fails/s],
