@@ -144,6 +144,51 @@ func TestTheClaimsOfAConnectHandlerAreAddedToEachToken(t *testing.T) {
 	frameWith(t, c, "not allowed by token")
 }
 
+func TestTheClaimsOfAConnectHandlerNameTheTenant(t *testing.T) {
+	arrived, release := make(chan struct{}), make(chan struct{})
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		close(arrived)
+		<-release
+	}))
+	defer app.Close()
+	defer close(release)
+	s := serve(t, "tenant_claim: team\nconnect: handler\nconnect_timeout: 30s\nconnect_handler: "+loginOverHTTP(t)+
+		"\nnamespaces: [{topics: a, push: handler, timeout: 30s, handler: '"+app.URL+"'}]")
+	c := s.login(claimsParam(`{"team":7}`))
+	joins(t, c, "a")
+	c.Text(`["1","2","a","say",{}]`)
+	<-arrived
+	if _, metrics := get(t, "http://"+s.Admin+"/metrics"); !strings.Contains(metrics, `tenant="7"`) {
+		t.Error("the call does not count for the team of the claims")
+	}
+}
+
+func TestSupabaseClientsHaveTheClaimsOfAConnectHandler(t *testing.T) {
+	s := serve(t, "supabase: true\nconnect: handler\nconnect_timeout: 30s\njoin_rejection_delay: 0s\nconnect_handler: "+loginOverHTTP(t)+
+		"\nnamespaces: [{topics: 'realtime:team:{team}'}]")
+	query := "?vsn=2.0.0&apikey=sb_publishable_a" + claimsParam(`{"team":7}`)
+	c, _, err := wsclient.Upgrade(t.Context(), s.Listen, "/realtime/v1/websocket"+query, nil)
+	if c == nil {
+		t.Fatal("no socket:", err)
+	}
+	defer c.Close()
+	// Without a session of Supabase, its clients send their key as the token.
+	for team, want := range map[string]string{"7": `"status":"ok"`, "8": "not allowed for this user"} {
+		c.Text(`["1","1","realtime:team:` + team + `","phx_join",{"config":{"private":true},"access_token":"sb_publishable_a"}]`)
+		if reply := frameWith(t, c, "phx_reply"); !strings.Contains(reply, want) {
+			t.Fatalf("team %s: %s", team, reply)
+		}
+	}
+	c.Text(`["1","2","realtime:team:7","access_token",{"access_token":"sb_publishable_a"}]`)
+	for team, want := range map[string]int{"7": http.StatusAccepted, "8": http.StatusForbidden} {
+		body := `{"messages":[{"topic":"team:` + team + `","event":"news","payload":{},"private":true}]}`
+		if status, text := request(s.Listen+"/realtime/v1/api/broadcast"+query, body, "Content-Type", "application/json"); status != want {
+			t.Fatalf("a broadcast to team %s: %d %s", team, status, text)
+		}
+	}
+	frameWith(t, c, "news")
+}
+
 func TestEveryTransportEndsWithItsLogin(t *testing.T) {
 	s := serve(t, loginRules+loginOverHTTP(t))
 	base := "http://" + s.Listen + "/socket/"
