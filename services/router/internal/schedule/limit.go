@@ -29,6 +29,7 @@ const (
 const (
 	firstLimit = 8                      // concurrent calls that an open backend always gets
 	moment     = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
+	harmless   = moment / 4             // a shorter wait in the backend is no reason to hold calls back
 	rampTime   = 3 * moment             // in which an open limit doubles while live calls wait
 	forgetTime = 5 * time.Minute        // in which an unused limit halves
 	minPeriod  = 4 * time.Second        // between two measurements
@@ -157,7 +158,7 @@ func (l *limit) ramp(seconds float64) {
 
 // grow raises an open limit, unless the latest call seems to have waited.
 func (l *limit) grow(calls float64) {
-	if l.calls < l.wanted() && l.wait < l.typical.value/3+jitter {
+	if l.calls < l.wanted() && l.wait < max(l.typical.value/3+jitter, harmless) {
 		l.calls = min(l.calls+calls, l.wanted())
 	}
 }
@@ -203,6 +204,7 @@ func (l *limit) watch() {
 	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
 	l.endRound(l.now)
 	switch {
+	case l.last.wait.value < harmless:
 	case r.held && r.stretch() > queued && l.surge():
 		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
 	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
