@@ -13,26 +13,39 @@ type demand struct {
 	live     int // of these
 	deferred int // refused callers that have yet to return
 
+	lives, others flow // a wave of joins says nothing about the usual rate of pushes
+}
+
+// flow compares the rate of some calls with their usual one.
+type flow struct {
 	usual  float64 // calls per second
 	excess float64 // calls beyond twice that rate
 }
 
-func (d *demand) surge() bool { return d.excess > 2*firstLimit }
+func (f *flow) surge() bool { return f.excess > 2*firstLimit }
+
+func (d *demand) surge() bool { return d.lives.surge() || d.others.surge() }
 
 // backlog reports whether calls wait for longer than one call takes.
 func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 
 // arrive counts a call. Only open shows the usual rate, and in a surge only the calls that need not wait.
-func (d *demand) arrive(in state, waits bool) {
-	d.excess++
-	if in == open && (!waits || !d.surge()) {
-		d.usual += 1 / minPeriod.Seconds()
+func (d *demand) arrive(in state, c *Call, waits bool) {
+	f := &d.others
+	if c.Live {
+		f = &d.lives
+	}
+	f.excess++
+	if in == open && (!waits || !f.surge()) {
+		f.usual += 1 / minPeriod.Seconds()
 	}
 }
 
 func (d *demand) pass(in state, elapsed time.Duration) {
-	d.excess = min(max(d.excess-2*d.usual*elapsed.Seconds(), 0), float64(d.load+d.waiting))
-	if in == open {
-		d.usual *= math.Exp(-elapsed.Seconds() / minPeriod.Seconds())
+	for _, f := range [...]*flow{&d.lives, &d.others} {
+		f.excess = min(max(f.excess-2*f.usual*elapsed.Seconds(), 0), float64(d.load+d.waiting))
+		if in == open {
+			f.usual *= math.Exp(-elapsed.Seconds() / minPeriod.Seconds())
+		}
 	}
 }

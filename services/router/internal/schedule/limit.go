@@ -86,9 +86,9 @@ func (l *limit) allowed() int {
 func (l *limit) hopeless(timeout time.Duration) bool {
 	rate := l.calls / l.typical.value.Seconds()
 	if !l.timedOut {
-		rate = max(rate, 2*l.usual)
+		rate = max(rate, 2*l.lives.usual)
 	}
-	sure := l.timedOut || l.queues && l.settled > 0 && l.surge() && min(l.last.took.value, l.typical.value) < timeout/5
+	sure := l.timedOut || l.queues && l.settled > 0 && l.lives.surge() && min(l.last.took.value, l.typical.value) < timeout/5
 	l.sheds = l.sheds || sure && float64(l.load+l.waiting+l.deferred) > rate*timeout.Seconds()
 	return l.sheds || l.state == stalled
 }
@@ -152,7 +152,7 @@ func (l *limit) ramp(seconds float64) {
 	case l.live > 0:
 		l.grow(doubling)
 	default:
-		l.grow(min(doubling, 2*l.usual*seconds))
+		l.grow(min(doubling, 2*(l.lives.usual+l.others.usual)*seconds))
 	}
 }
 

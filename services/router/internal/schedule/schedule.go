@@ -90,7 +90,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 		return false
 	}
 	passes := s.queue.Len() == 0 && s.admits(now)
-	s.limit.arrive(s.limit.state, !passes)
+	s.limit.arrive(s.limit.state, c, !passes)
 	if passes {
 		s.begin(now, c)
 		return true

@@ -91,3 +91,16 @@ func TestDelaysOnTheWayDoNotStarveABackend(t *testing.T) {
 		expectRate(t, w, 0, 40*time.Second, 0.5*160)
 	}
 }
+
+func TestABurstAfterAWaveOfJoinsIsRefusedAndNotLost(t *testing.T) {
+	w := newWorld(1, 1, 4, constant(ms))
+	w.storm(100, false)
+	w.run(1500*ms, nil)
+	w.app.work = logNormal(100*ms, 0.1)
+	for i := range 500 {
+		w.routers[0].call(turns.Push, "push", user(i), func(bool, time.Duration) {})
+	}
+	if w.run(time.Minute, nil); w.late > 0 || w.refused > 350 {
+		t.Errorf("%d pushes have timed out, and %d were refused", w.late, w.refused)
+	}
+}
