@@ -306,7 +306,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 		case outcome == unconfigured && o.Label == historyMethod:
 			done(channel.ErrNoHistory)
 		case outcome == overloaded:
-			done(o.pool.refusedByRouter(callstream.RetryAfter(err)))
+			done(refusedByRouter(callstream.RetryAfter(err)))
 		default:
 			done(outcome.err())
 		}

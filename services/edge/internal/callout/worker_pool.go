@@ -24,15 +24,13 @@ type workerPool struct {
 	limits  func() (workers, room int) // maximum number of workers, and maximum size of the queue in bytes
 	workers *sync.WaitGroup            // of all pools
 
-	mu       sync.Mutex // guards the fields below
-	working  int
-	bytes    int // of the running jobs
-	waiting  turns.Queue[job]
-	timer    *time.Timer // for the next job that expires
-	expires  time.Time   // of timer; zero if it does not run
-	advice   time.Duration
-	adviseBy time.Time // end of the time that a router has named last
-	closed   bool
+	mu      sync.Mutex // guards the fields below
+	working int
+	bytes   int // of the running jobs
+	waiting turns.Queue[job]
+	timer   *time.Timer // for the next job that expires
+	expires time.Time   // of timer; zero if it does not run
+	closed  bool
 }
 
 // job is called once: by a worker with nil, or else with the reason why it does not run.
@@ -123,8 +121,7 @@ func (l *workerPool) expire() {
 	l.unlockAndRefuse(refused)
 }
 
-// unlockAndRefuse releases mu, and tells jobs when to try again. The routers do not see the queue
-// of this edge, so its length counts beside the time that they have named.
+// unlockAndRefuse releases mu, and tells jobs when to try again. The time grows with the queue.
 func (l *workerPool) unlockAndRefuse(refused []job) {
 	if len(refused) == 0 {
 		l.mu.Unlock()
@@ -132,9 +129,6 @@ func (l *workerPool) unlockAndRefuse(refused []job) {
 	}
 	limit, _ := l.limits()
 	after := minRetry * time.Duration(1+l.waiting.Len()/max(limit, DefaultCalls))
-	if time.Now().Before(l.adviseBy) {
-		after = max(after, l.advice)
-	}
 	l.mu.Unlock()
 	for _, j := range refused {
 		j(spread(min(after, maxRetry/2)))
@@ -142,15 +136,11 @@ func (l *workerPool) unlockAndRefuse(refused []job) {
 }
 
 // refusedByRouter returns the error for a refusal with a time. Routers before 0.4.0 name none.
-func (l *workerPool) refusedByRouter(after time.Duration) error {
+func refusedByRouter(after time.Duration) error {
 	if after == 0 {
 		return spread(minRetry)
 	}
-	after = min(after, maxRetry)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.advice, l.adviseBy = after, time.Now().Add(after)
-	return congestion.RefusalError{RetryAfter: after}
+	return congestion.RefusalError{RetryAfter: min(after, maxRetry)}
 }
 
 func spread(after time.Duration) error {

@@ -56,7 +56,8 @@ const serviceConfig = `{
 func repeatable() string {
 	var names []string
 	for _, k := range callstream.Kinds {
-		if parts := strings.Split(k.Method, "/"); k.Repeatable {
+		if k.Repeatable {
+			parts := strings.Split(k.Method, "/")
 			names = append(names, fmt.Sprintf(`{"service": %q, "method": %q}`, parts[1], parts[2]))
 		}
 	}
@@ -129,10 +130,11 @@ type client struct {
 // cannot block calls to other backends.
 type backend struct {
 	// Static after construction.
-	target string // without passwords
-	dial   func() (transport, error)
-	health *backendHealth
-	queue  *queue
+	target   string // without passwords
+	overHTTP bool
+	dial     func() (transport, error)
+	health   *backendHealth
+	queue    *queue
 
 	outage      outage
 	leaves      missingRoute

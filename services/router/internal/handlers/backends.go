@@ -56,8 +56,9 @@ func (bs *backends) open(target string) *held {
 func (bs *backends) newBackend(target string) *backend {
 	deps, shown := bs.deps, conf.Redact(target)
 	routes := func() *Routes { return deps.Routes().of(target) }
+	base, overHTTP := httpURL(target)
 	dial := func() (transport, error) {
-		if base, ok := httpURL(target); ok {
+		if overHTTP {
 			return webhook.New(base, webhook.Config{
 				Settings: func() *webhook.Settings { return &routes().requests },
 				TLS:      deps.TLS, Dial: deps.Limiter.Dial, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
@@ -67,7 +68,7 @@ func (bs *backends) newBackend(target string) *backend {
 		return grpcTransport{conn, routes}, err
 	}
 	return &backend{
-		target: shown, dial: dial, queue: newQueue(func() schedule.Limits { return deps.Routes().limits }), closed: bs.closed,
+		target: shown, overHTTP: overHTTP, dial: dial, queue: newQueue(func() schedule.Limits { return deps.Routes().limits }), closed: bs.closed,
 		health: &backendHealth{target: shown, topics: func() []string { return routes().uses[target] }, log: deps.Log},
 	}
 }

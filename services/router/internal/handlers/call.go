@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/turns"
-	"github.com/skein-mesh/skein/internal/wait"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
@@ -59,7 +57,7 @@ func forward[Req, Resp any](
 		b.health.called(ctx, outcome, err)
 		return nil, err
 	}
-	ticket := r.describe()
+	ticket := r.describe(ctx)
 	if decided := b.queue.submit(ticket); decided != nil {
 		if r.kind.Outlives { // edges before 0.4.0 give it up after the timeout of its namespace
 			ctx = context.WithoutCancel(ctx)
@@ -110,12 +108,15 @@ const (
 )
 
 // describe returns what the scheduler knows about a call.
-func (r call) describe() *schedule.Call {
+func (r call) describe(ctx context.Context) *schedule.Call {
 	timeout := min(cmp.Or(r.edge.Timeout, r.timeout), r.timeout)
 	c := &schedule.Call{
 		Class: r.kind.Class, Kind: schedule.Kind{Method: r.kind.Label, Topics: r.topics}, Bytes: callOverhead + proto.Size(r.edge.Request),
 		Caller:  callstream.CallerOf(r.edge.Request, r.routes().settings.TenantClaim),
 		Timeout: timeout, Latest: time.Now().Add(r.kind.Patience(timeout) - r.edge.Waited),
+	}
+	if deadline, unary := ctx.Deadline(); unary && r.kind.Repeatable && !r.kind.Outlives { // an edge before 0.4.0 cannot wait longer
+		c.Latest = deadline.Add(-timeout / 2)
 	}
 	if push, ok := r.edge.Request.(*handlerv1.PushRequest); ok {
 		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
@@ -155,30 +156,6 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided v
 	}
 	r.metrics.count(ctx, r.kind.Label, b.target, refused)
 	return callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
-}
-
-// Pauses between the attempts of a call that finds no connection.
-const (
-	firstResend = 10 * time.Millisecond
-	maxResend   = 250 * time.Millisecond
-)
-
-// send makes the attempts of a call, so that a restart of the backend loses no push. The time without a
-// connection counts as a wait, and each attempt has the whole timeout.
-func (r call) send(ctx context.Context, b *backend, c *schedule.Call, attempt func(context.Context) error) (resent bool, err error) {
-	for backoff := firstResend; ; backoff = min(2*backoff, maxResend) {
-		within, cancel := context.WithTimeout(ctx, c.Timeout)
-		err = attempt(within)
-		cancel()
-		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
-		b.unreachable.Store(unsent)
-		pause := backoff/2 + rand.N(backoff/2) //nolint:gosec // spreads the attempts
-		if !unsent || !r.kind.Resent || time.Until(c.Latest) < pause || !wait.Sleep(ctx, pause) {
-			return resent, err
-		}
-		resent = true
-		r.extend()
-	}
 }
 
 // load returns what the outcome of a call says about the load of its backend.

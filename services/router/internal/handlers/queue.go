@@ -49,6 +49,12 @@ func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Dura
 	return retryAfter
 }
 
+// overdue is [schedule.Scheduler.Overdue].
+func (q *queue) overdue(c *schedule.Call) (behind bool) {
+	q.step(func(now time.Time) { behind = q.scheduler.Overdue(now, c) })
+	return behind
+}
+
 func (q *queue) state() (s schedule.State, limits schedule.Limits) {
 	q.step(func(now time.Time) { s = q.scheduler.State(now) })
 	return s, q.limits()

@@ -13,6 +13,8 @@ type demand struct {
 	live     int // of these
 	deferred int // refused callers that have yet to return
 
+	silence time.Duration // since the latest response
+
 	lives, others flow // a wave of joins says nothing about the usual rate of pushes
 }
 
@@ -26,6 +28,11 @@ func (f *flow) surge() bool { return f.excess > 2*firstLimit }
 
 func (d *demand) surge() bool { return d.lives.surge() || d.others.surge() }
 
+// steady returns the usual calls per second, without those that the start of a single burst accounts for.
+func (d *demand) steady() float64 {
+	return max(d.lives.usual+d.others.usual-firstLimit/minPeriod.Seconds(), 0)
+}
+
 // backlog reports whether calls wait for longer than one call takes.
 func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 
@@ -36,7 +43,7 @@ func (d *demand) arrive(in state, c *Call, waits bool) {
 		f = &d.lives
 	}
 	f.excess++
-	if in == open && (!waits || !f.surge()) {
+	if in == open && (!waits || f.excess <= firstLimit) {
 		f.usual += 1 / minPeriod.Seconds()
 	}
 }

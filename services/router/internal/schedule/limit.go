@@ -30,7 +30,7 @@ const (
 	firstLimit = 8                      // concurrent calls that an open backend always gets
 	moment     = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
 	harmless   = moment / 4             // a shorter wait in the backend is no reason to hold calls back
-	rampTime   = 3 * moment             // in which an open limit doubles while live calls wait
+	rampTime   = 3 * moment             // in which an open limit doubles without responses
 	forgetTime = 5 * time.Minute        // in which an unused limit halves
 	minPeriod  = 4 * time.Second        // between two measurements
 	calmRounds = 3                      // without a wait, from which a limit grows faster
@@ -62,6 +62,7 @@ type overload struct {
 	settled  float64   // the limit after the latest measurement
 	calm     int       // rounds in a row without a wait
 	queues   bool      // calls wait in the backend, according to fresh baselines
+	deepens  bool      // each further call of a surge has waited longer
 	timedOut bool
 	sheds    bool // a live call was refused
 }
@@ -88,7 +89,7 @@ func (l *limit) hopeless(timeout time.Duration) bool {
 	if !l.timedOut {
 		rate = max(rate, 2*l.lives.usual)
 	}
-	sure := l.timedOut || l.queues && l.settled > 0 && l.lives.surge() && min(l.last.took.value, l.typical.value) < timeout/5
+	sure := l.timedOut || l.lives.surge() && (l.deepens || l.queues && l.settled > 0 && min(l.last.took.value, l.typical.value) < timeout/5)
 	l.sheds = l.sheds || sure && float64(l.load+l.waiting+l.deferred) > rate*timeout.Seconds()
 	return l.sheds || l.state == stalled
 }
@@ -116,7 +117,7 @@ func (l *limit) advance(now time.Time) {
 		return
 	}
 	l.pass(l.state, elapsed)
-	if l.backlog() || l.state == open || l.state == stalled || l.state == checking && l.waiting > 0 {
+	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.state == checking && l.waiting > 0 {
 		l.needed = now
 	}
 	switch {
@@ -142,23 +143,24 @@ func (l *limit) period() time.Duration {
 // wanted returns the limit that open aims at.
 func (l *limit) wanted() float64 { return max(2*float64(l.load), firstLimit) }
 
-// ramp moves an open limit. Live calls soon get all that they need. The others keep twice their usual
-// rate, and beyond it they wait for responses.
+// ramp moves an open limit. All calls keep twice their usual rate, and beyond it they wait for responses.
+// Live calls do not wait for responses that are slow or late.
 func (l *limit) ramp(seconds float64) {
 	doubling := l.calls * (math.Exp2(seconds/rampTime.Seconds()) - 1)
 	switch {
 	case l.calls > l.wanted():
 		l.calls = max(l.wanted(), l.calls*math.Exp2(-seconds/forgetTime.Seconds()))
-	case l.live > 0:
+	case l.live > 0 && (l.typical.value-l.wait > minRetry || l.silence > l.typical.value*3/2):
 		l.grow(doubling)
 	default:
-		l.grow(min(doubling, 2*(l.lives.usual+l.others.usual)*seconds))
+		l.grow(min(doubling, 2*l.steady()*seconds))
 	}
 }
 
 // grow raises an open limit, unless the latest call seems to have waited.
 func (l *limit) grow(calls float64) {
-	if l.calls < l.wanted() && l.wait < max(l.typical.value/3+jitter, harmless) {
+	waited := l.wait >= max(l.typical.value/3+jitter, harmless) && l.silence < maxSilence
+	if l.calls < l.wanted() && !waited {
 		l.calls = min(l.calls+calls, l.wanted())
 	}
 }
@@ -173,8 +175,11 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	}
 	l.record(f, took)
 	l.workers = float64(f.load) * float64(took-l.wait) / float64(took)
-	if l.state == open && l.live == 0 {
-		l.grow(min(took.Seconds()/moment.Seconds(), 1))
+	if l.state == open { // by one place, or two for live calls; fast calls count in part, so that a round can follow them
+		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.live, 1)))
+	}
+	if l.state == measuring && l.draining && l.settled == 0 && l.live > 0 {
+		l.deepen(f)
 	}
 	age, trip := l.now.Sub(l.round.began), l.round.took.value
 	switch {
@@ -191,13 +196,24 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	}
 }
 
+// deepen confirms a queue before it has drained: calls that met more load have waited so much longer
+// that the number of workers is the same.
+func (l *limit) deepen(f *flight) {
+	longer := l.wait-l.last.wait.value > max(f.kind.baseline/2, 2*l.noise.value)
+	same := math.Abs(math.Log(l.workers/l.last.workers())) < math.Log(faster)
+	if longer && same && l.wait > 3*f.kind.baseline && l.noise.value < f.kind.baseline {
+		l.deepens, l.calls = true, max(min(l.calls, 2*l.workers), 1)
+	}
+}
+
 // watch ends a round of open.
 func (l *limit) watch() {
 	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
 	r := l.round
 	// A queue needs many calls, and leaves the workers as busy as before.
 	few, slower := r.load.value <= firstLimit/2 && !r.held, r.stretch() > 2 && r.workers() < l.last.workers()/2
-	slow := r.took.value > minRetry && r.stretch() > faster && !l.surge() // a check would delay calls for seconds
+	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
+	slow := r.took.value > minRetry && r.stretch() > faster && !l.surge() && faster*r.load.value > l.steady()*r.took.value.Seconds()
 	if !l.last.held && (few || slower) || slow {
 		l.learn()
 	}
@@ -251,12 +267,12 @@ func (l *limit) adjust() {
 }
 
 // stall follows a timeout. A first one without a sign of a queue counts as an outage.
-func (l *limit) stall(f *flight) {
+func (l *limit) stall(f *flight, queues bool) {
 	if l.state == stalled || f.sent.Before(l.resumed) {
 		return
 	}
 	l.after, l.timedOut = limited, true
-	if l.state == open && l.now.Sub(l.resumed) > l.period() {
+	if !queues && l.state == open && l.now.Sub(l.resumed) > l.period() {
 		l.after = open
 	}
 	l.calls = max(min(l.calls, l.workers), 1)

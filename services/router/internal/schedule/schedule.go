@@ -124,15 +124,30 @@ func (s *Scheduler) left(e *turns.Entry[*Call]) *Call {
 	return e.Value
 }
 
+// Overdue reports that a call has had its timeout, and returns whether it may still stand in a queue that
+// the backend works off. Its response is then worth waiting for.
+func (s *Scheduler) Overdue(now time.Time, c *Call) bool {
+	behind := s.flights.behind(now, c)
+	if behind {
+		s.advance(now)
+		s.limit.stall(&c.flight, true)
+	}
+	return behind
+}
+
 // Done reports the end of a call that was sent. After Busy, it returns the time after which the
 // caller should try again.
 func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter time.Duration) {
 	s.advance(now)
 	f := &c.flight
+	hung := f.place == nil
 	s.flights.end(c, outcome == Abandoned && s.flights.load() < s.limits.Calls)
 	switch outcome {
 	case Answered:
 		took := max(now.Sub(f.sent), 1)
+		if hung { // one call of minutes must not make all others seem slow
+			took = min(took, 4*overdue(s.limit.typical.value))
+		}
 		s.limit.typical.follow(took, max(memory, f.load))
 		if !s.limit.cached(took) {
 			s.limit.answered(f, took)
@@ -140,7 +155,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		}
 	case TimedOut:
 		if !s.flights.overtaken(f) {
-			s.limit.stall(f)
+			s.limit.stall(f, false)
 		}
 	case Busy:
 		retryAfter = s.retryAfter(now, c)
@@ -172,7 +187,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 
 func (s *Scheduler) advance(now time.Time) {
 	s.limit.load, s.limit.waiting = s.flights.load(), s.queue.Len()
-	s.limit.deferred = s.refusals.deferred(now)
+	s.limit.deferred, s.limit.silence = s.refusals.deferred(now), s.flights.silence(now)
 	s.limit.advance(now)
 	s.limit.calls = min(s.limit.calls, float64(s.limits.Calls))
 }

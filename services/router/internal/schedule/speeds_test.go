@@ -104,3 +104,32 @@ func TestABurstAfterAWaveOfJoinsIsRefusedAndNotLost(t *testing.T) {
 		t.Errorf("%d pushes have timed out, and %d were refused", w.late, w.refused)
 	}
 }
+
+func TestABurstOfPushesDoesNotFloodASmallBackend(t *testing.T) {
+	for _, c := range []struct {
+		workers, pushes int
+		mean, warm      time.Duration
+	}{{4, 300, 200 * ms, 0}, {8, 300, 300 * ms, 0}, {2, 60, 500 * ms, 8 * time.Second}, {10, 250, 600 * ms, 8 * time.Second}} {
+		w := newWorld(1, 1, c.workers, logNormal(c.mean, 0.05))
+		w.pushes(1, user(-1))
+		w.run(c.warm, nil)
+		for i := range c.pushes {
+			w.routers[0].call(turns.Push, "push", user(i), func(bool, time.Duration) {})
+		}
+		if w.run(time.Minute, nil); w.late > 0 {
+			t.Errorf("%+v: %d of %d pushes have timed out", c, w.late, w.sent)
+		}
+	}
+}
+
+func TestOneCallThatHangsIsForgotten(t *testing.T) {
+	w := newWorld(1, 1, 1000, constant(4700*ms))
+	w.routers[0].call(turns.Push, "hangs", user(0), func(bool, time.Duration) {})
+	w.run(2*timeout, nil)
+	for i := range 100 {
+		w.routers[0].call(turns.Push, "push", user(i), func(bool, time.Duration) {})
+	}
+	if w.run(time.Minute, nil); len(w.answers) != 100 {
+		t.Errorf("%d calls were answered", len(w.answers))
+	}
+}

@@ -28,7 +28,7 @@ func (e UnsentError) GRPCStatus() *status.Status { return status.New(codes.Unava
 // unanswered returns the error of an attempt without a response.
 func unanswered(ctx context.Context, path string, sent bool, err error) error {
 	switch {
-	case sent, misconfigured(err), errors.Is(ctx.Err(), context.Canceled):
+	case sent, misconfigured(err), ctx.Err() != nil && !expired(ctx):
 		return interrupted(ctx, "POST "+path+": no response", err)
 	case atLimit(err):
 		return status.Errorf(codes.ResourceExhausted, "POST %s: %v", path, err)
@@ -36,12 +36,20 @@ func unanswered(ctx context.Context, path string, sent bool, err error) error {
 	return UnsentError{"POST " + path + ": not sent: " + err.Error()}
 }
 
+// expired also recognizes a caller that keeps the time itself.
+func expired(ctx context.Context) bool {
+	return errors.Is(context.Cause(ctx), context.DeadlineExceeded)
+}
+
 func atLimit(err error) bool { return errors.Is(err, descriptors.ErrLimit) }
 
 // interrupted returns the status of a call whose connection failed, or whose time was over.
 func interrupted(ctx context.Context, what string, err error) error {
-	if ctx.Err() != nil {
-		return status.Error(status.FromContextError(ctx.Err()).Code(), what+" in time")
+	switch {
+	case expired(ctx):
+		return status.Error(codes.DeadlineExceeded, what+" in time")
+	case ctx.Err() != nil:
+		return status.Error(codes.Canceled, what+" in time")
 	}
 	return status.Errorf(codes.Unavailable, "%s: %v", what, err)
 }
