@@ -125,7 +125,7 @@ func (d *durations) gain() float64 {
 // of the kinds without samples are void too.
 func (d *durations) learn() {
 	for _, k := range d.kinds {
-		if d.round.wait.value.Abs() > d.round.took.value/5 {
+		if d.round.wait.value.Abs() > d.round.took.value/3 {
 			k.baseline = k.samples.value
 		} else if k.samples.n > 0 {
 			k.baseline = (k.baseline + k.samples.value) / 2

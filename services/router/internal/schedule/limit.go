@@ -123,7 +123,7 @@ func (l *limit) advance(now time.Time) {
 	switch {
 	case l.state == open:
 		l.ramp(elapsed.Seconds())
-	case now.Sub(l.needed) > minRetry:
+	case now.Sub(l.needed) > minRetry && (!l.timedOut || now.Sub(l.needed) > l.period()): // clients pause after timeouts
 		l.enter(open)
 	case l.state == limited && now.Truncate(l.period()).After(now.Add(-elapsed)):
 		l.reduce(measuring, l.calls/2)
@@ -157,10 +157,12 @@ func (l *limit) ramp(seconds float64) {
 	}
 }
 
-// grow raises an open limit, unless the latest call seems to have waited.
+// waited reports whether the latest call seems to have met a queue.
+func (l *limit) waited() bool { return l.wait >= max(l.typical.value/3+jitter, harmless) }
+
+// grow raises an open limit, unless there is a recent sign of a queue.
 func (l *limit) grow(calls float64) {
-	waited := l.wait >= max(l.typical.value/3+jitter, harmless) && l.silence < maxSilence
-	if l.calls < l.wanted() && !waited {
+	if l.calls < l.wanted() && (!l.waited() || l.silence > overdue(l.typical.value)) {
 		l.calls = min(l.calls+calls, l.wanted())
 	}
 }
@@ -268,11 +270,11 @@ func (l *limit) adjust() {
 
 // stall follows a timeout. A first one without a sign of a queue counts as an outage.
 func (l *limit) stall(f *flight, queues bool) {
-	if l.state == stalled || f.sent.Before(l.resumed) {
+	if l.state == stalled || f.sent.Before(l.resumed) || l.state == open && f.load == 1 {
 		return
 	}
 	l.after, l.timedOut = limited, true
-	if !queues && l.state == open && l.now.Sub(l.resumed) > l.period() {
+	if !queues && !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period() {
 		l.after = open
 	}
 	l.calls = max(min(l.calls, l.workers), 1)

@@ -149,7 +149,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 			took = min(took, 4*overdue(s.limit.typical.value))
 		}
 		s.limit.typical.follow(took, max(memory, f.load))
-		if !s.limit.cached(took) {
+		if !s.limit.cached(took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
 			s.limit.answered(f, took)
 			s.flights.answered(now, f, s.limit.typical.value)
 		}

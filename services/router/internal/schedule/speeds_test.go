@@ -133,3 +133,22 @@ func TestOneCallThatHangsIsForgotten(t *testing.T) {
 		t.Errorf("%d calls were answered", len(w.answers))
 	}
 }
+
+// With a long timeout, calls that the application holds must not block a limit that delays have lowered.
+func TestHeldCallsBlockNoBackendThatIsFastAgain(t *testing.T) {
+	for seed := range uint64(10) {
+		w := newWorld(seed, 1, 1, logNormal(400*ms, 0.5))
+		r := w.routers[0]
+		r.flood(30, turns.Push, "send", user)
+		w.run(20*time.Second, nil)
+		for i := range 4 {
+			c := &Call{Caller: user(-i - 1), Kind: Kind{Event: "hangs"}, Timeout: time.Hour, Latest: w.now.Add(time.Hour), Owner: job{}}
+			if r.Submit(w.now, c) {
+				r.forward(c)
+			}
+		}
+		w.run(35*time.Second, nil)
+		w.app.work = constant(5 * ms)
+		expectRate(t, w, 50*time.Second, 55*time.Second, 0.75*200)
+	}
+}
