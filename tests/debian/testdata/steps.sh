@@ -121,8 +121,11 @@ last_release_runs() {
   echo "$rules" | tee /etc/skein/{skein,fleet}.yaml >/dev/null
   printf 'SKEIN_%s=127.0.0.1:%s\n' LISTEN 7000 ADMIN 7001 HTTP 7002 GRPC 7003 PRESENCE_GRPC 7004 DASHBOARD 7005 >>/etc/skein/skein.env
   secure_fleet
-  systemctl enable --now "${fleet[@]}"
-  systemctl enable --now --no-block skein # that of 0.4.0 keeps failing
+  # The server of 0.4.0 keeps failing, and an attempt each second would occupy the emulated CPU.
+  mkdir /run/systemd/system/skein.service.d
+  printf '%s\n' '[Service]' RestartSec=60 >/run/systemd/system/skein.service.d/pause.conf
+  systemctl enable --now --no-block skein "${fleet[@]}"
+  systemctl start "${fleet[@]}"
 }
 
 upgrade_needs_no_step() {
