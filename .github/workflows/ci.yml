@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, race, deploy, cluster, e2e, fleet, manual, clients, compose, cost]
+        part: [lint, race, deploy, cluster, e2e, fleet, manual, clients, compose, package, cost]
     # The tests use Debian's builds of Chromium, the proxies and PostgreSQL. They create network
     # namespaces and start a container engine, which needs the privileges.
     container:
