@@ -80,9 +80,6 @@ func (d *durations) kind(name Kind) *kind {
 	return d.kinds[name]
 }
 
-// cached reports whether a call was so fast that it has passed any queue of the others.
-func (d *durations) cached(took time.Duration) bool { return took < min(2*jitter, d.typical.value/8) }
-
 func (d *durations) record(f *flight, took time.Duration) {
 	k := f.kind
 	k.baseline = cmp.Or(k.baseline, max(took-d.wait, took/groupSize))

@@ -135,9 +135,10 @@ type app struct {
 	work          work
 	queue         []func()
 	frozen        bool
-	slices        int     // times that a request queues again, as with threads or several queries
-	outside       float64 // part of the work that needs no worker, which are then a pool behind many more
-	hits          float64 // part of the calls that a cache answers, without a worker
+	slices        int           // times that a request queues again, as with threads or several queries
+	outside       float64       // part of the work that needs no worker, which are then a pool behind many more
+	hits          float64       // part of the calls that a cache answers, without a worker
+	hitTime       time.Duration // of these, and of calls of the kind "bypass"
 	refuses       func(c *Call) (bool, time.Duration)
 	transit       time.Duration // of a response on its way, without a worker
 }
@@ -287,8 +288,8 @@ func (r *router) forward(c *Call) {
 		}
 	}
 	r.after(c.Timeout, func() { end(TimedOut, 0) })
-	if r.app.hits > 0 && r.random.Float64() < r.app.hits {
-		r.after(ms, func() { end(Answered, 0) })
+	if c.Kind.Event == "bypass" || r.app.hits > 0 && r.random.Float64() < r.app.hits {
+		r.after(max(r.app.hitTime, ms), func() { end(Answered, 0) })
 	} else if c.Kind.Event != "hangs" {
 		if j.work == nil {
 			j.work = func() time.Duration { return r.app.work(r.random, c.Kind.Event) }

@@ -3,6 +3,7 @@
 // the result of [Scheduler.Decide].
 //
 //	limit.go      the states, and how many calls each of them allows
+//	rounds.go     what each state decides after a round of responses
 //	demand.go     whether there are more calls than usual
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
@@ -128,7 +129,7 @@ func (s *Scheduler) left(e *turns.Entry[*Call]) *Call {
 // the backend works off. Its response is then worth waiting for.
 func (s *Scheduler) Overdue(now time.Time, c *Call) bool {
 	behind := s.flights.behind(now, c)
-	if behind {
+	if behind && !s.flights.overtaken(&c.flight) {
 		s.advance(now)
 		s.limit.stall(&c.flight, true)
 	}
@@ -149,7 +150,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 			took = min(took, 4*overdue(s.limit.typical.value))
 		}
 		s.limit.typical.follow(took, max(memory, f.load))
-		if !s.limit.cached(took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
+		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
 			s.limit.answered(f, took)
 			s.flights.answered(now, f, s.limit.typical.value)
 		}

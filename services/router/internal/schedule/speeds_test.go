@@ -152,3 +152,21 @@ func TestHeldCallsBlockNoBackendThatIsFastAgain(t *testing.T) {
 		expectRate(t, w, 50*time.Second, 55*time.Second, 0.75*200)
 	}
 }
+
+func TestCallsThatNeedNoPoolDoNotHideItsStorm(t *testing.T) {
+	for _, c := range []struct {
+		hits, pushes float64
+		hitTime      time.Duration
+	}{{0, 10, 30 * ms}, {0, 100, 30 * ms}, {0, 100, 5 * ms}, {0.3, 10, 30 * ms}} {
+		w := newWorld(1, 1, 8, logNormal(100*ms, 0.2))
+		w.app.hits, w.app.hitTime = c.hits, c.hitTime
+		w.often(c.pushes, func() { w.routers[0].call(turns.Push, "bypass", user(-1), func(bool, time.Duration) {}) })
+		w.run(5*time.Second, nil)
+		pages, away := w.app.pages(2), w.storm(500, false)
+		w.run(10*time.Minute, func() bool { return *away == 0 })
+		t.Logf("%+v: %s, %d late, pages %s", c, w.elapsed(), w.late, pages.quantile(0.5))
+		if w.elapsed() > 5*time.Second+scale(3000*100*ms/8, 1.5) {
+			t.Error("the storm took more than 1.5 times its work")
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package schedule
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	calmRounds = 3 // without a wait, from which a limit grows faster
+
+	prompt = 1.1     // the stretch up to which calls have not waited
+	faster = 4.0 / 3 // the gain that confirms a queue
+	queued = 1.5     // the stretch that looks like a queue
+)
+
+// cached reports whether a call was so fast that it has passed any queue of the others. Work of two
+// speeds looks the same, so only a surge of calls that can wait goes by the ratio alone.
+func (l *limit) cached(c *Call, took time.Duration) bool {
+	return took < l.typical.value/8 && (took < 2*jitter || !c.Live && l.others.surge())
+}
+
+// answered learns from a response, and decides if it completes a round.
+func (l *limit) answered(f *flight, took time.Duration) {
+	if earlier := f.sent.Before(l.entered); earlier && !l.draining {
+		return
+	} else if !earlier && l.draining { // the calls of the previous state are a round of their own
+		l.draining, f.kind.previous = false, 0
+		l.endRound(f.sent)
+	}
+	l.record(f, took)
+	l.workers = float64(f.load) * float64(took-l.wait) / float64(took)
+	if l.state == open { // by one place, or two for live calls; fast calls count in part, so that a round can follow them
+		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.live, 1)))
+	}
+	if l.state == measuring && l.draining && l.settled == 0 && l.live > 0 {
+		l.deepen(f)
+	}
+	age, trip := l.now.Sub(l.round.began), l.round.took.value
+	switch {
+	case l.draining || l.round.wait.n == 0 || age < moment:
+	case l.state == open:
+		l.watch()
+	case l.state == checking && l.gain() > faster, l.state == measuring && age >= 2*trip:
+		l.measure()
+	case l.state == checking && age >= 2*rampTime: // other routers have had the time to step back too
+		l.learn()
+		l.enter(open)
+	case l.state == limited && age >= trip:
+		l.adjust()
+	}
+}
+
+// deepen confirms a queue before it has drained: calls that met more load have waited so much longer
+// that the number of workers is the same.
+func (l *limit) deepen(f *flight) {
+	longer := l.wait-l.last.wait.value > max(f.kind.baseline/2, 2*l.noise.value)
+	same := math.Abs(math.Log(l.workers/l.last.workers())) < math.Log(faster)
+	if longer && same && l.wait > 3*f.kind.baseline && l.noise.value < f.kind.baseline {
+		l.deepens, l.calls = true, max(min(l.calls, 2*l.workers), 1)
+	}
+}
+
+// watch ends a round of open.
+func (l *limit) watch() {
+	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
+	r := l.round
+	// A queue needs many calls, and leaves the workers as busy as before.
+	few, slower := r.load.value <= firstLimit/2 && !r.held, r.stretch() > 2 && r.workers() < l.last.workers()/2
+	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
+	slow := r.took.value > slowCall && r.stretch() > faster && !l.surge() && faster*r.load.value > l.steady()*r.took.value.Seconds()
+	if !l.last.held && (few || slower) || slow {
+		l.learn()
+	}
+	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
+	l.endRound(l.now)
+	switch {
+	case l.last.wait.value < harmless:
+	case r.held && r.stretch() > queued && l.surge():
+		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
+	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
+		l.reduce(checking, float64(l.load)/2)
+	}
+}
+
+// measure ends a round that had fewer calls than the one before it.
+func (l *limit) measure() {
+	gain := l.gain()
+	if gain > faster {
+		l.queues = l.queues || l.last.wait.n > 1
+		l.calls = min(l.calls, max(l.last.load.value/min(gain, 2), l.reduced))
+	}
+	if gain > queued && l.reduced >= 2 || l.state == checking {
+		l.reduce(measuring, l.reduced/2)
+		return
+	}
+	if l.round.stretch() > faster && gain <= faster { // the work has become slower, and the limit has fallen for nothing
+		l.calls, l.queues = max(l.calls, l.settled), false
+	}
+	if l.live > 0 && !l.queues && !l.timedOut {
+		l.calm = 2 * calmRounds
+	}
+	l.learn()
+	l.settled = l.calls
+	l.enter(limited)
+}
+
+// adjust ends a round of limited. The target is higher for a small limit, so that a router with a small
+// share of a backend grows while one with a large share shrinks.
+func (l *limit) adjust() {
+	l.endRound(l.now)
+	l.calm++
+	if l.last.stretch() > prompt {
+		l.calm = 0
+		l.queues = l.queues || l.typical.value < 2*moment // many rounds will have corrected a mistake before a wait ends
+	}
+	target := prompt + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
+	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)
+	if l.calls < l.settled/2 { // the baselines may be outdated
+		l.reduce(measuring, l.calls/2)
+	}
+}
