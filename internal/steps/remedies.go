@@ -54,7 +54,7 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{Push, "closed_too_big", false, "Send smaller messages, or raise the limit that the cause names."},
 
 	{Publish, "no_receiver", false, "Publish to the exact topic that clients join, or add a namespace for it."},
-	{Publish, "wrong_port", false, "Let the backend call the address in the option http."},
+	{Publish, "wrong_port", false, "Let the backend call the address in the option http, which usually has port 5002."},
 	{Publish, "Unauthenticated", false, "Let the backend send the header Authorization: Bearer KEY. It needs the key itself, and api_keys needs its sha256."},
 	{Publish, "PermissionDenied", false, "Publish from a backend, with an API key that has the scope publish and allows the topic."},
 	{Publish, "InvalidArgument|NotFound|Unimplemented", false, `Correct the request. Over HTTP, it is POST /v1/publish with JSON such as {"topic": "room:1", "event": "message", "payload": {}}.`},

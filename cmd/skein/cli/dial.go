@@ -71,7 +71,8 @@ func (a *app) first(ctx context.Context, s service, configured []string) (*grpc.
 			return conn, nil
 		}
 	}
-	return nil, fmt.Errorf("cannot reach %s at %s: %s\nStart one with %s, or set the address with %s HOST:PORT",
+	return nil, fmt.Errorf("cannot reach %s at %s: %s\nStart Skein with %s, or set the address with %s HOST:PORT.\n"+
+		"If systemd should run it, journalctl -u 'skein*' shows why it does not",
 		s.name, strings.Join(configured, ", "), reasons, s.start, s.flag)
 }
 
