@@ -53,11 +53,16 @@ func (s *Scheduler) capacity() float64 {
 	return min(max(s.limit.calls, float64(s.limits.MinCalls)), float64(s.limits.Calls))
 }
 
+// rate returns the calls per second that the backend can serve. Free places add none while calls wait in it.
 func (s *Scheduler) rate() float64 {
 	if s.limit.typical.value == 0 {
 		return 0
 	}
-	return s.capacity() / s.limit.typical.value.Seconds()
+	calls := s.capacity()
+	if s.limit.waited() && s.limit.load > 0 {
+		calls = min(calls, float64(s.limit.load))
+	}
+	return calls / s.limit.typical.value.Seconds()
 }
 
 // retryAfter returns a random time within which the backend serves half of the deferred callers, so
