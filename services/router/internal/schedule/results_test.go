@@ -84,7 +84,7 @@ func TestAStormEndsAndPagesStayFast(t *testing.T) {
 					slowdown, median, p99 := 1.5, 100*ms, time.Second
 					if workers <= routers { // one call of each router already keeps all workers busy
 						slowdown, median, p99 = 1.6, time.Second, 3*time.Second
-					} else if workers == 2 && shape.name == "exponential" || workers == 4 && routers == 3 && shape.name == "heavy tail" { // one slow call blocks much of the backend
+					} else if workers == 2 && shape.name == "exponential" || workers == 4 && routers == 3 { // one slow call, or a second one of each router, fills the backend
 						median = 125 * ms
 					}
 					for seed := range uint64(min(seeds(), 64/workers)) {

@@ -75,7 +75,7 @@ func (l *limit) watch() {
 	l.endRound(l.now)
 	switch {
 	case l.last.wait.value < harmless:
-	case r.held && r.stretch() > queued && l.surge():
+	case r.held && r.stretch() > queued && (l.surge() || l.live == 0 && r.took.value < rampTime): // for these, a mistake is soon corrected
 		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
 	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
 		l.reduce(checking, float64(l.load)/2)
