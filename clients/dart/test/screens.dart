@@ -149,6 +149,52 @@ final Tests screenTests = {
           expect(restored.length, count);
         }
       },
+  'a refresh around a logout leaves no token to the next user': (scene) async {
+    var token = 'ada';
+    final client = await scene.open(scene.client(getToken: () => token));
+    final refreshed = client.refreshToken();
+    client.disconnect();
+    expect([await refreshed, await client.refreshToken()], [false, false]);
+    token = 'bob';
+    await scene.open(client);
+    expect(scene.socket.token, 'bob');
+  },
+  'a guest who logs in gets a new connection, once': (scene) async {
+    final client = await scene.open(scene.client());
+    for (final user in ['ada', 'ada', null]) {
+      client.connect(user: user);
+      await scene.settle();
+    }
+    expect(scene.sockets.length, 2);
+  },
+  'messages from before a login wait for its token': (scene) async {
+    for (final (user, count) in [('ada', 1), ('bob', 0)]) {
+      var token = Completer<String>()..complete(jwt({'sub': 'ada'}));
+      final client = scene.client(getToken: () => token.future);
+      final room = (await scene.open(client)).join('room');
+      await scene.accept();
+      scene.socket.publish(1);
+      token = Completer();
+      client
+        ..disconnect()
+        ..connect();
+      final received = _payloads(room);
+      await scene.settle();
+      token.complete(jwt({'sub': user}));
+      await scene.settle();
+      expect(received.length, count);
+    }
+  },
+  'a screen that only sends stores no position': (scene) async {
+    final store = MemoryStore();
+    final sender = (await _shared(scene, store)).join('room');
+    await scene.accept();
+    scene.socket.publish(1);
+    await scene.settle();
+    sender.leave();
+    await scene.settle();
+    expect(store.has('s:h:'), false);
+  },
   'leaveAndDiscard also removes messages that are not read yet': (scene) async {
     final store = MemoryStore();
     final first = await _shared(scene, store);

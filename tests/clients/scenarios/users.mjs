@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { sign } from "../../phoenixjs/signed.mjs";
+import { issue } from "../app.mjs";
 import { allNeed, gate, needs } from "../scene.mjs";
 
 const hidesStoredMessages = (named) => needs("store", async (scene) => {
@@ -36,6 +37,31 @@ export default allNeed("app", {
     await app.receives(room, []);
     await app.reports("load", room, 2);
   },
+
+  "a name counts until the subject of the tokens changes": needs("screens", async (scene) => {
+    const [room, account, app] = [scene.topic("room"), scene.topic("account"), await scene.create({ named: true })];
+    app.token = () => issue(account);
+    app.connect();
+    await app.join(room);
+    const sendBeforeTokenOf = async (subject, id) => {
+      const [queued, requests] = [gate(), app.all("token").length];
+      app.token = () => queued.then(() => issue(subject));
+      await scene.stage.call("disconnect", { user: account });
+      await app.reports("token", undefined, requests + 1);
+      app.send(room, id);
+      await app.caughtUp();
+      await app.rejoins(room, () => queued.open());
+    };
+    await sendBeforeTokenOf(account, "same");
+    await app.succeeds("same");
+    await app.receives(room, ["same"]);
+    await sendBeforeTokenOf("bob", "of-ada");
+    await app.fails("of-ada", "user changed");
+    await app.reports("load", room, 2);
+    app.send(room, "of-bob");
+    await app.succeeds("of-bob");
+    await app.receives(room, ["same", "of-bob"]);
+  }),
 
   async "tokens that name no user keep the position"(scene) {
     const [room, app] = [scene.topic("short"), await scene.create()];

@@ -59,8 +59,8 @@ abstract interface class SkeinClient {
   ///
   /// Unsent messages never go out under another [user]. Without this name, the
   /// user is the claim `sub` of the token, and so is unknown until a token has
-  /// arrived. If the client is connected already, the call has an effect only
-  /// if it names another user.
+  /// arrived. If `sub` changes later, it replaces the name. If the client is
+  /// connected already, the call has an effect only if it names another user.
   void connect({String? user});
 
   /// Closes the connection, and drops the token.

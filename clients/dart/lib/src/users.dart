@@ -12,6 +12,9 @@ final class Login {
 
   /// The user, once it is known.
   User? user;
+
+  /// The claim `sub` of the first token that had one.
+  String? subject;
 }
 
 /// Decides whether a message belongs to the current user.
@@ -23,7 +26,7 @@ final class Users {
   /// The login to which a new message belongs.
   Login current = Login();
 
-  /// The name that the app has given, which takes precedence over tokens.
+  /// The name that the app has given. It counts until the claim `sub` changes.
   String? givenName;
 
   /// Completes when the store's last user is known.
@@ -56,8 +59,12 @@ final class Users {
 
   /// Notes the user of a new token, and returns whether the user has changed.
   bool learnFrom(Token token) {
-    if (givenName != null) return false;
     final user = _userOf(token);
+    if (user.isName) {
+      current.subject ??= user.id;
+      if (user.id != current.subject) givenName = null;
+    }
+    if (givenName != null) return false;
     final known = current.user;
     final hasChanged = known != null && known.isName && known != user;
     if (hasChanged) current = Login();

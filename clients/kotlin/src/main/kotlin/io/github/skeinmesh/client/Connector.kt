@@ -62,13 +62,14 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
     }
 
     private fun learn(token: Token) {
-        if (namedUser != null || (subject != null && token.subject == null)) return
+        if (subject != null && token.subject == null) return
         if (subject != null && token.subject != subject) {
+            namedUser = null // The name has outlasted its user.
             core.detach()
             core.login = Login()
         }
         subject = token.subject
-        if (token.user != core.login.user) core.identify(token.user, isNamed = subject != null)
+        if (namedUser == null && token.user != core.login.user) core.identify(token.user, isNamed = subject != null)
     }
 
     private suspend fun stayConnected(tokens: Tokens?) {

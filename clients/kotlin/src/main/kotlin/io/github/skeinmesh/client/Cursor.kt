@@ -104,13 +104,13 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
         return true
     }
 
-    /** Stores the position of the slowest screen. Without screens the position stays, but the connections that send still count. */
+    /** Stores the position of the slowest screen. If none receives, the position stays, but the connections that send still count. */
     fun save() {
         val user = login?.user
         if (storage == null || user == null) return
         val storing = screens.filter { it.storeCursor }
         when {
-            storing.isEmpty() -> if (storable == null) return
+            storing.all { it.onlySends } -> if (storable == null) return
             storing.none { it.isLoading } -> storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
         }
         val entry = buildJsonObject {

@@ -47,6 +47,9 @@ internal class Inbox(
 
     @Volatile private var collecting: Job? = null
 
+    var hasHadCollector = false
+        private set
+
     /** While this is set, the collector receives nothing. */
     var isHeld = false
         set(value) {
@@ -125,6 +128,10 @@ internal class Inbox(
     }
 
     private suspend fun next(): Item? {
+        if (!hasHadCollector) {
+            hasHadCollector = true
+            onProgress()
+        }
         if (items.firstOrNull()?.isDone == true) {
             size -= items.removeAt(0).size
             onProgress()

@@ -31,6 +31,9 @@ internal class Screen(
 
     val isLoading get() = loader?.isDue == true
 
+    /** Such a screen must leave a gap, or the first load, to the next one. */
+    val onlySends get() = core.sharesChannels && loader == null && !inbox.hasHadCollector
+
     fun joined(isGap: Boolean) {
         when {
             !hasBegun -> loader?.start()

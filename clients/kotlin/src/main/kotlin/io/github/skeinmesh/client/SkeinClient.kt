@@ -78,7 +78,7 @@ public class SkeinClient(
      * Connects, and stays connected until [disconnect]. A further call does nothing, unless it names another user.
      *
      * @param user names the user, to whom messages, cursors and loads belong. The default is the claim `sub` of the tokens.
-     * Name the user if the tokens have no such claim, or if cookies identify the user.
+     * Name the user if the tokens have no such claim, or if cookies identify the user. If `sub` changes later, it replaces the name.
      */
     public fun connect(user: String? = null): Unit = core.host.post { connector.connect(user) }
 

@@ -49,13 +49,29 @@ class ScreensTest {
 
     @Test
     fun `the next screen continues behind the last one, and names the connection that has sent in between`() = shared {
-        room().apply { enqueue("message", emptyObject) }.leave()
+        room().also(::collect).apply { enqueue("message", emptyObject) }.leave()
         client.disconnect()
         connect()
         reply(join, response = """{"_skein": {"cursor": "s:h:0", "recovered": true, "connection": "d"}}""")
         broadcast(1)
         step { client.join("room") }
         assertEquals(json("""{"since": "s:h:0", "connections": ["d", "c"]}"""), join.payload["_skein"])
+    }
+
+    @Test
+    fun `a screen that only sends leaves the first load, messages and gaps to the next one`() = shared {
+        connect()
+        for ((position, since) in listOf("s:h:0" to null, "s:h:0" to "s:h:0", "s:h:5" to "s:h:0")) {
+            val sender = step { client.join("room") }
+            accept(position, recovered = position == since)
+            broadcast(1)
+            step { sender.leave() }
+            val reader = step { client.join("room") }
+            assertEquals(since, join.payload["_skein"]["since"].text)
+            accept()
+            collect(reader)
+            step { reader.leave() }
+        }
     }
 
     @Test

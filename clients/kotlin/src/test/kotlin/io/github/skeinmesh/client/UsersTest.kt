@@ -10,6 +10,26 @@ import kotlin.time.Duration.Companion.seconds
 
 class UsersTest {
     @Test
+    fun `a refresh around a logout leaves no token to the next user`() = scene {
+        connect()
+        step { client.refreshToken() }
+        client.refreshToken()
+        step { client.disconnect() }
+        step { client.refreshToken() }
+        val earlier = requests
+        connect("bob")
+        assertEquals(earlier + 1, requests)
+    }
+
+    @Test
+    fun `a guest who logs in gets a new connection, once`() = scene {
+        token = { "guest" }
+        connect()
+        for (user in listOf("ada", "ada", null)) step { client.connect(user) }
+        assertEquals(2, sockets.size)
+    }
+
+    @Test
     fun `the next user gets a load, and nothing that waited for the earlier one`() = scene {
         var loads = 0
         val room = room { loads++ }
