@@ -51,7 +51,7 @@ func (d *demand) arrive(in state, c *Call, waits bool) {
 func (d *demand) pass(in state, elapsed time.Duration) {
 	for _, f := range [...]*flow{&d.lives, &d.others} {
 		f.excess = min(max(f.excess-2*f.usual*elapsed.Seconds(), 0), float64(d.load+d.waiting))
-		if in == open {
+		if in == open || d.load+d.waiting+d.deferred == 0 {
 			f.usual *= math.Exp(-elapsed.Seconds() / minPeriod.Seconds())
 		}
 	}

@@ -55,7 +55,7 @@ func (l *limit) answered(f *flight, took time.Duration) {
 func (l *limit) deepen(f *flight) {
 	longer := l.wait-l.last.wait.value > max(f.kind.baseline/2, 2*l.noise.value)
 	same := math.Abs(math.Log(l.workers/l.last.workers())) < math.Log(faster)
-	if longer && same && l.wait > 3*f.kind.baseline && l.noise.value < f.kind.baseline {
+	if longer && same && f.load > firstLimit && l.wait > 3*f.kind.baseline && l.noise.value < f.kind.baseline {
 		l.deepens, l.calls = true, max(min(l.calls, 2*l.workers), 1)
 	}
 }
@@ -78,7 +78,7 @@ func (l *limit) watch() {
 	case r.held && r.stretch() > queued && (l.surge() || l.live == 0 && r.took.value < rampTime): // for these, a mistake is soon corrected
 		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
 	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
-		l.reduce(checking, float64(l.load)/2)
+		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4) // half of what the calls in flight have met
 	}
 }
 
@@ -93,15 +93,19 @@ func (l *limit) measure() {
 		l.reduce(measuring, l.reduced/2)
 		return
 	}
+	next := limited
 	if l.round.stretch() > faster && gain <= faster { // the work has become slower, and the limit has fallen for nothing
-		l.calls, l.queues = max(l.calls, l.settled), false
+		l.calls, l.queues, l.deepens = max(l.calls, l.settled), false, false
+		if l.round.took.value > rampTime && !l.surge() && !l.timedOut {
+			next = open
+		}
 	}
 	if l.live > 0 && !l.queues && !l.timedOut {
 		l.calm = 2 * calmRounds
 	}
 	l.learn()
 	l.settled = l.calls
-	l.enter(limited)
+	l.enter(next)
 }
 
 // adjust ends a round of limited. The target is higher for a small limit, so that a router with a small

@@ -170,3 +170,22 @@ func TestCallsThatNeedNoPoolDoNotHideItsStorm(t *testing.T) {
 		}
 	}
 }
+
+// After a busy time, the limit is high and a storm is no surge, so only a check can find its queue.
+func TestAStormAtTheUsualRateHasAShortPeak(t *testing.T) {
+	for seed := range uint64(4) {
+		w := newWorld(seed, 1, 1000, logNormal(20*ms, 0.3))
+		for i := range 6000 {
+			w.after(time.Duration(i/60)*50*ms, func() { w.routers[0].call(turns.Join, "join", user(i), func(bool, time.Duration) {}) })
+		}
+		w.run(10*time.Second, nil)
+		w.app.workers, w.app.work = 8, logNormal(50*ms, 0.03)
+		pages := w.app.pages(10)
+		for i := range 5 {
+			w.after(time.Duration(i)*time.Second, func() { w.storm(200, false) })
+		}
+		if w.run(30*time.Second, nil); pages.quantile(1) > time.Second {
+			t.Errorf("the slowest page took %s", pages.quantile(1))
+		}
+	}
+}
