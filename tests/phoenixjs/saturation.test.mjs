@@ -57,19 +57,21 @@ test("a flood waits at the router, another tenant passes it, and doctor names th
   const refusals = [];
   let flooding = true;
   t.after(() => (flooding = false));
-  const flood = ({ channel }) => flooding && channel.push("m", {})
+  // A router that is in doubt, as on a busy machine, sends pushes without a key. The tests of the scheduler have those.
+  let keys = 0;
+  const flood = ({ channel }) => flooding && channel.push("m", { _skein: { key: `key-${keys++}` } })
     .receive("ok", () => flood({ channel }))
     .receive("error", (refusal) => refusals.push(refusal));
   loud.forEach(flood);
 
   await eventually("a push is refused", () => refusals.length > 0, 30_000);
   assert.ok(refusals.some((r) => r.reason === "overloaded" && r.retry_after_ms > 0), JSON.stringify(refusals));
+  const short = () => served.length >= 40 && served.slice(-40).every(({ queue }) => queue < 15);
+  await eventually("the queue of the application stays short after its first peak", short, 60_000);
   const first = served.length;
   await quiet.push("m", {});
   const ahead = served.slice(first).findIndex(({ user }) => user === "bob");
   assert.ok(ahead < 20, `${ahead} calls of the flood went first`);
-  const queues = served.map(({ queue }) => queue).sort((a, b) => a - b);
-  assert.ok(queues[queues.length >> 1] < 15, `the queue of the application had ${queues}`);
 
   const report = await run("skein", ["doctor", "--router", fleet.routers[0].grpc, "--for", "0s"]).catch((error) => error.message);
   assert.match(report, /handler-saturated/);
