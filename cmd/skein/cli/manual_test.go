@@ -103,7 +103,12 @@ func TestDocumentedOptionsExist(t *testing.T) {
 	}
 	named := regexp.MustCompile("`(?:--([a-z][a-z0-9-]*[a-z0-9])|([a-z]+(?:[_-][a-z]+)+))[`: ]")
 	pages := guides(t)
-	pages["docs/upgrading.md"], _, _ = strings.Cut(pages["docs/upgrading.md"], "## Earlier names")
+	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	upgrades := regexp.MustCompile("(?s)### Upgrade from .*?\n## ").FindAllString(string(changelog), -1)
+	pages["CHANGELOG.md"] = strings.Join(upgrades, "\n")
 	for page, text := range pages {
 		for _, match := range named.FindAllStringSubmatch(text, -1) {
 			if name := match[1] + match[2]; !known[name] && !strings.HasPrefix(name, "skein") { // programs and metrics
