@@ -78,7 +78,7 @@ var rehearsed = []struct {
 	{ref{"docs/deploy.md", "docker compose"}, "it needs a registry; tests/compose starts the same file with its own images"},
 	{ref{"docs/install.md", "npm pack"}, "it needs a registry; tests/phoenixjs packs and uses both packages"},
 	{ref{"docs/reference/outbox.md", "docker compose"}, "it needs a registry; tests/compose checks the file"},
-	{ref{"docs/performance.md", "make bench"}, "it takes many minutes"},
+	{ref{"tests/bench/README.md", "make bench"}, "it takes many minutes"},
 	{ref{"docs/performance.md", "bin/skein bench join"}, "it takes minutes, and contains process ids"},
 	{ref{"docs/performance.md", "SKEIN_BIN=$PWD/bin SKEIN_USERS"}, "it takes minutes; tests/e2e runs it with fewer users"},
 	{ref{"docs/runbook.md", "skein verify"}, "it needs a public fleet; tests/chaos runs it while processes fail"},

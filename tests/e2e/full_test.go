@@ -22,7 +22,7 @@ import (
 type size struct{ edges, descriptors, clients int }
 
 // fullFleet returns the size from the variable SKEIN_FULL, or a small default.
-// SKEIN_FULL="8 2000 12000" is the fleet of docs/performance.md.
+// SKEIN_FULL="8 2000 12000" is the fleet of tests/bench/README.md.
 func fullFleet(t *testing.T) size {
 	t.Helper()
 	s := size{edges: 3, descriptors: 300, clients: 420}

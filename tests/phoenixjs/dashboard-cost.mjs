@@ -1,4 +1,4 @@
-// Measures what the dashboard costs, for docs/sizing.md: npm run dashboard-cost. It needs Linux.
+// Measures what the dashboard costs, for tests/bench/README.md: npm run dashboard-cost. It needs Linux.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
