@@ -104,6 +104,7 @@ var layers = []struct {
 	{"web/", nil},
 	{"examples/", []string{"proto/gen/"}},
 	{"docs/reference/metrics/", nil},
+	{"docs/runbook/", nil},
 	{"docs/images/draw/", []string{"services/presence/balance/simulate/"}},
 	{"tests/", []string{"cmd/skein/verify/", "services/", "pkg/", "proto/gen/", "web/", "client/"}},
 }
@@ -173,7 +174,7 @@ var heavy = []struct {
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "internal/tracing/", "services/router/httpapi/"}},
 	{"github.com/knadh/", []string{"pkg/conf/"}},
-	{"go.yaml.in/", []string{"pkg/conf/"}},
+	{"go.yaml.in/", []string{"docs/runbook/", "pkg/conf/"}},
 	{"github.com/spf13/cobra/", []string{"cmd/skein/"}},
 	{"github.com/spf13/pflag/", []string{"pkg/conf/", "cmd/skein/"}},
 	{"charm.land/", []string{"cmd/skein/"}},

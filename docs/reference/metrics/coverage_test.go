@@ -35,6 +35,7 @@ func TestEveryMetricHasAPanelOrAnAlertOrAReason(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		text = regexp.MustCompile(`(?m)^ *#.*$`).ReplaceAll(text, nil) // a comment watches nothing
 		for _, name := range regexp.MustCompile(`\b(skein_\w+?)(?:_bucket)?\b`).FindAllSubmatch(text, -1) {
 			watched[string(name[1])] = true
 		}
