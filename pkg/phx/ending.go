@@ -43,7 +43,7 @@ const (
 )
 
 // Endings contains the endings of connections at their index, and then those of
-// channels. docs/reference/client-messages.md contains the same table.
+// channels. docs/reference/close-codes.md is generated from it.
 var Endings = [...]EndingInfo{ //nolint:gochecknoglobals // a constant table
 	EndedLost:     {Reason: "gone", Code: wsframe.CodeAbnormal, Status: 500, When: "the connection broke, or the edge crashed", Client: reconnects},
 	EndedByClient: {Reason: "client", Code: wsframe.CodeNormal, When: "the client closed the connection", Client: "does not reconnect"},
@@ -55,7 +55,7 @@ var Endings = [...]EndingInfo{ //nolint:gochecknoglobals // a constant table
 	EndedTooBig:   {Reason: "too_big", Code: wsframe.CodeTooBig, When: "the client sent a frame or message above the size limit", Client: reconnects},
 	EndedInternal: {Reason: "internal", Code: wsframe.CodeInternal, Status: 410, When: "the client sent an invalid Phoenix message, or an internal error occurred", Client: reconnectsPoll},
 	EndedRestart:  {Reason: "restart", Code: wsframe.CodeRestart, Status: 500, When: "the edge drains or moves the client to another edge. Messages that the client sends before its own close frame are still handled", Client: reconnects},
-	EndedSlow:     {Reason: "slow", Code: wsframe.CodeTryAgain, Status: 500, When: "the client reads too slowly: its outbox is above `outbox_bytes`, and the client reads less than an eighth of `outbox_bytes` in 5 s; or its outbox reaches eight times `outbox_bytes`, not counting 16 MiB of large messages", Client: reconnects},
+	EndedSlow:     {Reason: "slow", Code: wsframe.CodeTryAgain, Status: 500, When: "the client reads too slowly: its send queue is above `outbox_bytes`, and the client reads less than an eighth of `outbox_bytes` in 5 s; or its send queue reaches eight times `outbox_bytes`, not counting 16 MiB of large messages", Client: reconnects},
 
 	{Event: channel.EventClose, When: "the client left the topic or joined it again, or a backend or an operator closed the channel", Client: "does not join again"},
 	{Event: channel.EventError, When: "the channel failed, its token expired, the owner of the topic was unreachable for 5 s, or messages may be missing", Client: "joins again"},

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// clientMessages lists what clients can receive. pkg/phx checks its close codes.
+// clientMessages lists what clients can receive. The close codes are generated.
 const clientMessages = "docs/reference/client-messages.md"
 
 // productCode returns the text of the Go files below a folder, without tests.

@@ -85,8 +85,8 @@ func TestIndexListsEveryPage(t *testing.T) {
 			continue
 		}
 		moved := strings.Contains(pageText(t, page), "\nThis page has moved to ")
-		if !moved && !strings.Contains(rows, "]("+strings.TrimPrefix(page, "docs/")+") |") {
-			t.Errorf("the tables in %s lack %s", index, page)
+		if !moved && !strings.Contains(rows, "]("+strings.TrimPrefix(page, "docs/")+")") {
+			t.Errorf("%s has no link to %s", index, page)
 		}
 	}
 }

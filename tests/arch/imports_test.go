@@ -103,6 +103,7 @@ var layers = []struct {
 	{"client/", []string{"proto/gen/"}},
 	{"web/", nil},
 	{"examples/", []string{"proto/gen/"}},
+	{"docs/reference/closecodes/", []string{"pkg/phx/"}},
 	{"docs/reference/metrics/", nil},
 	{"docs/runbook/", nil},
 	{"docs/images/draw/", []string{"services/presence/balance/simulate/"}},

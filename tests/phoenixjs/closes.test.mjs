@@ -1,7 +1,7 @@
 // All reasons why Skein closes a connection. In each case, phoenix.js must reconnect with its
 // default delays, join the channel again, and receive new messages.
 //
-// docs/reference/client-messages.md lists them. A test checks that each code has a case.
+// docs/reference/close-codes.md lists them. A test checks that each code has a case.
 //
 // Over long-poll, phoenix.js derives the code from the HTTP status: 1011 for 500 and for a
 // rejected POST, 1008 for 403, and 3410 for a GET that returns 410. Over WebSocket, an edge
@@ -146,7 +146,7 @@ const pollEndings = [
 ];
 
 test("each close code of the documentation has a case", () => {
-  const text = readFileSync(new URL("../../docs/reference/client-messages.md", import.meta.url), "utf8");
+  const text = readFileSync(new URL("../../docs/reference/close-codes.md", import.meta.url), "utf8");
   const documented = [...text.matchAll(/^\| (1\d{3}) \|/gm)].map(([, code]) => Number(code));
   const tested = [1000, 1008, ...endings.map(({ code }) => code)]; // 1000: no test may see it; 1008: see full
   assert.ok(documented.length > 0);
