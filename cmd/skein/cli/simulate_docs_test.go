@@ -14,7 +14,7 @@ import (
 )
 
 // page contains results of the simulator.
-const page = "../../../docs/simulation.md"
+const page = "../../../services/presence/balance/simulate/README.md"
 
 // figures finds a row of a table that has the flags of a run in its second cell.
 var figures = regexp.MustCompile("(?m)^(\\| [^|]+ \\| `(--[^`]+)` \\|)(.*)$")
