@@ -133,14 +133,23 @@ func (k keyring) remove(id string) error {
 	case i == 0:
 		return fmt.Errorf("key %s is in use here", id)
 	}
-	key := keys[i]
-	if err := writeKeys(k.file, slices.Delete(keys, i, i+1)); err != nil {
+	if err := writeKeys(k.file, slices.Concat(keys[:i], keys[i+1:])); err != nil {
 		return err
 	}
-	return k.ring.RemoveKey(key) //nolint:wrapcheck // the error is clear
+	// Only the last key can be removed safely: RemoveKey shifts later keys within a slice that
+	// gossip reads without a lock. Later keys remain only after overlapping or stopped rotations,
+	// and gossip treats a packet that needs one of them in this moment as lost.
+	var err error
+	for _, key := range slices.Backward(keys[i:]) {
+		err = errors.Join(err, k.ring.RemoveKey(key))
+	}
+	for _, key := range keys[i+1:] {
+		err = errors.Join(err, k.ring.AddKey(key))
+	}
+	return err
 }
 
-// keys returns a copy, because the ring changes its keys in place.
+// keys returns a copy, because gossip reads the original without a lock.
 func (k keyring) keys() [][]byte {
 	if k.ring == nil {
 		return nil
