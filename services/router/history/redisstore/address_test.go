@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -49,26 +50,32 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	a, b := redistest.Cluster(t)
 	store := open(t, redisstore.Options{Address: "redis+cluster://" + a.Host + "," + b.Host + ":6379"})
-	const topics = 500
-	results := make(chan error)
-	for i := range topics {
-		for range 2 {
-			store.Append(fmt.Sprintf("}%d{}", i), limits, []*meshv1.Publish{publish("a", "key")}, func(_ []history.Appended, err error) { results <- err })
+	// Braces end the hash tag early. The topics that begin with one all have the same slot.
+	topic := func(i int) string { return fmt.Sprintf([]string{"}%d{}", "%d}{}"}[i%2], i) }
+	// The calls of a round share one timeout, so a large round would measure the machine. This size
+	// still gives each queue of the store batches for both servers.
+	const topics, round = 500, 25
+	results := make(chan error, 2*round)
+	for first := 0; first < topics; first += round {
+		for i := range 2 * round {
+			store.Append(topic(first+i/2), limits, []*meshv1.Publish{publish("a", "key")}, func(_ []history.Appended, err error) { results <- err })
+		}
+		for range 2 * round {
+			if err := <-results; err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
-	for range 2 * topics {
-		if err := <-results; err != nil {
-			t.Fatal(err)
-		}
-	}
 	for i := range topics {
-		page, err := store.Read(t.Context(), fmt.Sprintf("}%d{}", i), limits, &meshv1.ReadHistoryRequest{Latest: 3})
+		page, err := store.Read(t.Context(), topic(i), limits, &meshv1.ReadHistoryRequest{Latest: 3})
 		if err != nil || events(page.GetMessages()) != "1=a " {
 			t.Fatalf("topic %d: %v, %v", i, page, err)
 		}
 	}
-	if a.Do(t, "DBSIZE") < "100" || b.Do(t, "DBSIZE") < "100" {
-		t.Error("a server has no topics")
+	for _, server := range []*redistest.Server{a, b} {
+		if keys, err := strconv.Atoi(server.Do(t, "DBSIZE")); err != nil || keys < 100 {
+			t.Errorf("%s has only %d keys, %v", server.Host, keys, err)
+		}
 	}
 	waiting := open(t, redisstore.Options{Address: "redis+cluster://" + a.Host, Replicas: 1})
 	if a := tryAppend(waiting, limits, publish("b", "")); a.err == nil || !strings.Contains(a.err.Error(), "0 of 1") {
