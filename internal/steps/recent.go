@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/loglimit"
 )
 
 // Limits of [Recent].
@@ -36,8 +38,8 @@ type tally struct {
 
 	totals  map[string]uint64 // since the start, by what was refused
 	example string
-	logged  time.Time // the latest line
-	skipped int       // refusals since that line
+	lines   loglimit.Allowance
+	skipped int // refusals since the latest line
 }
 
 // Count is the number of refusals for one reason in the last ten minutes.
@@ -81,11 +83,11 @@ func (r *Recent) Count(reason, what string, now time.Time) (skipped int, shown b
 	}
 	t.totals[what]++
 	t.add(now, 1)
-	if now.Sub(t.logged) < perLine {
+	if !t.lines.Take(now, perLine, 1) {
 		t.skipped++
 		return 0, false
 	}
-	skipped, t.skipped, t.logged = t.skipped, 0, now
+	skipped, t.skipped = t.skipped, 0
 	return skipped, true
 }
 

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"sync"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
+
+	"github.com/skein-mesh/skein/internal/loglimit"
 )
 
 // Reason is why a peer was rejected. It is a label of the counter, so all values are
@@ -61,14 +62,7 @@ type Log struct {
 	count  metric.Int64Counter
 	recent *Recent
 
-	// mu guards the fields below.
-	mu    sync.Mutex
-	until map[key]time.Time // when each peer and reason may be logged again
-}
-
-type key struct {
-	reason Reason
-	peer   string
+	lines loglimit.Limiter // by reason and peer
 }
 
 // New returns a Log that writes to log and counts with meter.
@@ -78,7 +72,7 @@ func New(log *slog.Logger, meter metric.Meter) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("metrics of refusals: %w", err)
 	}
-	return &Log{log: log, count: count, recent: NewRecent(log), until: map[key]time.Time{}}, nil
+	return &Log{log: log, count: count, recent: NewRecent(log)}, nil
 }
 
 // Add counts one refusal of peer, an address with or without a port. It logs what and
@@ -92,7 +86,7 @@ func (l *Log) Add(ctx context.Context, reason Reason, peer, what string, args ..
 		peer = host // the port differs each time
 	}
 	l.recent.Count(string(reason), what, time.Now())
-	if l.pass(key{reason, peer}, time.Now()) {
+	if l.lines.Allow(string(reason)+" "+peer, loglimit.Rule{Interval: logAgain, Keys: maxPeers}) {
 		l.recent.SetExample(string(reason), what, append([]any{"peer", peer}, args...))
 		l.log.WarnContext(ctx, "refused", append([]any{"what", what, "reason", string(reason), "peer", peer}, args...)...)
 	}
@@ -104,25 +98,4 @@ func (l *Log) List() []Count {
 		return nil
 	}
 	return l.recent.List()
-}
-
-// pass reports whether k may be logged now.
-func (l *Log) pass(k key, now time.Time) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now.Before(l.until[k]) {
-		return false
-	}
-	if len(l.until) >= maxPeers {
-		for other, until := range l.until {
-			if !now.Before(until) {
-				delete(l.until, other)
-			}
-		}
-		if len(l.until) >= maxPeers {
-			return false
-		}
-	}
-	l.until[k] = now.Add(logAgain)
-	return true
 }

@@ -3,11 +3,9 @@ package rpc
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"net"
 	"path"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/pkg/apikey"
 )
 
@@ -36,7 +35,7 @@ func Audited(log *slog.Logger, which func(method string) bool) grpc.ServerOption
 }
 
 func audit(log *slog.Logger, which func(method string) bool) grpc.UnaryServerInterceptor {
-	repeated := reads{logged: map[string]time.Time{}}
+	var reads loglimit.Limiter
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		if !which(info.FullMethod) {
 			return handler(ctx, req)
@@ -44,7 +43,7 @@ func audit(log *slog.Logger, which func(method string) bool) grpc.UnaryServerInt
 		began := time.Now()
 		resp, err := handler(ctx, req)
 		text := requestText(req)
-		if !repeated.skip(ctx, info.FullMethod, text, began) {
+		if !repeatsRead(ctx, &reads, info.FullMethod, text) {
 			AuditedCall{info.FullMethod, Caller(ctx), text, began}.Log(ctx, log, err)
 		}
 		return resp, err
@@ -68,15 +67,9 @@ const (
 	maxReads   = 1000        // remembered reads; above it, every read is logged
 )
 
-// reads contains the latest calls that changed nothing.
-type reads struct {
-	mu     sync.Mutex // guards logged
-	logged map[string]time.Time
-}
-
-// skip reports whether the same caller made the same read, which was logged less than a
+// repeatsRead reports whether the same caller made the same read, which was logged less than a
 // minute ago.
-func (r *reads) skip(ctx context.Context, method, request string, now time.Time) bool {
+func repeatsRead(ctx context.Context, reads *loglimit.Limiter, method, request string) bool {
 	name := path.Base(method)
 	if !strings.HasPrefix(name, "List") && !strings.HasPrefix(name, "Get") {
 		return false
@@ -86,14 +79,7 @@ func (r *reads) skip(ctx context.Context, method, request string, now time.Time)
 		host = address(ctx)
 	}
 	key := strings.Join(append(metadata.ValueFromIncomingContext(ctx, userMetadata), apikey.Caller(ctx), host, method, request), "\n")
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.logged, func(_ string, at time.Time) bool { return now.Sub(at) >= repeatTime })
-	_, skip := r.logged[key]
-	if !skip && len(r.logged) < maxReads {
-		r.logged[key] = now
-	}
-	return skip
+	return !reads.Allow(key, loglimit.Rule{Interval: repeatTime, Keys: maxReads, Overflow: true})
 }
 
 // Caller returns the current caller for logs: the name of its key or certificate, and its

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/loglimit"
 )
 
 // Limits for the lines of one kind.
@@ -60,9 +62,9 @@ type repeats struct {
 
 // allowance is the state of one kind.
 type allowance struct {
-	restored   time.Time // when a whole burst is allowed again
-	suppressed int       // lines that no line has reported yet
-	message    string    // of the last of these lines
+	lines      loglimit.Allowance
+	suppressed int    // lines that no line has reported yet
+	message    string // of the last of these lines
 	level      slog.Level
 	summary    *time.Timer // runs while suppressed is not 0
 }
@@ -78,16 +80,12 @@ func (l *repeats) admit(r slog.Record) (suppressed int, ok bool) {
 	if l.kinds[k] == nil && len(l.kinds) >= maxKinds {
 		k.subject = ""
 	}
-	a, now := l.kinds[k], time.Now()
+	a := l.kinds[k]
 	if a == nil {
 		a = &allowance{}
 		l.kinds[k] = a
 	}
-	if a.restored.Before(now) {
-		a.restored = now
-	}
-	if a.restored.Sub(now) <= time.Duration(limit-1)*lineTime {
-		a.restored = a.restored.Add(lineTime)
+	if a.lines.Take(time.Now(), lineTime, limit) {
 		return a.take(), true
 	}
 	l.total.Add(1)

@@ -105,10 +105,7 @@ func (s *Serf) missSeeds() {
 	}
 	s.seeds.Refresh()
 	s.mu.Lock()
-	warn := time.Since(s.warned) >= warnInterval
-	if warn {
-		s.warned = time.Now()
-	}
+	warn := s.warnings.Take(time.Now(), warnInterval, 1)
 	s.mu.Unlock()
 	if warn {
 		s.config.Log.Warn("gossip: no seed can be reached yet", "seeds", s.seeds.Addresses(), "cluster", s.config.Cluster,

@@ -27,6 +27,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
@@ -76,9 +77,9 @@ type Serf struct {
 	imposter cluster.Member // the latest process that uses the id of this member
 	vanished []cluster.Vanished
 	joining  []*seed
-	onlyTCP  string    // see [cluster.Gossip]
-	warned   time.Time // of seeds that cannot be reached
-	probed   time.Time // when a member last probed an earlier process at this address
+	onlyTCP  string             // see [cluster.Gossip]
+	warnings loglimit.Allowance // of seeds that cannot be reached
+	probed   time.Time          // when a member last probed an earlier process at this address
 }
 
 var (

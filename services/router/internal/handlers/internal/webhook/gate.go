@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/steps"
 )
 
@@ -22,10 +22,7 @@ const (
 // application, so only a body without a reason points to it.
 type gate struct {
 	calls steps.Counter // a call has worked if the handler itself has responded
-
-	mu     sync.Mutex // guards the fields below
-	logged map[string]bool
-	reset  time.Time // of logged
+	lines loglimit.Limiter
 }
 
 // observe records a response. It logs each kind of suspicious rejection once in gateTime.
@@ -36,7 +33,7 @@ func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Respons
 	case csrf, rejects && (reason(body) == "" || resp.Header.Get("X-Amzn-Errortype") != ""): // API Gateway of AWS sends JSON
 		text := fmt.Sprintf("status %d with %s", resp.StatusCode, summary(body))
 		g.calls.Failed("no reason", func() string { return text })
-		if !g.shouldLog(text, time.Now()) {
+		if !g.lines.Allow(text, loglimit.Rule{Interval: gateTime, Keys: maxGateLines}) {
 			return
 		}
 		if csrf {
@@ -47,20 +44,6 @@ func (g *gate) observe(ctx context.Context, log *slog.Logger, resp *http.Respons
 	case rejects, resp.StatusCode/100 == 2:
 		g.calls.Worked("")
 	}
-}
-
-// shouldLog reports whether a rejection is new.
-func (g *gate) shouldLog(text string, now time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if now.Sub(g.reset) >= gateTime {
-		g.logged, g.reset = map[string]bool{}, now
-	}
-	if g.logged[text] || len(g.logged) >= maxGateLines {
-		return false
-	}
-	g.logged[text] = true
-	return true
 }
 
 // Blocked describes the latest response if all recent calls were rejected without a reason.
