@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // ErrUncertain is wrapped by the errors of calls that a router may have executed although
@@ -102,15 +103,8 @@ func notPublished(err error) bool {
 // pause waits before the next attempt, longer after more attempts. It returns false if
 // ctx ends first.
 func pause(ctx context.Context, times int) bool {
-	longest := min(firstPause<<min(times, 10), maxPause)
-	timer := time.NewTimer(longest/2 + rand.N(longest/2)) //nolint:gosec // clients should not retry at the same time
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
+	backoff := wait.Backoff{First: firstPause, Max: maxPause, Shorter: 0.5, Failures: times}
+	return wait.Sleep(ctx, backoff.Next())
 }
 
 // attempt is one call at one router.

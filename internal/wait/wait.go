@@ -1,8 +1,9 @@
-// Package wait lets a goroutine wait for a time, and lets others wake one that waits on a channel.
+// Package wait lets a goroutine pause, repeat its work or back off, and lets others wake one that waits on a channel.
 package wait
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -18,6 +19,33 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// For waits for a value from c, or for the end of ctx. It returns false if ctx has ended.
+func For[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-ctx.Done():
+	case <-c:
+	}
+	return ctx.Err() == nil
+}
+
+// Ticks yields the time after each interval, until ctx ends. A slow loop misses ticks.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticker.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
 	}
 }
 

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // Limits for the pause between two attempts. The pause doubles after each attempt that
@@ -48,7 +48,8 @@ type Accepted func(peer string)
 // unreachable, but not every attempt.
 func (l *Link) Run(ctx context.Context) {
 	log := l.Log.With("stream", l.Name, "address", l.Address)
-	for pause, failed := minPause, false; ctx.Err() == nil; pause = min(2*pause, maxPause) {
+	backoff := wait.Backoff{First: minPause, Max: maxPause, Shorter: 0.5, Longer: 0.5}
+	for failed := false; ctx.Err() == nil; {
 		attempt, cancel := context.WithCancel(ctx)
 		l.reconnect.Store(&cancel)
 		began, peer := time.Now(), ""
@@ -71,12 +72,9 @@ func (l *Link) Run(ctx context.Context) {
 		}
 		failed = true
 		if time.Since(began) >= maxPause {
-			pause = minPause
+			backoff.Failures = 0
 		}
-		select {
-		case <-attempt.Done():
-		case <-time.After(pause/2 + rand.N(pause)): //nolint:gosec // jitter
-		}
+		wait.Sleep(attempt, backoff.Next())
 		cancel()
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 const agentTimeout = time.Second
@@ -62,10 +64,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("agent on %s: %w", a.listener.Addr(), err)
 		case err != nil: // an error of this connection, or temporarily no descriptors
-			select {
-			case <-ctx.Done():
-			case <-time.After(10 * time.Millisecond):
-			}
+			wait.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		now := time.Now()

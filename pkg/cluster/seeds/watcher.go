@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -124,17 +123,16 @@ func (w *Watcher) follow(ctx context.Context, i int) {
 	if n, ok := w.sources[i].Strategy.(notifier); ok {
 		running.Go(func() { n.notify(ctx, func() { wait.Wake(wake) }) })
 	}
-	for before, pause := none, retry; ; {
-		why := w.query(ctx, i, before)
-		wait := w.interval
-		before = why
+	backoff := wait.Backoff{First: retry, Max: w.interval}
+	for why := none; ; {
+		why = w.query(ctx, i, why)
+		pause := w.interval
 		if why == none {
-			pause = retry
+			backoff.Failures = 0
 		} else {
-			wait = min(pause, w.interval)
-			pause = 2 * wait
+			pause = backoff.Next()
 		}
-		if !await(ctx, wait, w.needed[i], wake) {
+		if !await(ctx, pause, w.needed[i], wake) {
 			return
 		}
 	}
@@ -214,5 +212,5 @@ func (w *Watcher) learn(i int, addresses []string) bool {
 // Jitter changes d randomly by up to a quarter, so that members that started at the same
 // time do not act at the same time.
 func Jitter(d time.Duration) time.Duration {
-	return d*3/4 + rand.N(d/2) //nolint:gosec // jitter
+	return wait.Jitter(d, 0.25, 0.25)
 }

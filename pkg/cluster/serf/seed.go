@@ -12,6 +12,7 @@ import (
 
 	gossip "github.com/hashicorp/serf/serf"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 )
@@ -78,10 +79,8 @@ func (d *seed) run(ctx context.Context) {
 			pause = joinBalanced
 		}
 		for began, due := time.Now(), false; !due; {
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, seeds.Jitter(pause)) {
 				return
-			case <-time.After(seeds.Jitter(pause)):
 			}
 			if !maps.Equal(members, alive(d.agent)) {
 				changed = time.Now()

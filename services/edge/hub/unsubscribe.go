@@ -3,6 +3,8 @@ package hub
 import (
 	"context"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // UnsubscribeDelay is the time between the last leave of a topic and its unsubscription.
@@ -28,16 +30,10 @@ func (h *Hub) vacate(sh *shard, t *topic) {
 // Run unsubscribes from topics after their delay, until ctx ends. One timer is enough for
 // all topics.
 func (h *Hub) Run(ctx context.Context) error {
-	tick := time.NewTicker(sweepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			h.sweep()
-		}
+	for range wait.Ticks(ctx, sweepInterval) {
+		h.sweep()
 	}
+	return nil
 }
 
 func (h *Hub) sweep() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // listen returns the listener for [Server.accept].
@@ -39,7 +40,7 @@ func (s *Server) closeListener() error {
 // accept receives connections until the listener closes. It does not use the worker pool of
 // the HTTP server, because the idle workers run for another ten seconds after a stop.
 func (s *Server) accept(ctx context.Context, listener net.Listener) error {
-	pause := time.Duration(0)
+	retries := wait.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
 		conn, err := listener.Accept()
 		if tcp, ok := conn.(*net.TCPConn); ok && err == nil && s.epollEngine() != nil {
@@ -47,21 +48,17 @@ func (s *Server) accept(ctx context.Context, listener net.Listener) error {
 		}
 		switch {
 		case err == nil:
-			pause = 0
+			retries.Failures = 0
 			s.receive(conn)
 		case s.draining.Load() || s.listenerClosed.Load():
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept: %w", err)
 		default: // an error of one client, or not enough file descriptors or memory
-			if pause == 0 {
+			if retries.Failures == 0 {
 				s.opts.Log.Warn("accepting a connection failed, retrying", "error", err)
 			}
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
-			}
+			wait.Sleep(ctx, retries.Next())
 		}
 	}
 }

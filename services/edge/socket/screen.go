@@ -16,6 +16,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/valyala/fasthttp"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
@@ -103,12 +104,7 @@ func (s *Server) delay(after time.Duration) {
 	if s.delayed.Add(1) > maxDelayed {
 		return
 	}
-	timer := time.NewTimer(after)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-s.runCtx.Done():
-	}
+	wait.Sleep(s.runCtx, after)
 }
 
 // checkUpgrade returns the upgrade of a request and the selected subprotocol, or a

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/load"
 )
@@ -39,16 +40,8 @@ func (s fleet) Watch(req *fleetv1.WatchRequest, stream grpc.ServerStreamingServe
 		if err := stream.Send(&fleetv1.WatchResponse{Fleet: now}); err != nil {
 			return err
 		}
-		pause := time.NewTimer(interval)
-		select {
-		case <-ctx.Done():
-		case <-pause.C:
-		}
-		pause.Stop()
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, interval) || !wait.For(ctx, changed) {
 			return ending(context.Cause(ctx))
-		case <-changed:
 		}
 	}
 }

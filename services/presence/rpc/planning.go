@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
 	"github.com/skein-mesh/skein/services/presence/overrides"
@@ -54,16 +55,10 @@ func newPlanning(b *fleetState, newPlanner func() Planner, log *slog.Logger, m *
 
 // run runs a step every [balance.StepInterval] until ctx ends.
 func (p *planning) run(ctx context.Context) error {
-	tick := time.NewTicker(balance.StepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case now := <-tick.C:
-			p.step(ctx, now)
-		}
+	for now := range wait.Ticks(ctx, balance.StepInterval) {
+		p.step(ctx, now)
 	}
+	return nil
 }
 
 // step runs one step of the planner, and publishes the result.

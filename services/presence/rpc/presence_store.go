@@ -66,19 +66,15 @@ func (r *presenceStore) run(ctx context.Context) error {
 
 // tick calls Tick until the store needs no more ticks.
 func (r *presenceStore) tick(ctx context.Context) {
-	ticker := time.NewTicker(store.TickInterval)
-	defer ticker.Stop()
-	for more := true; more; {
-		select {
-		case <-ctx.Done():
+	for now := range wait.Ticks(ctx, store.TickInterval) {
+		r.mu.Lock()
+		r.watch.Begin()
+		r.store.Awake(now)
+		more := r.store.Tick(now)
+		r.watch.End()
+		r.mu.Unlock()
+		if !more {
 			return
-		case now := <-ticker.C:
-			r.mu.Lock()
-			r.watch.Begin()
-			r.store.Awake(now)
-			more = r.store.Tick(now)
-			r.watch.End()
-			r.mu.Unlock()
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -140,10 +141,8 @@ func (s *sites) run(ctx context.Context) error {
 		for _, writer := range s.expired() {
 			s.store.do(func(l *store.Store, now time.Time) { l.RemoveWriter(writer, now) })
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, ticker.C) {
 			return nil
-		case <-ticker.C:
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -66,20 +67,12 @@ func (s *Server) Polled() bool { return s.upToDate.Load() > 0 }
 
 // Run updates the endpoints until ctx ends. edges returns the last reports.
 func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
-	tick := time.NewTicker(Interval)
-	defer tick.Stop()
 	var (
 		empty   = time.Now() // when there was no edge
 		last    *endpointv3.ClusterLoadAssignment
 		skipped string
 	)
-	for {
-		var now time.Time
-		select {
-		case <-ctx.Done():
-			return nil
-		case now = <-tick.C:
-		}
+	for now := range wait.Ticks(ctx, Interval) {
 		next, unusable := assignment(edges())
 		if list := strings.Join(unusable, " "); list != skipped && s.streams.Load() > 0 {
 			skipped = list
@@ -99,6 +92,7 @@ func (s *Server) Run(ctx context.Context, edges func() []*fleetv1.Edge) error {
 		}
 		last = next
 	}
+	return nil
 }
 
 // StreamEndpoints implements [endpointservicev3.EndpointDiscoveryServiceServer].

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -56,7 +56,7 @@ func newClaim(r *Reader, embedded bool) *claim {
 
 // Run renews the claim until ctx ends.
 func (c *claim) Run(ctx context.Context) error {
-	var retries backoff
+	retries := newBackoff()
 	for ctx.Err() == nil {
 		waited, public := c.precedence.waiting(), c.public
 		next := c.renew(ctx)
@@ -66,14 +66,14 @@ func (c *claim) Run(ctx context.Context) error {
 		case c.logChanges(ctx, waited, public):
 			continue // so that doctor agrees with the log
 		case next.router != nil || next.database != nil:
-			pause = min(pause, retries.next())
+			pause = min(pause, retries.Next())
 		case c.marked && c.precedence.kind == development:
 			pause /= 10 // production begins without waiting for this reader
 		default:
-			retries = backoff{}
+			retries.Failures = 0
 		}
 		select {
-		case <-time.After(pause - rand.N(pause/10)): //nolint:gosec // jitter separates fleets that began together
+		case <-time.After(wait.Jitter(pause, 0.1, 0)): // jitter separates fleets that began together
 		case <-c.wakeup:
 		case <-ctx.Done():
 		}

@@ -97,7 +97,7 @@ func (f *finder) page(ctx context.Context, t *table) (more bool, err error) {
 // Run sweeps a table of format 2 until ctx ends. Sweeps have their own connection, so that no new
 // row waits for one, and they pause in proportion to their cost.
 func (f *finder) Run(ctx context.Context) error {
-	var retries backoff
+	retries := newBackoff()
 	for idle := sweepInterval; ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
@@ -110,13 +110,13 @@ func (f *finder) Run(ctx context.Context) error {
 		cost, err := f.sweep(ctx)
 		switch {
 		case err == nil:
-			retries, idle = backoff{}, max(sweepInterval, 1000*cost)
+			retries.Failures, idle = 0, max(sweepInterval, 1000*cost)
 			if f.schedule.doubtful() {
 				wait.Sleep(ctx, min(4*cost, 2*time.Second))
 			}
 		case !errors.Is(err, context.Canceled):
 			f.log.WarnContext(ctx, "cannot search the outbox for earlier rows, trying again", "error", explain(err))
-			wait.Sleep(ctx, retries.next())
+			wait.Sleep(ctx, retries.Next())
 		}
 		if err != nil {
 			f.found() // its round wakes the next sweep, if the database works

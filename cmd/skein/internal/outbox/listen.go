@@ -18,7 +18,7 @@ var errPooler = errors.New("the connection leads to a pooler")
 
 // listen wakes the worker for fresh rows at each notification, until ctx ends.
 func (r *Reader) listen(ctx context.Context) error {
-	var retries backoff
+	retries := newBackoff()
 	for {
 		began := time.Now()
 		err := r.listenOnce(ctx)
@@ -32,9 +32,9 @@ func (r *Reader) listen(ctx context.Context) error {
 		r.log.WarnContext(ctx, "cannot listen for notifications, polling meanwhile", "error", explain(err))
 		r.fresh.wake()
 		if time.Since(began) > pingAfter {
-			retries = backoff{}
+			retries.Failures = 0
 		}
-		wait.Sleep(ctx, 2*retries.next())
+		wait.Sleep(ctx, 2*retries.Next())
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -54,12 +53,9 @@ const (
 
 var errUnread = errors.New("database: not read yet")
 
-// backoff yields pauses that double from 100 ms to 2 s.
-type backoff struct{ pause time.Duration }
-
-func (b *backoff) next() time.Duration {
-	b.pause = min(max(2*b.pause, 100*time.Millisecond), 2*time.Second)
-	return b.pause - rand.N(b.pause/4) //nolint:gosec // jitter
+// newBackoff returns the pauses after failures of the database or the routers.
+func newBackoff() wait.Backoff {
+	return wait.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second, Shorter: 0.25}
 }
 
 // worker sends the rows of one lane, in rounds.
@@ -82,11 +78,11 @@ type worker struct {
 	rejected  time.Time     // since which the password is rejected
 	connected time.Time     // of the last reset of read-only connections
 	searching time.Duration // spent in rounds without rows since the last pause
-	retries   backoff
+	retries   wait.Backoff
 }
 
 func newWorker(r *Reader, l lane) *worker {
-	w := &worker{Reader: r, lane: l, wakeup: make(chan struct{}, 1), patience: minPatience, connected: time.Now()}
+	w := &worker{Reader: r, lane: l, wakeup: make(chan struct{}, 1), retries: newBackoff(), patience: minPatience, connected: time.Now()}
 	w.problem.Store(new(errUnread))
 	return w
 }
@@ -107,7 +103,7 @@ func (w *worker) Run(ctx context.Context) error {
 			if err := w.handleFailure(ctx, err); err != nil {
 				return err
 			}
-			wait.Sleep(ctx, w.retries.next())
+			wait.Sleep(ctx, w.retries.Next())
 			continue
 		}
 		sent := w.handleSuccess(ctx, r)
@@ -182,10 +178,10 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 	if r.outage != nil {
 		w.failures.Add(1)
 		w.log.WarnContext(ctx, "no router accepts rows, trying again", "error", r.outage)
-		wait.Sleep(ctx, w.retries.next())
+		wait.Sleep(ctx, w.retries.Next())
 		return
 	}
-	w.retries = backoff{}
+	w.retries.Failures = 0
 	if took < minPatience/4 {
 		w.patience = minPatience
 	}
@@ -198,10 +194,7 @@ func (w *worker) pause(ctx context.Context, r report, done int, took time.Durati
 	case r.excluded && time.Now().Before(w.begins):
 		wait.Sleep(ctx, time.Until(w.begins))
 	case r.excluded:
-		select {
-		case <-r.permit.replaced:
-		case <-ctx.Done():
-		}
+		wait.For(ctx, r.permit.replaced)
 	case due && r.topics == 0: // another process has the lock, or the table has just changed
 		wait.Sleep(ctx, busyPoll)
 	case w.marked && done == 0 && r.topics == w.topics:

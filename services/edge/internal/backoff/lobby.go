@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // maxHeld is the maximum number of held refusals. Each needs a descriptor.
@@ -40,12 +42,7 @@ func (l *Lobby) Hold(ctx context.Context, r Refusal, began time.Time) Refusal {
 	}
 	from := time.Now()
 	// phoenix.js connects again after 10 ms, so even a short time is held for a second.
-	timer := time.NewTimer(Hold(max(r.RetryAfter, Least), Patience-from.Sub(began)))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, Hold(max(r.RetryAfter, Least), Patience-from.Sub(began)))
 	r.RetryAfter = max(r.RetryAfter-time.Since(from), Least)
 	return r
 }

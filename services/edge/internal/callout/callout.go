@@ -17,7 +17,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -26,6 +25,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/internal/wait"
@@ -106,8 +106,8 @@ type Callout struct {
 	connect   *workerPool // for connections and origins
 	histories *workerPool
 
-	warned atomic.Pointer[time.Time] // time of the last warning, or nil
-	lost   losses
+	warnings loglimit.Limiter
+	lost     losses
 
 	mu     sync.Mutex // guards the fields below
 	pools  map[string]*namespacePools
@@ -159,16 +159,11 @@ const (
 // waits up to a second for pending ones. Calls that take longer fail with
 // [channel.ErrUnavailable].
 func (c *Callout) Run(ctx context.Context) error {
-	tick := time.NewTicker(sweepInterval)
-	defer tick.Stop()
-	for logged := (time.Time{}); ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case now := <-tick.C:
-			c.routers.sweep()
-			if now.Sub(logged) >= warnInterval && c.logLosses() {
-				logged = now
-			}
+	var lines loglimit.Allowance
+	for now := range wait.Ticks(ctx, sweepInterval) {
+		c.routers.sweep()
+		if c.lost.pending() && lines.Take(now, warnInterval, 1) {
+			c.logLosses()
 		}
 	}
 	c.close()
@@ -318,11 +313,12 @@ func (c *Callout) attempt(o callSpec, call *callstream.Call, queued time.Time) e
 	if !o.Outlives {
 		call.Waited = time.Since(queued)
 	}
-	for backoff := leavePause; ; backoff = min(2*backoff, maxLeavePause) {
+	backoff := wait.Backoff{First: leavePause, Max: maxLeavePause}
+	for {
 		ctx, cancel := c.within(o)
 		err := c.routers.call(ctx, o.topic, call)
 		cancel()
-		pause := max(callstream.RetryAfter(err), backoff)
+		pause := max(callstream.RetryAfter(err), backoff.Next())
 		if !o.Outlives || outcomeOf(err) != overloaded || time.Since(queued)+pause > o.patience || !wait.Sleep(c.runCtx, pause) {
 			return err
 		}
@@ -335,8 +331,7 @@ const warnInterval = 10 * time.Second
 // warnMisconfigured warns that the configuration of this edge and its routers does not
 // match.
 func (c *Callout) warnMisconfigured(ctx context.Context, o callSpec, err error) {
-	now, last := time.Now(), c.warned.Load()
-	if (last == nil || now.Sub(*last) >= warnInterval) && c.warned.CompareAndSwap(last, &now) {
+	if c.warnings.Allow("", loglimit.Rule{Interval: warnInterval, Keys: 1}) {
 		c.log.WarnContext(ctx, "no router can call the handler, check that edges and routers have the same namespaces", "method", o.Label, "namespace", o.namespace, "error", err)
 	}
 }

@@ -62,8 +62,14 @@ func (l *losses) add(group lostLeaves) {
 	l.counts[group]++
 }
 
-// logLosses logs the events that failed since its last call, and reports whether there were any.
-func (c *Callout) logLosses() bool {
+func (l *losses) pending() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.counts) > 0
+}
+
+// logLosses logs the losses since its last call.
+func (c *Callout) logLosses() {
 	c.lost.mu.Lock()
 	counts := c.lost.counts
 	c.lost.counts = nil
@@ -71,5 +77,4 @@ func (c *Callout) logLosses() bool {
 	for group, n := range counts {
 		c.log.Warn("leave events failed, and the handler may not have them", "namespace", group.namespace, "reason", group.reason, "events", n)
 	}
-	return len(counts) > 0
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 )
 
@@ -77,10 +78,8 @@ func (r *routers) await(ctx context.Context, topic string) []cluster.Member {
 		if known := r.candidates(topic); len(known) > 0 {
 			return known
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, checkInterval) {
 			return nil
-		case <-time.After(checkInterval):
 		}
 	}
 }

@@ -73,10 +73,7 @@ func (p *Poller) pollWhileActive(ctx context.Context) {
 	for ctx.Err() == nil && p.pacer.Active(time.Now()) {
 		p.follow(routers)
 		p.pacer.Observe(p.poll(ctx, routers))
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		}
+		wait.For(ctx, tick.C)
 	}
 }
 

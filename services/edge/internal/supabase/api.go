@@ -19,6 +19,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/compat"
 	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -168,10 +169,7 @@ func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.C
 	if refusal.Status == 0 && client.Rejected == "" {
 		return client, nil
 	}
-	select {
-	case <-time.After(refusal.After):
-	case <-ctx.Done():
-	}
+	wait.Sleep(ctx, refusal.After)
 	status := cmp.Or(refusal.Status, http.StatusForbidden)
 	reason := cmp.Or(refusal.Body, client.Rejected, http.StatusText(status)+"; the log of the edge has the reason")
 	return client, &failure{status: status, retryAfter: refusal.RetryAfter, Message: reason}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -145,10 +146,8 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()
 	for len(doubtful) > 0 && time.Since(asked) < answerTime {
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, check.C) {
 			return false
-		case <-check.C:
 		}
 		if len(t.full(user)) == 0 {
 			return true

@@ -123,7 +123,7 @@ func (s *Sender) decide(ctx context.Context) error {
 	router := caller{deps: s.deps, timeout: listTimeout}
 	// A parent that is not sampled keeps these periodic calls out of the traces.
 	untraced := trace.ContextWithSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}}))
-	for await(ctx, s.active) {
+	for wait.For(ctx, s.active) {
 		list, err := meshv1.NewEdgeListServiceClient(&router).ListEdges(untraced, &meshv1.ListEdgesRequest{})
 		s.Do(func(c *census.Census, now time.Time) {
 			if err == nil {
@@ -137,7 +137,7 @@ func (s *Sender) decide(ctx context.Context) error {
 		})
 		s.deciding.record(ctx, s.deps.Log, err)
 		wait.Wake(s.ticked)
-		await(ctx, time.After(tickInterval))
+		wait.Sleep(ctx, tickInterval)
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func (s *Sender) send(ctx context.Context) error {
 	router := &caller{deps: s.deps, timeout: sendTimeout}
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
-	for await(ctx, s.ticked) {
+	for wait.For(ctx, s.ticked) {
 		var requests []census.Request
 		s.Do(func(c *census.Census, now time.Time) { requests = c.Next(now) })
 		if s.stats().Failed == 0 {
@@ -162,7 +162,7 @@ func (s *Sender) send(ctx context.Context) error {
 
 // deliver makes one request.
 func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) {
-	await(ctx, time.After(untilStored(r.Events)))
+	wait.Sleep(ctx, untilStored(r.Events))
 	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(ctx, request(r.Events))
 	s.Do(func(c *census.Census, now time.Time) { c.Sent(r, resultOf(err), now) })
 	if err != nil {
@@ -194,15 +194,6 @@ func untilStored(events []census.Event) time.Duration {
 		newest = max(newest, e.Time)
 	}
 	return min(storeTime, storeTime-time.Since(time.UnixMilli(newest)))
-}
-
-// await waits for c. It returns false if ctx has ended.
-func await[T any](ctx context.Context, c <-chan T) bool {
-	select {
-	case <-ctx.Done():
-	case <-c:
-	}
-	return ctx.Err() == nil
 }
 
 func request(events []census.Event) *handlerv1.HandleEventsRequest {

@@ -31,6 +31,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/kube/client"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -93,18 +94,14 @@ func newCosts(api dynamic.Interface, settings kubernetes.Settings, fleet kuberne
 
 // Run updates the costs every [Interval] until ctx ends.
 func (c *costs) Run(ctx context.Context) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(Interval):
-		}
+	for wait.Sleep(ctx, Interval) {
 		if edges, elected := c.fleet(); elected {
 			c.report(ctx, c.update(ctx, edges))
 		} else {
 			c.reportUnmatched(ctx, nil) // the elected instance reports them
 		}
 	}
+	return nil
 }
 
 // update writes the costs that changed enough. After an error that concerns one pod only,

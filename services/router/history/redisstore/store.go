@@ -19,6 +19,7 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
@@ -133,10 +134,8 @@ func (s *Store) Run(ctx context.Context) error {
 				s.failure.Store(new(s.explain(err)))
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, ticker.C) {
 			return nil
-		case <-ticker.C:
 		}
 	}
 }

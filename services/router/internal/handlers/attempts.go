@@ -3,7 +3,6 @@ package handlers
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/wait"
@@ -20,11 +19,12 @@ const (
 // send makes the attempts of a call, so that a restart of the backend loses no push. The time without a
 // connection counts as a wait, and each attempt has the whole timeout.
 func (r call) send(ctx context.Context, b *backend, c *schedule.Call, attempt func(context.Context) error) (resent bool, err error) {
-	for backoff := firstResend; ; backoff = min(2*backoff, maxResend) {
+	backoff := wait.Backoff{First: firstResend, Max: maxResend, Shorter: 0.5}
+	for {
 		err = r.timed(ctx, b, c, attempt)
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
 		b.unreachable.Store(unsent)
-		pause := backoff/2 + rand.N(backoff/2) //nolint:gosec // spreads the attempts
+		pause := backoff.Next()
 		if !unsent || !r.kind.Resent || time.Until(c.Latest) < pause || !wait.Sleep(ctx, pause) {
 			return resent, err
 		}

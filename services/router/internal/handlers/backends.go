@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -82,10 +83,7 @@ func (bs *backends) run(ctx context.Context) {
 		for _, b := range bs.follow(ctx, &watches) {
 			b.close()
 		}
-		select {
-		case <-ctx.Done():
-		case <-ticker.C:
-		}
+		wait.For(ctx, ticker.C)
 	}
 	watches.Wait()
 	bs.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -171,14 +172,7 @@ func reasonOf(err error) string {
 // instances gets two checks in a row before one counts as failed, because one
 // instance alone may be down.
 func (b *backend) watch(ctx context.Context) {
-	ticker := time.NewTicker(checkInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range wait.Ticks(ctx, checkInterval) {
 		err := b.check(ctx)
 		if err != nil && ctx.Err() == nil {
 			err = b.check(ctx)

@@ -44,15 +44,10 @@ type poller struct {
 
 func (p *poller) run(ctx context.Context, query resolver.Resolver, build func() (resolver.Resolver, error)) {
 	for {
-		select {
-		case <-ctx.Done():
-		case <-p.resolved:
-		}
+		wait.For(ctx, p.resolved)
 		query.Close()
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, resolveInterval) {
 			return
-		case <-time.After(resolveInterval):
 		}
 		var err error
 		if query, err = build(); err != nil {

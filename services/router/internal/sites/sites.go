@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/ring"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -153,14 +154,7 @@ func (s *Sites) Interrupted(group int) {
 
 // Run handles timeouts until ctx ends.
 func (s *Sites) Run(ctx context.Context) error {
-	ticker := time.NewTicker(tickInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	for range wait.Ticks(ctx, tickInterval) {
 		now := time.Now()
 		s.expireSenders(now)
 		refused := 0
@@ -178,4 +172,5 @@ func (s *Sites) Run(ctx context.Context) error {
 		}
 		s.invalidate(ctx)
 	}
+	return nil
 }

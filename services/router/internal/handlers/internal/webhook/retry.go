@@ -3,18 +3,20 @@ package webhook
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 // The retry policy has the values of the service configuration for gRPC backends.
 const (
 	maxAttempts    = 3
 	initialBackoff = 50 * time.Millisecond
+	maxBackoff     = 500 * time.Millisecond
 	backoffFactor  = 3
 	failureCost    = 10 // successful calls that make up for a failed one
 	maxDebt        = 100 * failureCost
@@ -28,15 +30,11 @@ type retries struct {
 
 // do calls attempt until it has a result. With once, it makes only one attempt.
 func (r *retries) do(ctx context.Context, once bool, attempt func() error) error {
-	for n, backoff := 1, initialBackoff; ; n, backoff = n+1, backoff*backoffFactor {
+	backoff := wait.Backoff{First: initialBackoff, Max: maxBackoff, Factor: backoffFactor, Shorter: 0.2, Longer: 0.2}
+	for n := 1; ; n++ {
 		err := attempt()
-		if !r.allow(err) || once || n == maxAttempts {
+		if !r.allow(err) || once || n == maxAttempts || !wait.Sleep(ctx, backoff.Next()) {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(backoff*4/5 + rand.N(backoff*2/5)): //nolint:gosec // spreads the attempts
 		}
 	}
 }

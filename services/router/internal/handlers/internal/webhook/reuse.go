@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
 const (
@@ -34,8 +36,8 @@ type reuse struct {
 	testing bool      // a witness exists
 	due     time.Time // of the next witness while the proof holds
 	barred  time.Time // no witness before this time
-	penalty time.Duration
-	idle    idleConn // the witness after its response, or nil
+	losses  int       // that have caused a penalty, in a row
+	idle    idleConn  // the witness after its response, or nil
 }
 
 // idleConn is the part of [http.ClientConn] that a witness needs.
@@ -110,8 +112,9 @@ func (r *reuse) failed(lost bool, now time.Time) {
 		return
 	}
 	if now.Sub(r.barred) > maxPenalty {
-		r.penalty = 0
+		r.losses = 0
 	}
-	r.penalty = min(max(4*r.penalty, minPenalty), maxPenalty)
-	r.barred = now.Add(r.penalty)
+	penalty := wait.Backoff{First: minPenalty, Max: maxPenalty, Factor: 4, Failures: r.losses}
+	r.barred = now.Add(penalty.Next())
+	r.losses++
 }
