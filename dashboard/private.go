@@ -64,7 +64,10 @@ func newPrivate(o settings.Dashboard, listener net.Listener, backend rpc.Memory,
 	}
 
 	c := edge.Default()
-	c.ID, c.Admin, c.Agent, c.Settings = "dashboard-edge", "", "", rules
+	c.ID = "dashboard-edge"
+	c.Admin = ""
+	c.Agent = ""
+	c.Settings = rules
 	c.Delay, c.Spread, c.Wait = 0, 0, time.Second // the pages have no other edge
 	c.MaxConnections, c.Loops = maxConnections, 1
 	c.OutboxBytes = 4 << 20 // the timeline of a large fleet

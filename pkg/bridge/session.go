@@ -200,7 +200,11 @@ func (s *session) publish(ctx context.Context, batch ...message) error {
 	defer cancel()
 	commands := make(rueidis.Commands, len(batch))
 	for i, m := range batch {
-		m.Site, m.Sender, m.Format, m.Database, m.SentUs = s.config.Site, s.config.Process, format, s.database, uint64(time.Now().UnixMicro())
+		m.Site = s.config.Site
+		m.Sender = s.config.Process
+		m.Format = format
+		m.Database = s.database
+		m.SentUs = uint64(time.Now().UnixMicro())
 		data, err := proto.Marshal(m.SiteMessage)
 		if err != nil {
 			return fmt.Errorf("encode a message for other sites: %w", err)

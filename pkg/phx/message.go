@@ -33,7 +33,8 @@ func (s *scanner) list() (head [4]token, payload []byte, ok bool) {
 // object consumes a whole message of [V1]. Only join_ref may be missing. If a key occurs
 // twice, the first one counts. Unknown keys are ignored.
 func (s *scanner) object() (head [4]token, payload []byte, ok bool) {
-	const joinRef, ref, topic, event = 0, 1, 2, 3
+	const joinRef, ref = 0, 1
+	const topic, event = 2, 3
 	if s.next() != '{' {
 		return head, nil, false
 	}

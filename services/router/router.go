@@ -129,7 +129,10 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err := observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
-	r.exchange, r.mesh, r.edges, r.sites = x, m, edges, sites
+	r.exchange = x
+	r.mesh = m
+	r.edges = edges
+	r.sites = sites
 	further := []grpc.ServerOption{
 		grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited),
 		grpc.ChainUnaryInterceptor(r.awaitFleet), grpc.NumStreamWorkers(callWorkers),

@@ -33,7 +33,11 @@ type otherSites struct {
 // newExchange returns an exchange, and its connection to other sites if there are any.
 func newExchange(cfg Config, deps Deps, o exchange.Options, hasHistory func(topic string) bool) (*exchange.Exchange, *otherSites, error) {
 	self, tel := deps.Membership.Self(), deps.Telemetry
-	o.ID, o.Now, o.BufferBytes, o.Suspended, o.Store = self.ID, time.Now, int(cfg.BufferBytes), suspended, deps.Histories
+	o.ID = self.ID
+	o.Now = time.Now
+	o.BufferBytes = int(cfg.BufferBytes)
+	o.Suspended = suspended
+	o.Store = deps.Histories
 	b, err := bridge.New(bridge.Config{Options: cfg.Options, Service: "site", Process: sites.Process(self), Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
 	if err != nil {
 		return nil, nil, err

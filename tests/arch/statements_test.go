@@ -100,3 +100,50 @@ func mentions(conditions []ast.Node, results []ast.Expr) bool {
 	}
 	return false
 }
+
+// A reader of a longer assignment must count to learn which value goes where.
+func TestAStatementAssignsAtMostThreeValues(t *testing.T) {
+	for _, s := range sources(t) {
+		if strings.HasSuffix(s.path, "_test.go") {
+			continue
+		}
+		for _, first := range longAssignments(s.file) {
+			t.Errorf("%s: the statement that sets %s assigns more than three values: split it", s.path, first)
+		}
+	}
+}
+
+func TestLongAssignmentsAreFound(t *testing.T) {
+	for statement, long := range map[string]bool{
+		"a, b, c = 1, 2, 3":                   false,
+		"a, b, c, err := f()":                 false,
+		"a, b, c, d = 1, 2, 3, 4":             true,
+		"var a, b, c, d = 1, 2, 3, 4":         true,
+		"for a, b, c, d := 1, 2, 3, 4; ; { }": true,
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func f() {"+statement+"}", 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := longAssignments(file); (len(found) > 0) != long {
+			t.Errorf("%s: found %q", statement, found)
+		}
+	}
+}
+
+// longAssignments returns the first target of each statement that lists more than three values.
+func longAssignments(file *ast.File) (long []string) {
+	for node := range ast.Preorder(file) {
+		switch s := node.(type) {
+		case *ast.AssignStmt:
+			if len(s.Rhs) > 3 {
+				long = append(long, types.ExprString(s.Lhs[0]))
+			}
+		case *ast.ValueSpec:
+			if len(s.Values) > 3 {
+				long = append(long, s.Names[0].Name)
+			}
+		}
+	}
+	return long
+}

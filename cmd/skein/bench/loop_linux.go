@@ -80,7 +80,10 @@ func (l *loop) dial(c *conn, to netip.AddrPort) error {
 		return fmt.Errorf("socket: %w", err)
 	}
 	_ = syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1) // errors are ignored, because this only affects the latency
-	c.fd, c.index, c.state, c.began = fd, len(l.conns), connecting, time.Now()
+	c.fd = fd
+	c.index = len(l.conns)
+	c.state = connecting
+	c.began = time.Now()
 	l.conns = append(l.conns, c)
 	if err := syscall.Connect(fd, sockaddr); err != nil && !errors.Is(err, syscall.EINPROGRESS) {
 		c.drop()

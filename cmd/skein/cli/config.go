@@ -23,7 +23,10 @@ type configured struct {
 
 // configurations of all programs, with their defaults.
 func configurations() []configured {
-	e, r, p, d := edge.Default(), router.Default(), presence.Default(), server.Default()
+	e := edge.Default()
+	r := router.Default()
+	p := presence.Default()
+	d := server.Default()
 	return []configured{
 		{"edge", "skein-edge", "Edges accept client connections.", &e},
 		{"router", "skein-router", "Routers order the messages of topics and send them to the edges.", &r},

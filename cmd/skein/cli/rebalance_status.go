@@ -108,7 +108,10 @@ func newExplained(e *fleetv1.Edge, shares []shareView) explained {
 		Moved: e.GetMoved(), Since: ago(e.GetWeightAgeMs()) / 1000, HintsOf: e.GetPlanner(),
 	}
 	if i := slices.IndexFunc(shares, func(s shareView) bool { return s.Edge == e.GetId() }); i >= 0 {
-		view.Target, view.Moves, view.Weight, view.Reason = shares[i].Target, shares[i].Moves, shares[i].Weight, shares[i].Reason
+		view.Target = shares[i].Target
+		view.Moves = shares[i].Moves
+		view.Weight = shares[i].Weight
+		view.Reason = shares[i].Reason
 	}
 	if e.GetPolled() {
 		view.Polled = new(ago(e.GetPollAgeMs()) / 1000)

@@ -36,7 +36,10 @@ func parseExec(text string) (command, error) {
 func (c command) Addresses(ctx context.Context) ([]string, error) {
 	out, complaint := &bounded{limit: maxText}, &bounded{limit: maxComplaint}
 	cmd := exec.CommandContext(ctx, c.argv[0], c.argv[1:]...) //nolint:gosec // the operator configures the command
-	cmd.Stdout, cmd.Stderr, cmd.Env, cmd.WaitDelay = out, complaint, withoutKeys(os.Environ()), endTime
+	cmd.Stdout = out
+	cmd.Stderr = complaint
+	cmd.Env = withoutKeys(os.Environ())
+	cmd.WaitDelay = endTime
 	killGroup(cmd)
 	err := cmd.Run()
 	switch {

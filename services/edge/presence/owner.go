@@ -105,7 +105,11 @@ func (c *core) take(u *meshv1.TrackUpdate) {
 // takeCount replaces the list of other edges by their number. Only the presences of this
 // edge are kept.
 func (c *core) takeCount(t *topic, others uint64) {
-	t.tooMany, t.others, t.synced, t.incoming, t.receiving = true, others, true, nil, false
+	t.tooMany = true
+	t.others = others
+	t.synced = true
+	t.incoming = nil
+	t.receiving = false
 	t.relist()
 	for _, r := range t.presences {
 		if !r.own {
@@ -121,7 +125,10 @@ func (c *core) takeState(t *topic) {
 	// same is true if the topic was only counted before.
 	noDiff := t.unseen() || t.tooMany
 	incoming := t.incoming
-	t.incoming, t.synced, t.tooMany, t.others = nil, true, false, 0
+	t.incoming = nil
+	t.synced = true
+	t.tooMany = false
+	t.others = 0
 	there := make(map[string]struct{}, len(incoming))
 	for _, p := range incoming {
 		there[p.GetRef()] = struct{}{}

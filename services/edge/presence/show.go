@@ -89,7 +89,10 @@ func (c *core) show(t *topic, now time.Time) (s topicUpdate, ok bool) {
 	case t.restate:
 		t.forgetChanges()
 		clear(t.newcomers)
-		s.toAll, s.list, t.restate, t.diffed = true, t.list(), false, now
+		s.toAll = true
+		s.list = t.list()
+		t.restate = false
+		t.diffed = now
 		c.counts.states++
 	default:
 		if s.joins, s.leaves = t.takeDiff(); len(s.joins)+len(s.leaves) > 0 {

@@ -38,7 +38,10 @@ type upgrade struct {
 
 // init sets up the connection of an upgrade.
 func (u *upgrade) init(c *Conn, d duplex.Driver) {
-	c.id, c.mount, c.addr, c.deflate = u.request.Connection, u.mount, u.request.Remote.Addr(), u.deflate != ""
+	c.id = u.request.Connection
+	c.mount = u.mount
+	c.addr = u.request.Remote.Addr()
+	c.deflate = u.deflate != ""
 	c.core.Init(d)
 	if u.stream != nil {
 		u.initStream(c)

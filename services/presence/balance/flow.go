@@ -136,7 +136,7 @@ func (f *flow) since(nodes []*node) (moved, recent, missing int) {
 // few clients.
 func (f *flow) respond(p *pool) {
 	opened := f.ticks[len(f.ticks)-1].opened
-	high, low, favoured, all := 0.0, 0.0, 0.0, 0.0
+	var high, low, favoured, all float64
 	for _, n := range p.nodes {
 		all += float64(n.GetWeight())
 		if n.GetWeight() > floor {

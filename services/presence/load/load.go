@@ -156,7 +156,10 @@ func same(a, b *fleetv1.Edge) bool { return proto.Equal(timeless(a), timeless(b)
 
 func timeless(e *fleetv1.Edge) *fleetv1.Edge {
 	e = proto.CloneOf(e)
-	e.Taken, e.UptimeMs, e.WeightAgeMs, e.PollAgeMs = nil, 0, 0, 0
+	e.Taken = nil
+	e.UptimeMs = 0
+	e.WeightAgeMs = 0
+	e.PollAgeMs = 0
 	return e
 }
 

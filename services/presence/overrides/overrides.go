@@ -159,7 +159,10 @@ func Next(req *fleetv1.OverrideRequest, latest *fleetv1.Overrides, edges []*flee
 // unchanged compares overrides without their version and author.
 func unchanged(next, latest *fleetv1.Overrides) bool {
 	next = proto.CloneOf(next)
-	next.Seq, next.Instance, next.Author, next.Changed = latest.GetSeq(), latest.GetInstance(), latest.GetAuthor(), latest.GetChanged()
+	next.Seq = latest.GetSeq()
+	next.Instance = latest.GetInstance()
+	next.Author = latest.GetAuthor()
+	next.Changed = latest.GetChanged()
 	next.PausedBy, next.PausedSince = latest.GetPausedBy(), latest.GetPausedSince()
 	if latest == nil {
 		latest = &fleetv1.Overrides{}

@@ -71,7 +71,10 @@ const lengthHeader = "Content-Length"
 // remember keeps a head that has its length in exactly one place.
 func (h *heads) remember(r *http.Request, head []byte) {
 	h.latest = nil
-	digits, offset, start, places := []byte(r.Header.Get(lengthHeader)), 0, -1, 0
+	digits := []byte(r.Header.Get(lengthHeader))
+	offset := 0
+	start := -1
+	places := 0
 	for line := range bytes.Lines(head) {
 		if name, _, _ := bytes.Cut(line, []byte(":")); bytes.EqualFold(name, []byte(lengthHeader)) {
 			places++

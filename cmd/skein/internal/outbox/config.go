@@ -53,6 +53,9 @@ func (c *Config) Validate() error { return errors.Join(c.Options.Validate(), c.T
 // Telemetry returns the options for logs, traces and the admin port.
 func (c *Config) Telemetry() telemetry.Config {
 	t := telemetry.Default()
-	t.LogLevel, t.AllowedHosts, t.OTLPEndpoint, t.TracePersonalData = c.LogLevel, c.AllowedHosts, c.OTLPEndpoint, c.TracePersonalData
+	t.LogLevel = c.LogLevel
+	t.AllowedHosts = c.AllowedHosts
+	t.OTLPEndpoint = c.OTLPEndpoint
+	t.TracePersonalData = c.TracePersonalData
 	return t
 }

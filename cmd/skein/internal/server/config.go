@@ -90,8 +90,14 @@ func (c *Config) plan() *plan {
 	}
 	p.Options = orDefault(c.Options, outbox.DefaultOptions)
 	e := &p.edge
-	e.Listen, e.Admin, e.Agent, e.ID = c.Listen, c.Admin, "", p.id("edge")
-	e.Loaded, e.Sockets, e.Settings, e.Config = c.Loaded, c.Sockets, c.Settings, c.Config
+	e.Listen = c.Listen
+	e.Admin = c.Admin
+	e.Agent = ""
+	e.ID = p.id("edge")
+	e.Loaded = c.Loaded
+	e.Sockets = c.Sockets
+	e.Settings = c.Settings
+	e.Config = c.Config
 	e.Delay, e.Spread = 0, 0
 	p.router.Settings = c.Settings
 	p.presence.List = c.Router.List // both replace the same keys when they reload

@@ -29,7 +29,10 @@ type Production struct {
 // that a fleet and the other commands use.
 func DefaultProduction() Production {
 	c := Production{Config: defaults(nil), Draining: edge.Default().Draining, Dashboard: settings.Default()}
-	c.Admin, c.GRPC, c.HTTP, c.PresenceGRPC = "127.0.0.1:4001", usualGRPC, "127.0.0.1:5002", usualPresenceGRPC
+	c.Admin = "127.0.0.1:4001"
+	c.GRPC = usualGRPC
+	c.HTTP = "127.0.0.1:5002"
+	c.PresenceGRPC = usualPresenceGRPC
 	// Clients have no other edge, so a long drain is a long outage. Pushes still get the time that
 	// handlers have by default.
 	c.Delay, c.Deadline = 0, 5*time.Second

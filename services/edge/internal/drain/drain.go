@@ -243,7 +243,10 @@ func (d *Drain) Run(ctx context.Context) error {
 // step performs all due actions, and returns the time until the next step.
 func (d *Drain) step(now time.Time) time.Duration {
 	d.mu.Lock()
-	draining, since, drain, stops := d.draining(), d.since, d.drains, d.causes[Stop]
+	draining := d.draining()
+	since := d.since
+	drain := d.drains
+	stops := d.causes[Stop]
 	d.mu.Unlock()
 	if d.sweep != nil && (!draining || d.drain != drain) { // the drain was cancelled
 		d.sweep, d.empty, d.emptied = nil, false, time.Time{}

@@ -80,7 +80,10 @@ func (g *Gate) Overflowed() bool { return g.buffer != nil && g.buffer.full }
 // the buffered ones. start is zero if the join did not read the history.
 func (g *Gate) Open(out Outbox, form Form, start channel.Position, missed Missed) Progress {
 	buffered := g.buffer
-	g.open, g.form, g.last, g.buffer = true, form, start, nil
+	g.open = true
+	g.form = form
+	g.last = start
+	g.buffer = nil
 	sent := false
 	if start.Epoch != 0 {
 		g.replay = newReplay(start)

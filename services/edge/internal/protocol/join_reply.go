@@ -208,7 +208,10 @@ func (j *join) turnDown(s *step, logged string, r rejection, delay time.Duration
 	}
 	s.do(Rejected{j.c.topic, cmp.Or(s.userOf(j.c), grant.UserOf(j.invalid)), logged, detail})
 	s.do(Unsubscribe{j.c})
-	j.stage, j.rejection, j.deadline, j.page = delaying, &r, time.Time{}, nil
+	j.stage = delaying
+	j.rejection = &r
+	j.deadline = time.Time{}
+	j.page = nil
 	if delay > 0 {
 		j.deadline = s.after(delay)
 	} else {

@@ -163,7 +163,10 @@ func (c *call) handle(after uint64, resp *meshv1.ReadHistoryResponse, err error)
 	case n == 0:
 	case n < c.latest && c.page.Broadcasts[0].Position.Offset > 1: // the size of a response may have cut off the older ones
 		after := last.Offset - min(last.Offset, uint64(c.latest)) //nolint:gosec // positive
-		c.page, c.bytes, c.epoch, c.latest = &hub.Page{}, 0, last.Epoch, 0
+		c.page = &hub.Page{}
+		c.bytes = 0
+		c.epoch = last.Epoch
+		c.latest = 0
 		c.next(after)
 		return
 	case c.page.Broadcasts[n-1].Position != last && c.bytes < maxPage && c.mayGrow():

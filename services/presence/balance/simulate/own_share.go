@@ -26,7 +26,8 @@ func (s ownShare) step(w *world) {
 			capacity += float64(e.capacity)
 		}
 	}
-	deficit, maxDeficit, surplus, receivers := map[*edge]float64{}, 0.0, 0.0, 0.0
+	deficit := map[*edge]float64{}
+	var maxDeficit, surplus, receivers float64
 	edges := readyEdges(w)
 	for _, e := range edges {
 		d := total*float64(e.capacity)/capacity - float64(e.lastReport.GetConnections())

@@ -100,7 +100,11 @@ func (w *world) join(id, group, version string) *edge {
 // assign connects a client to an edge.
 func (w *world) assign(c *client, e *edge, via *balancer) {
 	w.connects++
-	c.edge, c.via, c.epoch, c.seq, c.attempts = e, via, via.epoch, w.connects, 0
+	c.edge = e
+	c.via = via
+	c.epoch = via.epoch
+	c.seq = w.connects
+	c.attempts = 0
 	e.count++
 	e.opened++
 	if c.hidden {
