@@ -11,19 +11,14 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// withAdmin calls the first router that responds, within the timeout of one call.
-func (a *app) withAdmin(ctx context.Context, call func(context.Context, adminv1.AdminServiceClient) error) error {
-	conn, err := a.router(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
-	if err := call(ctx, adminv1.NewAdminServiceClient(conn)); err != nil {
-		return fmt.Errorf("router %s: %w", conn.Target(), plain(err))
-	}
-	return nil
+// withAdmin calls the first router that responds.
+func (a *app) withAdmin(ctx context.Context, call func(adminv1.AdminServiceClient) error) error {
+	return a.with(ctx, a.router, func(router remote) error {
+		if err := call(adminv1.NewAdminServiceClient(router)); err != nil {
+			return fmt.Errorf("router %s: %w", router.Target(), err)
+		}
+		return nil
+	})
 }
 
 // nodeConn connects to the member with this id. Any other id can be an edge, so it
@@ -85,8 +80,8 @@ func (a *app) completeNodes(cmd *cobra.Command, args []string, _ string) ([]stri
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	var offers []string
-	err := a.withAdmin(cmd.Context(), func(ctx context.Context, c adminv1.AdminServiceClient) error {
-		resp, err := c.ListMembers(ctx, &adminv1.ListMembersRequest{})
+	err := a.withAdmin(cmd.Context(), func(c adminv1.AdminServiceClient) error {
+		resp, err := c.ListMembers(cmd.Context(), &adminv1.ListMembersRequest{})
 		for _, m := range resp.GetMembers() {
 			offers = append(offers, m.GetId())
 		}

@@ -33,7 +33,7 @@ func (a *app) complete(ctx context.Context, what func(*fleetv1.Edge) string) ([]
 		return nil, cobra.ShellCompDirectiveError
 	}
 	err := a.withFleet(ctx, func(c fleetClient) error {
-		edges, err := a.edges(ctx, c)
+		edges, err := c.edges(ctx)
 		for _, e := range edges {
 			if offer := what(e); offer != "" {
 				offers = append(offers, offer)

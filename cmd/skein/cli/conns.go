@@ -95,7 +95,7 @@ func validateConnection(id string) error {
 // conn fetches one connection with its topics.
 func (a *app) conn(ctx context.Context, id string) (report, error) {
 	var c conn
-	err := a.withAdmin(ctx, func(ctx context.Context, client adminv1.AdminServiceClient) error {
+	err := a.withAdmin(ctx, func(client adminv1.AdminServiceClient) error {
 		resp, err := client.GetConnection(ctx, &adminv1.GetConnectionRequest{ConnectionId: id})
 		c = newConn(resp.GetConnection())
 		return err
@@ -105,7 +105,7 @@ func (a *app) conn(ctx context.Context, id string) (report, error) {
 
 func (a *app) conns(ctx context.Context, req *adminv1.ListConnectionsRequest) (conns, error) {
 	var list conns
-	err := a.withAdmin(ctx, func(ctx context.Context, c adminv1.AdminServiceClient) error {
+	err := a.withAdmin(ctx, func(c adminv1.AdminServiceClient) error {
 		resp, err := c.ListConnections(ctx, req)
 		list = newConns(resp)
 		if req.GetUser() != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -156,10 +157,36 @@ func (a *app) callContext(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, a.common.Timeout)
 }
 
+// remote is the connection of a command. Each call, except for streams, has a timeout and returns
+// a [plain] error.
+type remote struct {
+	*grpc.ClientConn
+	timeout time.Duration
+}
+
+// Invoke implements [grpc.ClientConnInterface].
+func (r remote) Invoke(ctx context.Context, method string, req, reply any, options ...grpc.CallOption) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	return plain(r.ClientConn.Invoke(ctx, method, req, reply, options...))
+}
+
+func (a *app) remote(conn *grpc.ClientConn) remote { return remote{conn, a.common.Timeout} }
+
+// with connects to a.router or a.presence, calls use, and closes the connection.
+func (a *app) with(ctx context.Context, connect func(context.Context) (*grpc.ClientConn, error), use func(remote) error) error {
+	conn, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close() //nolint:errcheck // the calls are complete
+	return use(a.remote(conn))
+}
+
 // plain is err without the prefix of gRPC.
 func plain(err error) error {
 	s, ok := status.FromError(err)
-	if !ok {
+	if err == nil || !ok {
 		return err
 	}
 	text := rpc.Message(s)

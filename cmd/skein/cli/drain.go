@@ -40,28 +40,24 @@ func (a *app) drainCommand() *cobra.Command {
 
 func (a *app) undrain(ctx context.Context, edge string) error {
 	return a.withFleet(ctx, func(c fleetClient) error {
-		overrides, err := a.override(ctx, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}})
-		if err != nil {
-			return err
-		}
-		return a.print(newOverrides(overrides), edge+" accepts clients again.")
+		return a.override(ctx, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}}, edge+" accepts clients again.")
 	})
 }
 
 func (a *app) drain(ctx context.Context, edge string, f follower) error {
 	err := a.withFleet(ctx, func(c fleetClient) error {
-		overrides, err := a.override(ctx, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}})
+		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}})
 		if err != nil || !f.detach {
 			return err
 		}
-		return a.print(newOverrides(overrides), edge+" drains. Check it with: skein top")
+		return a.print(newOverrides(resp.GetOverrides()), edge+" drains. Check it with: skein top")
 	})
 	if err != nil || f.detach {
 		return err
 	}
 	missed := 0
 	return a.follow(ctx, f.interval, edge+" continues to drain.", func(ctx context.Context, c fleetClient) (progressUpdate, error) {
-		edges, err := a.edges(ctx, c)
+		edges, err := c.edges(ctx)
 		if err != nil {
 			return progressUpdate{}, err
 		}

@@ -59,7 +59,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
 	for id, conn := range all.Members {
 		if members[id].GetRole() == adminv1.Role_ROLE_PRESENCE && all.Processes[id].Problem == "" {
-			x.loads(ctx, id, conn)
+			x.loads(ctx, id, a.remote(conn))
 		}
 	}
 	all.CallEdges(ctx)
@@ -79,9 +79,7 @@ func (x *examination) close() {
 
 // loads fetches the load reports of the edges and the status of the planner from a
 // presence instance.
-func (x *examination) loads(ctx context.Context, id string, conn *grpc.ClientConn) {
-	ctx, cancel := x.app.callContext(ctx)
-	defer cancel()
+func (x *examination) loads(ctx context.Context, id string, conn remote) {
 	resp, err := fleetv1.NewFleetServiceClient(conn).List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
 		return

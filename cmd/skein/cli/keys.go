@@ -85,10 +85,10 @@ func (a *app) keysListCommand() *cobra.Command {
 		Short: "Show the ids of the gossip keys that each member has",
 		Args:  exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withKeys(cmd, a.common.Timeout, func(ctx context.Context, keys adminv1.KeyServiceClient) error {
-				resp, err := keys.ListGossipKeys(ctx, &adminv1.ListGossipKeysRequest{})
+			return a.with(cmd.Context(), a.router, func(router remote) error {
+				resp, err := adminv1.NewKeyServiceClient(router).ListGossipKeys(cmd.Context(), &adminv1.ListGossipKeysRequest{})
 				if err != nil {
-					return fmt.Errorf("list keys: %w", plain(err))
+					return fmt.Errorf("list keys: %w", err)
 				}
 				members := keysOf(resp.GetMembers())
 				return a.print(members, rowsOr(members, "No members."))
@@ -106,15 +106,16 @@ func (a *app) keysRotateCommand() *cobra.Command {
 			"fails, the rotation stops without splitting the fleet; run the command again.",
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withKeys(cmd, max(a.common.Timeout, rotationTime), a.rotate)
+			return a.with(cmd.Context(), a.router, func(router remote) error { return a.rotate(cmd.Context(), router) })
 		},
 	}
 }
 
-func (a *app) rotate(ctx context.Context, keys adminv1.KeyServiceClient) error {
-	resp, err := keys.RotateGossipKeys(ctx, &adminv1.RotateGossipKeysRequest{})
+func (a *app) rotate(ctx context.Context, router remote) error {
+	router.timeout = max(router.timeout, rotationTime)
+	resp, err := adminv1.NewKeyServiceClient(router).RotateGossipKeys(ctx, &adminv1.RotateGossipKeysRequest{})
 	if err != nil {
-		return fmt.Errorf("rotate keys: %w", plain(err))
+		return fmt.Errorf("rotate keys: %w", err)
 	}
 	done := rotated{resp.GetKey(), resp.GetStopped(), keysOf(resp.GetMembers())}
 	text := []any{done.Members}
@@ -128,18 +129,6 @@ func (a *app) rotate(ctx context.Context, keys adminv1.KeyServiceClient) error {
 		return fmt.Errorf("the rotation stopped at step %s, because a member failed; the fleet still works. Solve the problem above and run the command again", done.Stopped)
 	}
 	return nil
-}
-
-// withKeys calls a router about the keys of the fleet.
-func (a *app) withKeys(cmd *cobra.Command, within time.Duration, use func(context.Context, adminv1.KeyServiceClient) error) error {
-	conn, err := a.router(cmd.Context())
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := context.WithTimeout(cmd.Context(), within)
-	defer cancel()
-	return use(ctx, adminv1.NewKeyServiceClient(conn))
 }
 
 // rotated is the result of a rotation.

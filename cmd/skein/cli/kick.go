@@ -35,7 +35,7 @@ func (a *app) kickCommand() *cobra.Command {
 			if err := t.validate(); err != nil {
 				return usageError{cmd.CommandPath(), err}
 			}
-			return a.kick(cmd, t)
+			return a.with(cmd.Context(), a.router, func(router remote) error { return a.kick(cmd.Context(), router, t) })
 		},
 	}
 	cmd.Flags().StringVar(&t.user, "user", "", "user, named as in the token or by the connect handler")
@@ -74,15 +74,8 @@ func (t target) validate() error {
 	return errors.Join(errs...)
 }
 
-func (a *app) kick(cmd *cobra.Command, t target) error {
-	conn, err := a.router(cmd.Context())
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := a.callContext(cmd.Context())
-	defer cancel()
-	client := routerv1.NewRouterServiceClient(conn)
+func (a *app) kick(ctx context.Context, router remote, t target) error {
+	client := routerv1.NewRouterServiceClient(router)
 	if t.topic != "" {
 		return a.closeChannels(ctx, client, t)
 	}
@@ -92,7 +85,7 @@ func (a *app) kick(cmd *cobra.Command, t target) error {
 	}
 	resp, err := client.Disconnect(ctx, req)
 	if err != nil {
-		return fmt.Errorf("disconnect: %w", plain(err))
+		return fmt.Errorf("disconnect: %w", err)
 	}
 	return a.printClosed("connection", resp.GetConnections(), resp.GetEdges())
 }
@@ -109,7 +102,7 @@ func (a *app) closeChannels(ctx context.Context, client routerv1.RouterServiceCl
 	}
 	resp, err := client.CloseChannels(ctx, req)
 	if err != nil {
-		return fmt.Errorf("close channels: %w", plain(err))
+		return fmt.Errorf("close channels: %w", err)
 	}
 	if strings.HasSuffix(t.topic, "*") && !resp.GetPrefix() {
 		return errors.New("close channels: the router is too old to close channels by prefix; name each topic, or update it")

@@ -80,9 +80,7 @@ func (a *app) logLevel(ctx context.Context, id string, change *adminv1.SetLogLev
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
-	client := adminv1.NewAdminServiceClient(conn)
+	client := adminv1.NewAdminServiceClient(a.remote(conn))
 	var level *adminv1.LogLevel
 	if change == nil {
 		var resp *adminv1.GetNodeResponse
@@ -94,7 +92,7 @@ func (a *app) logLevel(ctx context.Context, id string, change *adminv1.SetLogLev
 		level = resp.GetLogLevel()
 	}
 	if err != nil {
-		return fmt.Errorf("log level of %s: %w", id, plain(err))
+		return fmt.Errorf("log level of %s: %w", id, err)
 	}
 	now := logView{Node: id, Level: level.GetLevel(), Configured: level.GetConfigured()}
 	if level.GetUntil() != nil {

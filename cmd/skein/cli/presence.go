@@ -33,7 +33,8 @@ func (a *app) presenceCommand() *cobra.Command {
 			if err := checkPresence(args, users, count, watch); err != nil {
 				return usageError{cmd.CommandPath(), err}
 			}
-			return a.withPresence(cmd.Context(), func(c presenceClient) error {
+			return a.with(cmd.Context(), a.router, func(router remote) error {
+				c := presenceClient{presencev1.NewPresenceServiceClient(router), router.Target()}
 				switch {
 				case len(users) > 0:
 					return a.online(cmd.Context(), c, users)
@@ -74,16 +75,6 @@ type presenceClient struct {
 	target string
 }
 
-// withPresence connects to a router, calls use, and closes the connection.
-func (a *app) withPresence(ctx context.Context, use func(presenceClient) error) error {
-	conn, err := a.router(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	return use(presenceClient{presencev1.NewPresenceServiceClient(conn), conn.Target()})
-}
-
 // user is one channel of an online user.
 type user struct {
 	Key     string          `json:"key"                col:"user"`
@@ -104,11 +95,9 @@ func newUsers(all []*presencev1.Presence) []user {
 func (a *app) listPresence(ctx context.Context, c presenceClient, topic string) error {
 	var users []user
 	for token, more := "", true; more; {
-		page, err := callPresence(ctx, a, func(ctx context.Context) (*presencev1.ListResponse, error) {
-			return c.List(ctx, &presencev1.ListRequest{Topic: topic, PageToken: token})
-		})
+		page, err := c.List(ctx, &presencev1.ListRequest{Topic: topic, PageToken: token})
 		if err != nil {
-			return fmt.Errorf("list the users in %q through %s: %w", topic, c.target, plain(err))
+			return fmt.Errorf("list the users in %q through %s: %w", topic, c.target, err)
 		}
 		users = append(users, newUsers(page.GetPresences())...)
 		token = page.GetNextPageToken()
@@ -117,19 +106,10 @@ func (a *app) listPresence(ctx context.Context, c presenceClient, topic string) 
 	return a.print(append([]user{}, users...), rowsOr(users, fmt.Sprintf("No user is online in %q. Only namespaces with presence.key list their users.", topic)))
 }
 
-// callPresence bounds the time of one call.
-func callPresence[R any](ctx context.Context, a *app, call func(context.Context) (R, error)) (R, error) {
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
-	return call(ctx)
-}
-
 func (a *app) countPresence(ctx context.Context, c presenceClient, topic string) error {
-	resp, err := callPresence(ctx, a, func(ctx context.Context) (*presencev1.CountResponse, error) {
-		return c.Count(ctx, &presencev1.CountRequest{Topics: []string{topic}})
-	})
+	resp, err := c.Count(ctx, &presencev1.CountRequest{Topics: []string{topic}})
 	if err != nil {
-		return fmt.Errorf("count the users in %q through %s: %w", topic, c.target, plain(err))
+		return fmt.Errorf("count the users in %q through %s: %w", topic, c.target, err)
 	}
 	if len(resp.GetCounts()) != 1 {
 		return fmt.Errorf("count the users in %q through %s: the response has %s", topic, c.target, counted(len(resp.GetCounts()), "count"))
@@ -168,11 +148,9 @@ func (a *app) online(ctx context.Context, c presenceClient, values []string) err
 			users = append(users, value)
 		}
 	}
-	found, err := callPresence(ctx, a, func(ctx context.Context) (*presencev1.IsOnlineResponse, error) {
-		return c.IsOnline(ctx, &presencev1.IsOnlineRequest{Keys: users})
-	})
+	found, err := c.IsOnline(ctx, &presencev1.IsOnlineRequest{Keys: users})
 	if err != nil {
-		return fmt.Errorf("find the users through %s: %w", c.target, plain(err))
+		return fmt.Errorf("find the users through %s: %w", c.target, err)
 	}
 	var rows []onlineUser
 	for _, user := range splitUsers(values, found.GetOnline()) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func (a *app) publishCommand() *cobra.Command {
 				return usageError{cmd.CommandPath(), err}
 			}
 			proto.Merge(message, options)
-			return a.publish(cmd, message)
+			return a.with(cmd.Context(), a.router, func(router remote) error { return a.publish(cmd.Context(), router, message) })
 		},
 	}
 	cmd.Flags().BoolVar(&binary, "binary", false, "send the payload unchanged as binary data")
@@ -46,17 +47,10 @@ func (a *app) publishCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) publish(cmd *cobra.Command, message *routerv1.PublishRequest) error {
-	conn, err := a.router(cmd.Context())
+func (a *app) publish(ctx context.Context, router remote, message *routerv1.PublishRequest) error {
+	resp, err := routerv1.NewRouterServiceClient(router).Publish(ctx, message)
 	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := a.callContext(cmd.Context())
-	defer cancel()
-	resp, err := routerv1.NewRouterServiceClient(conn).Publish(ctx, message)
-	if err != nil {
-		return fmt.Errorf("publish %q on %q: %w", message.GetEvent(), message.GetTopic(), plain(err))
+		return fmt.Errorf("publish %q on %q: %w", message.GetEvent(), message.GetTopic(), err)
 	}
 	published := map[string]string{"topic": message.GetTopic(), "event": message.GetEvent(), "owner": resp.GetOwner()}
 	if resp.GetCursor() != "" {

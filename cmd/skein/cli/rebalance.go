@@ -44,41 +44,34 @@ type fleetClient struct {
 
 // withFleet connects to a presence instance, calls use, and closes the connection.
 func (a *app) withFleet(ctx context.Context, use func(fleetClient) error) error {
-	conn, err := a.presence(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	return use(fleetClient{fleetv1.NewRebalanceServiceClient(conn), fleetv1.NewFleetServiceClient(conn), conn.Target()})
+	return a.with(ctx, a.presence, func(r remote) error {
+		return use(fleetClient{fleetv1.NewRebalanceServiceClient(r), fleetv1.NewFleetServiceClient(r), r.Target()})
+	})
 }
 
 // status returns the status of the planner.
-func (a *app) status(ctx context.Context, c fleetClient) (*fleetv1.Status, error) {
-	resp, err := callPresence(ctx, a, func(ctx context.Context) (*fleetv1.StatusResponse, error) {
-		return c.Status(ctx, &fleetv1.StatusRequest{})
-	})
+func (c fleetClient) status(ctx context.Context) (*fleetv1.Status, error) {
+	resp, err := c.Status(ctx, &fleetv1.StatusRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("read the rebalancing status through %s: %w", c.target, plain(err))
+		return nil, fmt.Errorf("read the rebalancing status through %s: %w", c.target, err)
 	}
 	return resp.GetStatus(), nil
 }
 
 // edges returns the load reports of the edges.
-func (a *app) edges(ctx context.Context, c fleetClient) ([]*fleetv1.Edge, error) {
-	resp, err := callPresence(ctx, a, func(ctx context.Context) (*fleetv1.ListResponse, error) {
-		return c.List(ctx, &fleetv1.ListRequest{})
-	})
+func (c fleetClient) edges(ctx context.Context) ([]*fleetv1.Edge, error) {
+	resp, err := c.List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("list the edges through %s: %w", c.target, plain(err))
+		return nil, fmt.Errorf("list the edges through %s: %w", c.target, err)
 	}
 	return resp.GetFleet().GetEdges(), nil
 }
 
-// override changes the operator overrides and returns all of them.
-func (a *app) override(ctx context.Context, c fleetClient, req *fleetv1.OverrideRequest) (*fleetv1.Overrides, error) {
-	resp, err := callPresence(ctx, a, func(ctx context.Context) (*fleetv1.OverrideResponse, error) { return c.Override(ctx, req) })
+// override changes the operator overrides. It prints done, or all overrides as JSON.
+func (a *app) override(ctx context.Context, c fleetClient, req *fleetv1.OverrideRequest, done string) error {
+	resp, err := c.Override(ctx, req)
 	if err != nil {
-		return nil, plain(err)
+		return err
 	}
-	return resp.GetOverrides(), nil
+	return a.print(newOverrides(resp.GetOverrides()), done)
 }

@@ -32,11 +32,9 @@ const planContinues = "The plan continues. Check it with: skein rebalance status
 func (a *app) apply(ctx context.Context, f follower) error {
 	var plan planView
 	err := a.withFleet(ctx, func(c fleetClient) error {
-		resp, err := callPresence(ctx, a, func(ctx context.Context) (*fleetv1.ApplyResponse, error) {
-			return c.Apply(ctx, &fleetv1.ApplyRequest{})
-		})
+		resp, err := c.Apply(ctx, &fleetv1.ApplyRequest{})
 		if err != nil {
-			return fmt.Errorf("apply: %w", plain(err))
+			return fmt.Errorf("apply: %w", err)
 		}
 		plan = newPlan(resp.GetPlan(), resp.GetGates())
 		return nil
@@ -55,7 +53,7 @@ func (a *app) apply(ctx context.Context, f follower) error {
 		return err
 	}
 	var w planWatch
-	return a.follow(ctx, f.interval, planContinues, func(ctx context.Context, c fleetClient) (progressUpdate, error) { return w.update(ctx, a, c) })
+	return a.follow(ctx, f.interval, planContinues, w.update)
 }
 
 // planWatch stores the latest plan.
@@ -65,8 +63,8 @@ type planWatch struct {
 }
 
 // update returns the progress. It is done when the plan has ended, or if no plan begins.
-func (w *planWatch) update(ctx context.Context, a *app, c fleetClient) (progressUpdate, error) {
-	s, err := a.status(ctx, c)
+func (w *planWatch) update(ctx context.Context, c fleetClient) (progressUpdate, error) {
+	s, err := c.status(ctx)
 	if err != nil {
 		return progressUpdate{}, err
 	}
@@ -76,7 +74,7 @@ func (w *planWatch) update(ctx context.Context, a *app, c fleetClient) (progress
 		w.number, w.withoutPlan = max(s.GetCurrent().GetNumber(), w.number), 0
 		return l.unlessStalled(s), nil
 	}
-	records, err := a.history(ctx, c)
+	records, err := c.history(ctx)
 	if err != nil {
 		return progressUpdate{}, err
 	}

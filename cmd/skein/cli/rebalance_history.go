@@ -19,7 +19,7 @@ func (a *app) historyCommand() *cobra.Command {
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withFleet(cmd.Context(), func(c fleetClient) error {
-				records, err := a.history(cmd.Context(), c)
+				records, err := c.history(cmd.Context())
 				if err != nil {
 					return err
 				}
@@ -65,12 +65,10 @@ func (r recordView) String() string {
 }
 
 // history returns the latest plans.
-func (a *app) history(ctx context.Context, c fleetClient) ([]recordView, error) {
-	resp, err := callPresence(ctx, a, func(ctx context.Context) (*fleetv1.HistoryResponse, error) {
-		return c.History(ctx, &fleetv1.HistoryRequest{})
-	})
+func (c fleetClient) history(ctx context.Context) ([]recordView, error) {
+	resp, err := c.History(ctx, &fleetv1.HistoryRequest{})
 	if err != nil {
-		return nil, fmt.Errorf("list plans through %s: %w", c.target, plain(err))
+		return nil, fmt.Errorf("list plans through %s: %w", c.target, err)
 	}
 	records := make([]recordView, 0, len(resp.GetRecords()))
 	for _, r := range resp.GetRecords() {

@@ -25,11 +25,7 @@ func (a *app) pausing(name string, paused bool, short, long, done string) *cobra
 		Args:  exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withFleet(cmd.Context(), func(c fleetClient) error {
-				overrides, err := a.override(cmd.Context(), c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Paused{Paused: paused}})
-				if err != nil {
-					return err
-				}
-				return a.print(newOverrides(overrides), done)
+				return a.override(cmd.Context(), c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Paused{Paused: paused}}, done)
 			})
 		},
 	}

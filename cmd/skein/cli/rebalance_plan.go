@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -20,11 +19,9 @@ func (a *app) planCommand() *cobra.Command {
 		Args: exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withFleet(cmd.Context(), func(c fleetClient) error {
-				resp, err := callPresence(cmd.Context(), a, func(ctx context.Context) (*fleetv1.PlanResponse, error) {
-					return c.Plan(ctx, &fleetv1.PlanRequest{})
-				})
+				resp, err := c.Plan(cmd.Context(), &fleetv1.PlanRequest{})
 				if err != nil {
-					return fmt.Errorf("make a plan through %s: %w", c.target, plain(err))
+					return fmt.Errorf("make a plan through %s: %w", c.target, err)
 				}
 				plan := newPlan(resp.GetPlan(), resp.GetGates())
 				return a.print(plan, plan.text()...)

@@ -27,7 +27,7 @@ func (a *app) statusCommand() *cobra.Command {
 			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
 				var view explainedFleet
 				err := a.withFleet(ctx, func(c fleetClient) (err error) {
-					view, err = a.explain(ctx, c, args)
+					view, err = c.explain(ctx, args)
 					return err
 				})
 				return report{view, view.text(len(args) > 0)}, err
@@ -39,12 +39,12 @@ func (a *app) statusCommand() *cobra.Command {
 }
 
 // explain returns the status of the planner, with the details of one edge or of all edges.
-func (a *app) explain(ctx context.Context, c fleetClient, only []string) (explainedFleet, error) {
-	status, err := a.status(ctx, c)
+func (c fleetClient) explain(ctx context.Context, only []string) (explainedFleet, error) {
+	status, err := c.status(ctx)
 	if err != nil {
 		return explainedFleet{}, err
 	}
-	edges, err := a.edges(ctx, c)
+	edges, err := c.edges(ctx)
 	if err != nil {
 		return explainedFleet{}, err
 	}

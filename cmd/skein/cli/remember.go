@@ -68,9 +68,7 @@ func (a *app) learn(ctx context.Context, conn *grpc.ClientConn) {
 	if now.Sub(m[routers].At) < learnAgain {
 		return
 	}
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
-	resp, err := adminv1.NewAdminServiceClient(conn).ListMembers(ctx, &adminv1.ListMembersRequest{})
+	resp, err := adminv1.NewAdminServiceClient(a.remote(conn)).ListMembers(ctx, &adminv1.ListMembersRequest{})
 	if err != nil {
 		return
 	}

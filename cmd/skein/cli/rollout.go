@@ -99,12 +99,12 @@ func parseRate(s string) (float64, error) {
 func (a *app) roll(ctx context.Context, r *fleetv1.Rollout, f follower) error {
 	t := tracker{rollout: r}
 	err := a.withFleet(ctx, func(c fleetClient) error {
-		overrides, err := a.override(ctx, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
-		t.seq = overrides.GetSeq()
+		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
+		t.seq = resp.GetOverrides().GetSeq()
 		if err != nil || !f.detach {
 			return err
 		}
-		return a.print(newOverrides(overrides), fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", r.GetFrom(), r.GetTo()))
+		return a.print(newOverrides(resp.GetOverrides()), fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", r.GetFrom(), r.GetTo()))
 	})
 	if err != nil || f.detach {
 		return err
@@ -115,8 +115,8 @@ func (a *app) roll(ctx context.Context, r *fleetv1.Rollout, f follower) error {
 }
 
 // latestRollout returns the latest rollout.
-func (a *app) latestRollout(ctx context.Context, c fleetClient) (*fleetv1.Rollout, error) {
-	status, err := a.status(ctx, c)
+func (c fleetClient) latestRollout(ctx context.Context) (*fleetv1.Rollout, error) {
+	status, err := c.status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -134,20 +134,16 @@ func (a *app) pauseRolloutCommand(name, short string, paused bool) *cobra.Comman
 		Args:  exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withFleet(cmd.Context(), func(c fleetClient) error {
-				r, err := a.latestRollout(cmd.Context(), c)
+				r, err := c.latestRollout(cmd.Context())
 				if err != nil {
 					return err
 				}
 				changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused}
-				overrides, err := a.override(cmd.Context(), c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}})
-				if err != nil {
-					return err
-				}
 				text := fmt.Sprintf("Paused. No client moves from %s to %s until: skein rollout resume", r.GetFrom(), r.GetTo())
 				if !paused {
 					text = fmt.Sprintf("The rollout from %s to %s continues at %s.", r.GetFrom(), r.GetTo(), perSecond(r.GetRate()))
 				}
-				return a.print(newOverrides(overrides), text)
+				return a.override(cmd.Context(), c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}}, text)
 			})
 		},
 	}
@@ -164,7 +160,7 @@ func (a *app) abortCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var back *fleetv1.Rollout
 			err := a.withFleet(cmd.Context(), func(c fleetClient) error {
-				r, err := a.latestRollout(cmd.Context(), c)
+				r, err := c.latestRollout(cmd.Context())
 				back = &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()}
 				return err
 			})

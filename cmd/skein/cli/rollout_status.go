@@ -58,11 +58,11 @@ func parts(edges []*fleetv1.Edge, by func(*fleetv1.Edge) string) []part {
 }
 
 func (a *app) rolloutStatus(ctx context.Context, c fleetClient) error {
-	edges, err := a.edges(ctx, c)
+	edges, err := c.edges(ctx)
 	if err != nil {
 		return err
 	}
-	status, err := a.status(ctx, c)
+	status, err := c.status(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,11 +78,11 @@ func (a *app) rolloutStatus(ctx context.Context, c fleetClient) error {
 // watchRollout returns the progress of a rollout. It is also done when another rollout
 // replaces it.
 func (a *app) watchRollout(ctx context.Context, c fleetClient, t *tracker) (progressUpdate, error) {
-	edges, err := a.edges(ctx, c)
+	edges, err := c.edges(ctx)
 	if err != nil {
 		return progressUpdate{}, err
 	}
-	status, err := a.status(ctx, c)
+	status, err := c.status(ctx)
 	if err != nil {
 		return progressUpdate{}, err
 	}

@@ -211,9 +211,7 @@ func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
 	a.Stdout, a.Getenv = &strings.Builder{}, func(string) string { return "" }
 	a.common.Presence = []string{planned(t, &fakePlanner{statuses: []*fleetv1.Status{status}, fleets: [][]*fleetv1.Edge{blueGreen(10)}})["SKEIN_PRESENCE"]}
 	for _, update := range []func(context.Context, fleetClient) (progressUpdate, error){
-		func(ctx context.Context, c fleetClient) (progressUpdate, error) {
-			return new(planWatch).update(ctx, a, c)
-		},
+		new(planWatch).update,
 		func(ctx context.Context, c fleetClient) (progressUpdate, error) {
 			return a.watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
 		},

@@ -95,11 +95,11 @@ func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	client := routerv1.NewRouterServiceClient(conn)
+	client := routerv1.NewRouterServiceClient(a.remote(conn))
 	printed := 0
 	if last > 0 {
 		if printed, err = a.printHistories(ctx, client, request, last); err != nil {
-			return fmt.Errorf("read the history through %s: %w", conn.Target(), plain(err))
+			return fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
 	}
 	stream, err := client.Subscribe(ctx, request)
@@ -134,8 +134,6 @@ func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last
 // printHistories prints the latest messages of each topic, and lets the request continue
 // after them. It returns their number.
 func (a *app) printHistories(ctx context.Context, client routerv1.RouterServiceClient, request *routerv1.SubscribeRequest, last int) (printed int, err error) {
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
 	for _, topic := range request.GetTopics() {
 		resp, err := client.History(ctx, &routerv1.HistoryRequest{Topic: topic.GetPattern(), PageSize: uint32(last)}) //nolint:gosec // checkLast limits it
 		if err != nil {

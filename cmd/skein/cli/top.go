@@ -32,7 +32,7 @@ func (a *app) topCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case a.common.json():
-				return a.fleetJSON(cmd.Context())
+				return a.withFleet(cmd.Context(), func(c fleetClient) error { return a.fleetJSON(cmd.Context(), c) })
 			case once:
 				ctx, cancel := context.WithTimeout(cmd.Context(), max(a.common.Timeout, 3*interval))
 				defer cancel()
@@ -54,17 +54,10 @@ func terminal(stream any) bool {
 }
 
 // fleetJSON prints the state of the fleet once.
-func (a *app) fleetJSON(ctx context.Context) error {
-	conn, err := a.presence(ctx)
+func (a *app) fleetJSON(ctx context.Context, c fleetClient) error {
+	resp, err := c.List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
-		return err
-	}
-	defer conn.Close() //nolint:errcheck // the calls are complete
-	ctx, cancel := a.callContext(ctx)
-	defer cancel()
-	resp, err := fleetv1.NewFleetServiceClient(conn).List(ctx, &fleetv1.ListRequest{})
-	if err != nil {
-		return fmt.Errorf("list the edges through %s: %w", conn.Target(), plain(err))
+		return fmt.Errorf("list the edges through %s: %w", c.target, err)
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(resp.GetFleet())
 	if err != nil {
@@ -92,7 +85,9 @@ func (a *app) feed(interval time.Duration) top.Feed {
 
 func (a *app) watchFleet(ctx context.Context, interval time.Duration, show func(top.Sample)) error {
 	for worked := false; ; {
-		err := a.watchOnce(ctx, interval, func(s top.Sample) { worked = true; show(s) })
+		err := a.withFleet(ctx, func(c fleetClient) error {
+			return c.watchOnce(ctx, interval, func(s top.Sample) { worked = true; show(s) })
+		})
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -107,14 +102,9 @@ func (a *app) watchFleet(ctx context.Context, interval time.Duration, show func(
 }
 
 // watchOnce follows one presence instance until it ends the stream.
-func (a *app) watchOnce(ctx context.Context, interval time.Duration, show func(top.Sample)) error {
-	conn, err := a.presence(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()                                                            //nolint:errcheck // the calls are complete
+func (c fleetClient) watchOnce(ctx context.Context, interval time.Duration, show func(top.Sample)) error {
 	request := &fleetv1.WatchRequest{IntervalMs: uint32(interval.Milliseconds())} //nolint:gosec // a few seconds
-	stream, err := fleetv1.NewFleetServiceClient(conn).Watch(ctx, request)
+	stream, err := c.Watch(ctx, request)
 	if err != nil {
 		return fmt.Errorf("watch the fleet: %w", plain(err))
 	}
@@ -152,7 +142,7 @@ func (a *app) watchMembers(ctx context.Context, show func(top.Sample)) {
 func (a *app) phase(ctx context.Context) string {
 	phase := ""
 	_ = a.withFleet(ctx, func(c fleetClient) error { // watchFleet reports an unreachable presence
-		s, err := a.status(ctx, c)
+		s, err := c.status(ctx)
 		if err == nil {
 			phase = words(s.GetPhase(), "PHASE_")
 		}

@@ -25,7 +25,7 @@ func (a *app) topicCommand() *cobra.Command {
 			}
 			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
 				var t topic
-				err := a.withAdmin(ctx, func(ctx context.Context, c adminv1.AdminServiceClient) error {
+				err := a.withAdmin(ctx, func(c adminv1.AdminServiceClient) error {
 					resp, err := c.TracePublish(ctx, &adminv1.TracePublishRequest{Topic: args[0]})
 					t = newTopic(resp)
 					return err
