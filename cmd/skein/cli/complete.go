@@ -57,17 +57,14 @@ func (a *app) completeTopics(cmd *cobra.Command, args []string, begun string) ([
 	if a.resolve() != nil { // completions skip PersistentPreRunE
 		return nil, cobra.ShellCompDirectiveError
 	}
-	conn, routers, err := a.processes(cmd.Context())
+	conn, list, err := a.listMembers(cmd.Context())
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	routers = slices.DeleteFunc(routers, func(p process) bool { return p.role != adminv1.Role_ROLE_ROUTER })
-	owned := make([][]string, len(routers))
-	a.queryRouters(cmd.Context(), conn, routers, func(ctx context.Context, i int, c adminv1.AdminServiceClient) error {
-		resp, err := c.ListTopics(ctx, &adminv1.ListTopicsRequest{Prefix: begun, PageSize: maxOffers})
-		owned[i] = resp.GetTopics()
-		return err
+	owned, _ := askEach(cmd.Context(), a, conn, routersOf(list), func(_ process, c adminv1.AdminServiceClient) ([]string, error) {
+		resp, err := c.ListTopics(cmd.Context(), &adminv1.ListTopicsRequest{Prefix: begun, PageSize: maxOffers})
+		return resp.GetTopics(), err
 	})
 	offers := slices.DeleteFunc(slices.Concat(owned...), func(topic string) bool { return !harmless(topic) })
 	slices.Sort(offers) // while topics move, two routers may have one

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -34,17 +33,11 @@ func (a *app) examine(ctx context.Context) (doctor.Fleet, []steps.Summary, error
 // run is [app.examine], but leaves the connections open.
 func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	a := x.app
-	first, err := a.router(ctx)
+	first, resp, err := a.listMembers(ctx)
 	if err != nil {
 		return doctor.Fleet{}, err
 	}
 	x.first = first
-	callCtx, cancel := a.callContext(ctx)
-	defer cancel()
-	resp, err := adminv1.NewAdminServiceClient(first).ListMembers(callCtx, &adminv1.ListMembersRequest{})
-	if err != nil {
-		return doctor.Fleet{}, fmt.Errorf("list the members through %s: %w", first.Target(), plain(err))
-	}
 	members := map[string]*adminv1.Member{}
 	for _, m := range resp.GetMembers() {
 		members[m.GetId()] = m

@@ -10,10 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -86,17 +83,11 @@ type edgeLine struct {
 
 // fleet calls the first router that responds, then all routers that it lists.
 func (a *app) fleet(ctx context.Context) (*fleet, error) {
-	conn, err := a.router(ctx)
+	conn, first, err := a.listMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	callCtx, cancel := a.callContext(ctx)
-	defer cancel()
-	first, err := adminv1.NewAdminServiceClient(conn).ListMembers(callCtx, &adminv1.ListMembersRequest{})
-	if err != nil {
-		return nil, fmt.Errorf("list the members through %s: %w", conn.Target(), plain(err))
-	}
 	f := &fleet{Router: first.GetSelf(), Routers: []routerLine{}, Presence: []presenceLine{}, Edges: []edgeLine{}}
 	for _, m := range first.GetMembers() {
 		line := member{words(m.GetState(), "STATE_"), version.Display(m.GetVersion()), m.GetAddress(), m.GetIncarnation(), uptime(m.GetIncarnation(), time.Now())}
@@ -106,68 +97,23 @@ func (a *app) fleet(ctx context.Context) (*fleet, error) {
 			f.Presence = append(f.Presence, presenceLine{m.GetId(), line})
 		}
 	}
-	f.gather(a.queryViews(ctx, conn, first, f.Routers))
+	responses, errs := askEach(ctx, a, conn, routersOf(first), func(p process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
+		if p.address == "" {
+			return first, nil
+		}
+		return c.ListMembers(ctx, &adminv1.ListMembersRequest{})
+	})
+	f.gather(responses, errs)
 	return f, nil
 }
 
-// queryViews calls every router except the first, which has responded over conn.
-func (a *app) queryViews(ctx context.Context, conn *grpc.ClientConn, first *adminv1.ListMembersResponse, all []routerLine) []*adminv1.ListMembersResponse {
-	responses := make([]*adminv1.ListMembersResponse, len(all))
-	routers := make([]process, len(all))
-	for i, m := range all {
-		routers[i] = process{id: m.ID, address: m.Address}
-		if m.ID == first.GetSelf() {
-			routers[i].address = ""
-		}
-	}
-	errs := a.queryRouters(ctx, conn, routers, func(ctx context.Context, i int, c adminv1.AdminServiceClient) (err error) {
-		responses[i] = first
-		if routers[i].address != "" {
-			responses[i], err = c.ListMembers(ctx, &adminv1.ListMembersRequest{})
-		}
-		return err
-	})
-	for i, err := range errs {
-		if err != nil {
-			all[i].Error = plain(err).Error()
-		}
-	}
-	return responses
-}
-
-// queryRouters calls several processes at the same time, each with its own timeout, and
-// returns the error of each. first is the connection of [app.processes].
-func (a *app) queryRouters(
-	ctx context.Context, first *grpc.ClientConn, all []process, callPresence func(ctx context.Context, i int, c adminv1.AdminServiceClient) error,
-) []error {
-	errs := make([]error, len(all))
-	var group errgroup.Group
-	group.SetLimit(survey.MaxCalls)
-	for i, p := range all {
-		group.Go(func() error {
-			conn := first
-			if p.address != "" {
-				if conn, errs[i] = a.connect(ctx, p.address); errs[i] != nil {
-					return nil
-				}
-				defer conn.Close() //nolint:errcheck // the calls are complete
-			}
-			ctx, cancel := a.callContext(ctx)
-			defer cancel()
-			errs[i] = callPresence(ctx, i, adminv1.NewAdminServiceClient(conn))
-			return nil
-		})
-	}
-	_ = group.Wait() // each has its own error
-	return errs
-}
-
-// gather combines the responses of the routers. A response is nil if the call failed.
-func (f *fleet) gather(responses []*adminv1.ListMembersResponse) {
+// gather combines the responses of the routers, and the errors of those without one.
+func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 	edges := map[string]*edgeLine{}
 	views := map[string]bool{}
 	for i, response := range responses {
-		if response == nil {
+		if errs[i] != nil {
+			f.Routers[i].Error = errs[i].Error()
 			views["?"+f.Routers[i].ID] = true
 			continue
 		}

@@ -115,29 +115,24 @@ func (a *app) sampling(
 	ctx context.Context, node string, call func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error),
 ) (sampling, error) {
 	s := sampling{}
-	conn, all, err := a.processes(ctx)
+	conn, list, err := a.listMembers(ctx)
 	if err != nil {
 		return s, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	if all, err = choose(all, node); err != nil {
+	all, err := choose(processesOf(list), node)
+	if err != nil {
 		return s, err
 	}
-	for _, p := range all {
-		s.Nodes = append(s.Nodes, nodeSampling{Node: p.id, Topics: []topicSampling{}})
-	}
-	errs := a.queryRouters(ctx, conn, all, func(ctx context.Context, i int, c adminv1.AdminServiceClient) error {
-		current, err := call(ctx, c, all[i].id)
-		if err == nil && current == nil {
-			err = errors.New("its version does not report it")
+	current, errs := askEach(ctx, a, conn, all, func(p process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) { return call(ctx, c, p.id) })
+	for i, p := range all {
+		n := newNodeSampling(p.id, current[i])
+		if errs[i] != nil {
+			n.Problem = errs[i].Error()
+		} else if current[i] == nil {
+			n.Problem = "its version does not report it"
 		}
-		s.Nodes[i] = s.Nodes[i].with(current)
-		return err
-	})
-	for i, err := range errs {
-		if err != nil {
-			s.Nodes[i].Problem = plain(err).Error()
-		}
+		s.Nodes = append(s.Nodes, n)
 	}
 	return s, nil
 }
@@ -178,9 +173,9 @@ type topicSampling struct {
 	Until  *time.Time `json:"until,omitempty" col:"until"` // when the configured share applies again
 }
 
-// with adds the sampling that the node reports, which may be nil.
-func (n nodeSampling) with(current *adminv1.Sampling) nodeSampling {
-	n.Exported, n.Ratio = current.GetExported(), current.GetRatio()
+// newNodeSampling converts the sampling that a node reports, which may be nil.
+func newNodeSampling(id string, current *adminv1.Sampling) nodeSampling {
+	n := nodeSampling{Node: id, Exported: current.GetExported(), Ratio: current.GetRatio(), Topics: []topicSampling{}}
 	for _, t := range current.GetTopics() {
 		topics := topicSampling{Node: n.Node, Topics: t.GetTopics(), Ratio: t.GetRatio()}
 		if t.GetUntil() != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/skein-mesh/skein/client"
 	"github.com/skein-mesh/skein/cmd/skein/verify"
 	"github.com/skein-mesh/skein/internal/keyfile"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
 func (a *app) verifyCommand() *cobra.Command {
@@ -96,14 +95,14 @@ func (a *app) publicTLS() (*tls.Config, error) {
 // backend returns a client of all routers that are reachable, so that each of them
 // may restart.
 func (a *app) backend(ctx context.Context) (*client.Client, error) {
-	conn, all, err := a.processes(ctx)
+	conn, list, err := a.listMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	addresses := []string{conn.Target()}
-	for _, p := range all {
-		if p.role != adminv1.Role_ROLE_ROUTER || p.address == "" {
+	for _, p := range routersOf(list) {
+		if p.address == "" {
 			continue
 		}
 		if conn, err := a.connect(ctx, p.address); err == nil {
