@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
@@ -105,23 +104,4 @@ func askEach[R any](ctx context.Context, a *app, first *grpc.ClientConn, all []p
 	}
 	_ = group.Wait() // each has its own error
 	return responses, errs
-}
-
-// completeNodes offers the ids of all processes that a router knows.
-func (a *app) completeNodes(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 || a.resolve() != nil { // completions skip PersistentPreRunE
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	var offers []string
-	err := a.withAdmin(cmd.Context(), func(c adminv1.AdminServiceClient) error {
-		resp, err := c.ListMembers(cmd.Context(), &adminv1.ListMembersRequest{})
-		for _, p := range processesOf(resp) {
-			offers = append(offers, p.id)
-		}
-		return err
-	})
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveError
-	}
-	return offers, cobra.ShellCompDirectiveNoFileComp
 }

@@ -27,10 +27,8 @@ func (a *app) configReloadCommand() *cobra.Command {
 			"file and secrets, as on SIGHUP, so copy them to all machines first. With ids, it reloads only these processes.\n\n" +
 			"Exit code 0 means that each process runs what its file contains. 1 means that a process has rejected its file, needs a\n" +
 			"restart, is too old to reload, or is unreachable.",
-		Example: "  skein config reload\n  skein config reload edge-1 -o json",
-		ValidArgsFunction: func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-			return a.completeNodes(cmd, nil, begun)
-		},
+		Example:           "  skein config reload\n  skein config reload edge-1 -o json",
+		ValidArgsFunction: a.complete(a.offerNodes),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			r, err := a.reload(cmd.Context(), ids)
 			if err != nil {

@@ -38,7 +38,7 @@ func (a *app) connsCommand() *cobra.Command {
 			"  skein conns --user 42\n" +
 			"  skein conns --slow=64KiB --watch\n" +
 			"  skein conns edge-1/mjd1q2k8/1009",
-		Args: exactly("ID?"), ValidArgsFunction: a.completeConns,
+		Args: exactly("ID?"), ValidArgsFunction: a.completeFirst(a.offerConns),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query, err := a.connsQuery(f, args, cmd.Flags().Changed("limit"))
 			if err != nil {
@@ -53,8 +53,8 @@ func (a *app) connsCommand() *cobra.Command {
 	cmd.Flags().TextVar(&f.slow, "slow", conf.Size(0), "only connections with a send queue of at least this size; 1B without a value")
 	cmd.Flags().Lookup("slow").NoOptDefVal = "1B"
 	cmd.Flags().Uint32Var(&f.limit, "limit", f.limit, fmt.Sprintf("maximum number of connections to list, up to %d", maxConns))
-	_ = cmd.RegisterFlagCompletionFunc("edge", a.completeEdges) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeTopics)
+	_ = cmd.RegisterFlagCompletionFunc("edge", a.completeFirst(a.offerEdges)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeFirst(a.offerTopics))
 	w.flags(cmd)
 	return cmd
 }

@@ -25,7 +25,7 @@ func (a *app) drainCommand() *cobra.Command {
 		Example: "  skein drain edge-3\n" +
 			"  skein drain edge-3 --undo",
 		Args:              exactly("EDGE"),
-		ValidArgsFunction: a.completeEdges,
+		ValidArgsFunction: a.completeFirst(a.offerEdges),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return a.undrain(cmd.Context(), args[0])

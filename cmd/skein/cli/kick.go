@@ -43,8 +43,8 @@ func (a *app) kickCommand() *cobra.Command {
 	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic, or of a prefix such as room:*, instead of connections")
 	cmd.Flags().StringVar(&t.reason, "reason", "", "reason that the clients receive, at most 123 bytes")
 	cmd.Flags().BoolVar(&t.allUsers, "all-users", false, "close the channels of all clients in --topic")
-	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeTopics) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("connection", a.completeConns)
+	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeFirst(a.offerTopics)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("connection", a.completeFirst(a.offerConns))
 	return cmd
 }
 

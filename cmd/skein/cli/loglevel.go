@@ -46,7 +46,7 @@ func (a *app) logLevelCommand() *cobra.Command {
 			if len(args) == 1 {
 				return logLevels(), cobra.ShellCompDirectiveNoFileComp
 			}
-			return a.completeNodes(cmd, args, begun)
+			return a.completeFirst(a.offerNodes)(cmd, args, begun)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {

@@ -28,7 +28,7 @@ func (a *app) presenceCommand() *cobra.Command {
 		Example: "  skein presence presence:lobby\n" +
 			"  skein presence presence:lobby --watch\n" +
 			"  skein presence --user ada --user bob",
-		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeTopics,
+		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPresence(args, users, count, watch); err != nil {
 				return usageError{cmd.CommandPath(), err}

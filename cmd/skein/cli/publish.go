@@ -28,7 +28,7 @@ func (a *app) publishCommand() *cobra.Command {
 		Long:  "Sends a message to all subscribers of a topic. The payload is a JSON object, by default {}. \"-\" reads it from standard input.",
 		Example: "  skein publish room:lobby new_msg '{\"body\":\"hello\"}'\n" +
 			"  jq -c . message.json | skein publish room:lobby new_msg -",
-		Args: exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: a.completeTopics,
+		Args: exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			message, err := a.message(args, binary)
 			if err != nil {

@@ -22,7 +22,7 @@ func (a *app) statusCommand() *cobra.Command {
 			"that set the weight, and the time since a load balancer read it.",
 		Example:           "  skein rebalance status\n  skein rebalance status edge-3 --watch",
 		Args:              exactly("EDGE?"),
-		ValidArgsFunction: a.completeEdges,
+		ValidArgsFunction: a.completeFirst(a.offerEdges),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
 				var view explainedFleet

@@ -51,7 +51,7 @@ func (a *app) rolloutCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.rate, "rate", "500/s", "maximum number of connections to move per second, such as 500/s")
 	f.flags(cmd)
 	for _, name := range []string{"from", "to"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, a.completeGroups) // the flag exists
+		_ = cmd.RegisterFlagCompletionFunc(name, a.complete(a.offerGroups)) // the flag exists
 	}
 	cmd.AddCommand(
 		a.pauseRolloutCommand("pause", "Stop moving clients until resume", true),

@@ -40,7 +40,7 @@ func (a *app) tailCommand() *cobra.Command {
 			}
 			return nil
 		},
-		ValidArgsFunction: a.completeTopics,
+		ValidArgsFunction: a.completeFirst(a.offerTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := subscription(args)
 			if err == nil {

@@ -18,7 +18,7 @@ func (a *app) topicCommand() *cobra.Command {
 		Long: "Shows the router that owns a topic, the edges and routers that would receive a message now, why, and the number\n" +
 			"of joined channels on each of them. It publishes nothing.",
 		Example: "  skein topic room:lobby",
-		Args:    exactly("TOPIC"), ValidArgsFunction: a.completeTopics,
+		Args:    exactly("TOPIC"), ValidArgsFunction: a.completeFirst(a.offerTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := channel.ValidateTopic(args[0]); err != nil {
 				return usageError{cmd.CommandPath(), err}

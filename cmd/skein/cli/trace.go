@@ -36,7 +36,7 @@ func (a *app) traceCommand() *cobra.Command {
 			"  skein trace 'room:*' --ratio 0.1 --for 1h\n" +
 			"  skein trace room:lobby --reset\n" +
 			"  skein trace",
-		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeTopics,
+		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				for _, flag := range []string{"for", "ratio", "reset"} {
@@ -63,9 +63,7 @@ func (a *app) traceCommand() *cobra.Command {
 	cmd.Flags().Float64Var(&f.ratio, "ratio", f.ratio, "share of the messages to trace, such as 0.1 for 10 %")
 	cmd.Flags().BoolVar(&f.reset, "reset", false, "apply the configured share now")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this router or edge")
-	_ = cmd.RegisterFlagCompletionFunc("node", func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
-		return a.completeNodes(cmd, nil, begun)
-	})
+	_ = cmd.RegisterFlagCompletionFunc("node", a.complete(a.offerNodes))
 	w.flags(cmd)
 	return cmd
 }
