@@ -1,12 +1,12 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/skein-mesh/skein/cmd/skein/bench"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -35,15 +35,9 @@ func (a *app) joinCommand() *cobra.Command {
 		Args:    exactly(),
 		Example: "  skein bench join --sockets 10000 --topics 100 --pids edge=$(pidof skein-edge) --floor",
 	}
-	resolve := a.bindBench(cmd, &options, &options.Common)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := resolve(); err != nil {
-			return err
-		}
-		report, err := bench.Join(cmd.Context(), options)
-		return a.report(report, err)
-	}
-	return cmd
+	return a.scenario(cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+		return bench.Join(ctx, options)
+	})
 }
 
 func (a *app) fanoutCommand() *cobra.Command {
@@ -56,15 +50,9 @@ func (a *app) fanoutCommand() *cobra.Command {
 			"  skein bench fanout --topics 200 --sockets 10 --publishers 200 --rate 2000\n" +
 			"  skein bench fanout --publishers 8 --rate 0 --via grpc",
 	}
-	resolve := a.bindBench(cmd, &options, &options.Common)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := resolve(); err != nil {
-			return err
-		}
-		report, err := bench.FanOut(cmd.Context(), options, a.router)
-		return a.report(report, err)
-	}
-	return cmd
+	return a.scenario(cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+		return bench.FanOut(ctx, options, a.router)
+	})
 }
 
 func (a *app) benchPresenceCommand() *cobra.Command {
@@ -76,17 +64,11 @@ func (a *app) benchPresenceCommand() *cobra.Command {
 		Example: "  skein bench presence --users 10000 --topics 100 --edge 127.0.0.1:4000,127.0.0.1:4010 --hold 30s\n" +
 			"  skein bench presence --users 2000 --pids edge=$(pidof skein-edge)",
 	}
-	resolve := a.bindBench(cmd, &options, &options.Common)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := resolve(); err != nil {
-			return err
-		}
-		report, err := bench.Presence(cmd.Context(), options, func() {
+	return a.scenario(cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+		return bench.Presence(ctx, options, func() {
 			fmt.Fprintf(a.Stderr, "skein: all users are online, for %s\n", options.Hold)
 		})
-		return a.report(report, err)
-	}
-	return cmd
+	})
 }
 
 // floorCommand is the reference server that bench starts as a child process.
@@ -102,41 +84,25 @@ func floorCommand() *cobra.Command {
 	}
 }
 
-// report prints the measurements. It returns an error if messages were lost.
-func (a *app) report(report *bench.Report, err error) error {
-	if err != nil {
-		return err
-	}
-	err = a.print(report, report.Text()...)
-	if failed := report.Failed(); failed != "" {
-		return errors.Join(err, errors.New("bench: "+failed))
-	}
-	return err
-}
-
-// bindBench is bind for a scenario, whose clients also need the authorities of --tls-ca.
-func (a *app) bindBench(cmd *cobra.Command, cfg conf.Config, common *bench.Common) (resolve func() error) {
-	load := a.bind(cmd, cfg)
-	return func() error {
-		if err := load(); err != nil {
+// scenario completes the command of a scenario. The command prints the measurements, and fails if
+// messages were lost. common is a part of options.
+func (a *app) scenario(cmd *cobra.Command, options conf.Config, common *bench.Common, run func(context.Context) (*bench.Report, error)) *cobra.Command {
+	a.bind(cmd, options)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		config, err := a.publicTLS()
+		if err != nil {
 			return err
 		}
-		config, err := a.publicTLS()
 		common.Trust(config)
+		report, err := run(cmd.Context())
+		if err != nil {
+			return err
+		}
+		err = a.print(report, report.Text()...)
+		if failed := report.Failed(); failed != "" {
+			return errors.Join(err, errors.New("bench: "+failed))
+		}
 		return err
 	}
-}
-
-// bind adds the flags of a configuration to a command. The returned function loads their
-// values into the configuration.
-func (a *app) bind(cmd *cobra.Command, cfg conf.Config) (resolve func() error) {
-	flags := conf.Flags(cfg)
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "config" {
-			cmd.Flags().AddFlag(f)
-		}
-	})
-	return func() error {
-		return conf.Resolve(cfg, flags, conf.Source{Name: cmd.CommandPath(), Getenv: a.withoutFile})
-	}
+	return cmd
 }

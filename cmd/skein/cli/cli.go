@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/proc"
@@ -115,7 +114,7 @@ type common struct {
 	Router   []string      `conf:"router"   usage:"gRPC addresses of routers; the first that responds is used, or else another router of the same fleet that an earlier command found"`
 	Presence []string      `conf:"presence" usage:"gRPC addresses of presence instances, used like those of routers"`
 	Timeout  time.Duration `conf:"timeout"  usage:"timeout of each call, such as 5s"`
-	Output   string        `conf:"output"   usage:"output format: table or json"`
+	Output   string        `conf:"output"   usage:"output format: table or json" short:"o"`
 	APIKey   string        `conf:"api-key"  usage:"API key for routers and presence instances; use SKEIN_API_KEY instead to hide it from other users of this machine" secret:"true"`
 	Insecure bool          `conf:"insecure" usage:"send the API key to other machines without TLS"`
 	tlsfiles.TLS
@@ -163,17 +162,9 @@ func newRoot(a *app) *cobra.Command {
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // the format of the services
 	cobra.AddTemplateFunc("flagUsages", conf.FlagUsages)
 	root.SetUsageTemplate(regexp.MustCompile(`\.(\w+)\.FlagUsages`).ReplaceAllString(root.UsageTemplate(), "flagUsages .$1"))
-	flags := conf.Flags(a.common)
-	flags.Lookup("output").Shorthand = "o"
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "config" { // belongs to the services
-			root.PersistentFlags().AddFlag(f)
-		}
-	})
+	load := a.addFlags(root.PersistentFlags(), a.common)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
-	a.resolve = func() error {
-		return conf.Resolve(a.common, flags, conf.Source{Name: "skein", Getenv: a.withoutFile})
-	}
+	a.resolve = func() error { return load(root.Name()) }
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return a.resolve() }
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError{cmd.CommandPath(), err} })
 	for _, group := range []struct {

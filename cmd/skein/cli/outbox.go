@@ -10,10 +10,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -23,10 +21,6 @@ import (
 
 func (a *app) outboxCommand() *cobra.Command {
 	cfg := outbox.Default()
-	flags := conf.Flags(&cfg)
-	resolve := func(*cobra.Command, []string) error {
-		return conf.Resolve(&cfg, flags, conf.Source{Name: "skein outbox", Getenv: a.withoutFile})
-	}
 	cmd := &cobra.Command{
 		Use:   "outbox",
 		Short: "Publish the rows that transactions insert into a PostgreSQL table",
@@ -34,23 +28,18 @@ func (a *app) outboxCommand() *cobra.Command {
 			"order. In a topic with a history, each row arrives once. The readers of one fleet share a table, and others wait.",
 		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'\n" +
 			"  skein outbox --database 'postgres://localhost/app?schema=skein' --router 127.0.0.1:5000",
-		Args:    unknownCommand,
-		PreRunE: resolve,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.outbox(cmd.Context(), cfg) },
+		Args: unknownCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.outbox(cmd.Context(), cfg) },
 	}
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != "config" { // belongs to the services
-			cmd.Flags().AddFlag(f)
-		}
-	})
+	a.bind(cmd, &cfg)
 	check := &cobra.Command{
 		Use:     healthcheck.Command,
 		Short:   "Check whether the process with this admin port is ready, for containers",
 		Args:    exactly(),
-		PreRunE: resolve,
+		PreRunE: cmd.PreRunE,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return healthcheck.Check(cmd.Context(), cfg.Admin) },
 	}
-	check.Flags().AddFlag(flags.Lookup("admin"))
+	check.Flags().AddFlag(cmd.Flag("admin"))
 	migrate := &cobra.Command{
 		Use:   "migrate",
 		Short: "Create the table, or bring it to the current format while it is in use",
@@ -58,12 +47,12 @@ func (a *app) outboxCommand() *cobra.Command {
 			"until the open transactions with rows have ended, for at most 5s at a time. It can run again after any failure.",
 		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'",
 		Args:    exactly(),
-		PreRunE: resolve,
+		PreRunE: cmd.PreRunE,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return outbox.Migrate(cmd.Context(), cfg.Database, a.Stdout)
 		},
 	}
-	migrate.Flags().AddFlag(flags.Lookup("database"))
+	migrate.Flags().AddFlag(cmd.Flag("database"))
 	cmd.AddCommand(&cobra.Command{
 		Use:   "schema",
 		Short: "Print the SQL that creates the table",

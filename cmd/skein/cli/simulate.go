@@ -34,12 +34,9 @@ func (a *app) simulateCommand() *cobra.Command {
 			"  skein rebalance simulate --policy plain-roundrobin        # a load balancer that ignores weights\n" +
 			"  skein rebalance simulate --hidden 0.3 --arrivals 50 --departures 50 --balancers 2",
 	}
-	resolve := a.bind(cmd, &options)
+	a.bind(cmd, &options)
 	cmd.Flags().BoolVar(&compare, "compare", false, "run all strategies and print their results in one table")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := resolve(); err != nil {
-			return err
-		}
 		if compare {
 			return a.simulateAll(cmd.Context(), options)
 		}

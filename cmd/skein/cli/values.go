@@ -10,6 +10,25 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
+// bind adds the flags of a configuration to a command, and loads their values before it runs.
+func (a *app) bind(cmd *cobra.Command, cfg conf.Config) {
+	load := a.addFlags(cmd.Flags(), cfg)
+	cmd.PreRunE = func(*cobra.Command, []string) error { return load(cmd.CommandPath()) }
+}
+
+// addFlags adds the flags of a configuration. load fills it from them and from the environment.
+func (a *app) addFlags(to *pflag.FlagSet, cfg conf.Config) (load func(command string) error) {
+	flags := conf.Flags(cfg)
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Name != "config" { // belongs to the services
+			to.AddFlag(f)
+		}
+	})
+	return func(command string) error {
+		return conf.Resolve(cfg, flags, conf.Source{Name: command, Getenv: a.withoutFile})
+	}
+}
+
 // readLikeServices makes the flags of a command and its subcommands accept days in
 // durations, and spaces in lists.
 func readLikeServices(cmd *cobra.Command) {

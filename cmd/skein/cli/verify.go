@@ -35,11 +35,8 @@ func (a *app) verifyCommand() *cobra.Command {
 			"  skein verify --topic-prefix room:verify- --join-params '{\"token\":\"...\"}' --via socket -o json",
 		Args: exactly(),
 	}
-	resolve := a.bind(cmd, &options)
+	a.bind(cmd, &options)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := resolve(); err != nil {
-			return err
-		}
 		return a.verify(cmd.Context(), options)
 	}
 	return cmd
