@@ -3,8 +3,6 @@
 package settings
 
 import (
-	"errors"
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -70,20 +68,18 @@ func (o Dashboard) validateOIDC() error {
 	if o.Issuer == "" {
 		return nil
 	}
-	var errs []error
+	var p conf.Problems
 	for _, required := range [][2]string{
 		{"dashboard-url", o.URL}, {"dashboard-oidc-client-id", o.ClientID}, {"dashboard-oidc-claim", o.Claim}, {"dashboard-oidc-scopes", strings.Join(o.Scopes, "")},
 	} {
-		if required[1] == "" {
-			errs = append(errs, fmt.Errorf("%s: OpenID Connect requires it", required[0]))
-		}
+		p.Check(required[1] != "", "%s: OpenID Connect requires it", required[0])
 	}
 	for _, rule := range o.Scopes {
-		if value, scope := cutRule(rule); value == "" || !slices.Contains(apikey.Scopes(), scope) {
-			errs = append(errs, fmt.Errorf("dashboard-oidc-scopes: %q must be VALUE=SCOPE, with one of the scopes %s", rule, strings.Join(apikey.Scopes(), ", ")))
-		}
+		value, scope := cutRule(rule)
+		p.Check(value != "" && slices.Contains(apikey.Scopes(), scope),
+			"dashboard-oidc-scopes: %q must be VALUE=SCOPE, with one of the scopes %s", rule, strings.Join(apikey.Scopes(), ", "))
 	}
-	return errors.Join(errs...)
+	return p.Err()
 }
 
 // ScopesOf returns the scopes of a user whose claim has these values.

@@ -105,11 +105,9 @@ func (c Config) ListenHTTP(ctx context.Context) (net.Listener, error) {
 
 // Validate returns all errors in l.
 func (l Limits) Validate() error {
-	var errs []error
+	var p conf.Problems
 	check := func(name string, value conf.Size) {
-		if value < minLimit {
-			errs = append(errs, fmt.Errorf("%s: must be at least %s, got %s", name, minLimit, value))
-		}
+		p.Check(value >= minLimit, "%s: must be at least %s, got %s", name, minLimit, value)
 	}
 	check("edge-bytes", l.EdgeBytes)
 	check("peer-bytes", l.PeerBytes)
@@ -118,15 +116,12 @@ func (l Limits) Validate() error {
 	if l.HistoryMemory != 0 {
 		check("history-memory", l.HistoryMemory)
 	}
-	if l.HandlerWaitBytes < 0 {
-		errs = append(errs, fmt.Errorf("handler-wait-bytes: must be positive, got %d", l.HandlerWaitBytes))
+	p.Check(l.HandlerWaitBytes >= 0, "handler-wait-bytes: must be positive, got %d", l.HandlerWaitBytes)
+	p.Check(l.HandlerCalls >= 1, "handler-calls: must be at least 1, got %d", l.HandlerCalls)
+	if l.HandlerCalls >= 1 {
+		p.Check(l.HandlerMinCalls >= 0 && l.HandlerMinCalls <= l.HandlerCalls, "handler-min-calls: must be 0 to handler-calls (%d), got %d", l.HandlerCalls, l.HandlerMinCalls)
 	}
-	if l.HandlerCalls < 1 {
-		errs = append(errs, fmt.Errorf("handler-calls: must be at least 1, got %d", l.HandlerCalls))
-	} else if l.HandlerMinCalls < 0 || l.HandlerMinCalls > l.HandlerCalls {
-		errs = append(errs, fmt.Errorf("handler-min-calls: must be 0 to handler-calls (%d), got %d", l.HandlerCalls, l.HandlerMinCalls))
-	}
-	return errors.Join(errs...)
+	return p.Err()
 }
 
 // defaultSubscriberBytes has room for the largest batch that a backend can publish.

@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -128,20 +127,13 @@ func defaults() *common {
 
 // Validate implements [conf.Config].
 func (c *common) Validate() error {
-	var errs []error
-	if len(c.Router) == 0 {
-		errs = append(errs, errors.New("router: is empty; set it to the gRPC address of a router, such as 127.0.0.1:5000"))
-	}
-	if len(c.Presence) == 0 {
-		errs = append(errs, errors.New("presence: is empty; set it to the gRPC address of a presence instance, such as 127.0.0.1:6000"))
-	}
-	if c.Timeout <= 0 {
-		errs = append(errs, fmt.Errorf("timeout: must be positive, such as 5s, got %s", c.Timeout))
-	}
-	if !slices.Contains([]string{"table", "json"}, c.Output) {
-		errs = append(errs, fmt.Errorf("output: %q is unknown; use table or json", c.Output))
-	}
-	return errors.Join(append(errs, c.ValidateClient())...)
+	var p conf.Problems
+	p.Check(len(c.Router) > 0, "router: is empty; set it to the gRPC address of a router, such as 127.0.0.1:5000")
+	p.Check(len(c.Presence) > 0, "presence: is empty; set it to the gRPC address of a presence instance, such as 127.0.0.1:6000")
+	p.Check(c.Timeout > 0, "timeout: must be positive, such as 5s, got %s", c.Timeout)
+	p.Check(c.Output == "table" || c.json(), "output: %q is unknown; use table or json", c.Output)
+	p.Add(c.ValidateClient())
+	return p.Err()
 }
 
 func (c *common) json() bool { return c.Output == "json" }

@@ -69,19 +69,17 @@ func (a *app) connsQuery(f connFilter, args []string, limited bool) (func(contex
 		}
 		return func(ctx context.Context) (report, error) { return a.conn(ctx, args[0]) }, err
 	}
-	var errs []error
-	if f.limit < 1 || f.limit > maxConns {
-		errs = append(errs, fmt.Errorf("limit: must be 1 to %d, got %d", maxConns, f.limit))
-	}
+	var p conf.Problems
+	p.Check(f.limit >= 1 && f.limit <= maxConns, "limit: must be 1 to %d, got %d", maxConns, f.limit)
 	if f.topic != "" {
-		errs = append(errs, channel.ValidateTopic(f.topic))
+		p.Add(channel.ValidateTopic(f.topic))
 	}
 	return func(ctx context.Context) (report, error) {
 		list, err := a.conns(ctx, &adminv1.ListConnectionsRequest{
 			Topic: f.topic, User: f.user, MinQueueBytes: uint64(f.slow), Edge: f.edge, PageSize: f.limit, //nolint:gosec // never negative
 		})
 		return report{list, list.text()}, err
-	}, errors.Join(errs...)
+	}, p.Err()
 }
 
 // validateConnection checks the id of a connection.

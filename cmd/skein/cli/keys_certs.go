@@ -72,18 +72,14 @@ func atLeastOne(name string) cobra.PositionalArgs {
 // validate returns the lifetime of the certificates, and all errors in the flags.
 func (o certRequest) validate() (time.Duration, error) {
 	lifetime, err := parseLifetime(o.lifetime)
-	errs := []error{err}
+	p := conf.Problems{err}
 	for _, name := range o.names {
-		if !authority.ValidName(name) {
-			errs = append(errs, fmt.Errorf("%q is not a valid name: use letters, digits, dots and hyphens, and not ca", name))
-		}
+		p.Check(authority.ValidName(name), "%q is not a valid name: use letters, digits, dots and hyphens, and not ca", name)
 	}
 	for _, host := range o.hosts {
-		if host == "" || strings.ContainsAny(host, " /") {
-			errs = append(errs, fmt.Errorf("--san: %q is neither a DNS name nor an IP address", host))
-		}
+		p.Check(host != "" && !strings.ContainsAny(host, " /"), "--san: %q is neither a DNS name nor an IP address", host)
 	}
-	return lifetime, errors.Join(errs...)
+	return lifetime, p.Err()
 }
 
 // parseLifetime parses a number of days, such as "90d", or a [time.Duration].

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -53,11 +53,10 @@ func (a *app) logLevelCommand() *cobra.Command {
 				return a.logLevel(cmd.Context(), args[0], nil)
 			}
 			args[1] = strings.Replace(strings.ToLower(args[1]), "warning", "warn", 1)
-			var errs []error
-			if !slices.Contains(logLevels(), args[1]) {
-				errs = append(errs, fmt.Errorf("level: %q is unknown; use debug, info, warn, error or reset", args[1]))
-			}
-			if err := errors.Join(append(errs, checkFor(d))...); err != nil {
+			var p conf.Problems
+			p.Check(slices.Contains(logLevels(), args[1]), "level: %q is unknown; use debug, info, warn, error or reset", args[1])
+			p.Add(checkFor(d))
+			if err := p.Err(); err != nil {
 				return usageError{cmd.CommandPath(), err}
 			}
 			change := &adminv1.SetLogLevelRequest{Node: args[0], Level: args[1], Duration: durationpb.New(d)}

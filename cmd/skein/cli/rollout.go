@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -64,23 +65,15 @@ func (a *app) rolloutCommand() *cobra.Command {
 
 // rollout checks all flags before the first call.
 func (f *rolloutFlags) rollout() (*fleetv1.Rollout, error) {
-	var errs []error
-	for _, group := range [][2]string{{"from", f.from}, {"to", f.to}} {
-		switch {
-		case group[1] == "":
-			errs = append(errs, fmt.Errorf("%s: missing; name a group of edges with --%s GROUP", group[0], group[0]))
-		case cluster.CheckID(group[1]) != nil:
-			errs = append(errs, fmt.Errorf("%s: %q is not a valid group; use letters, digits, '-', '.' and '_'", group[0], group[1]))
-		}
+	var p conf.Problems
+	for _, group := range []struct{ flag, name string }{{"from", f.from}, {"to", f.to}} {
+		p.Check(group.name != "", "%s: missing; name a group of edges with --%[1]s GROUP", group.flag)
+		p.Check(group.name == "" || cluster.CheckID(group.name) == nil, "%s: %q is not a valid group; use letters, digits, '-', '.' and '_'", group.flag, group.name)
 	}
-	if f.from != "" && f.from == f.to {
-		errs = append(errs, fmt.Errorf("from, to: both are %q; name two groups", f.from))
-	}
+	p.Check(f.from == "" || f.from != f.to, "from, to: both are %q; name two groups", f.from)
 	rate, err := parseRate(f.rate)
-	if err != nil {
-		errs = append(errs, fmt.Errorf("rate: %w", err))
-	}
-	return &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate}, errors.Join(errs...)
+	p.Check(err == nil, "rate: %w", err)
+	return &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate}, p.Err()
 }
 
 // maxRate is the highest rate that presence accepts.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -70,17 +71,15 @@ func (a *app) traceCommand() *cobra.Command {
 
 // change is the request that the flags describe.
 func (f tracing) change(topic string) (*adminv1.SetSamplingRequest, error) {
-	errs := []error{channel.ValidateTopic(topic)}
+	p := conf.Problems{channel.ValidateTopic(topic)}
 	if f.reset {
-		return &adminv1.SetSamplingRequest{Topics: topic}, errors.Join(errs...)
+		return &adminv1.SetSamplingRequest{Topics: topic}, p.Err()
 	}
-	errs = append(errs, checkFor(f.span))
-	if !(f.ratio >= 0 && f.ratio <= 1) { // also rejects NaN
-		errs = append(errs, fmt.Errorf("ratio: must be 0 to 1, got %v", f.ratio))
-	}
+	p.Add(checkFor(f.span))
+	p.Check(f.ratio >= 0 && f.ratio <= 1, "ratio: must be 0 to 1, got %v", f.ratio) // also rejects NaN
 	return &adminv1.SetSamplingRequest{
 		Topics: topic, Ratio: &f.ratio, Duration: durationpb.New(f.span),
-	}, errors.Join(errs...)
+	}, p.Err()
 }
 
 func currentSampling(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error) {

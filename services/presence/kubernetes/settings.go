@@ -4,12 +4,11 @@
 package kubernetes
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/kube"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -37,14 +36,12 @@ func Default() Settings {
 
 // Validate reports all errors in s.
 func (s Settings) Validate() error {
-	var errs []error
+	var p conf.Problems
 	if s.Namespace != "" {
-		if err := kube.CheckNamespace(s.Namespace); err != nil {
-			errs = append(errs, fmt.Errorf("kubernetes-namespace: %w", err))
-		}
+		err := kube.CheckNamespace(s.Namespace)
+		p.Check(err == nil, "kubernetes-namespace: %w", err)
 	}
-	if err := kube.CheckSelector(s.Selector); err != nil {
-		errs = append(errs, fmt.Errorf("kubernetes-selector: %w", err))
-	}
-	return errors.Join(errs...)
+	err := kube.CheckSelector(s.Selector)
+	p.Check(err == nil, "kubernetes-selector: %w", err)
+	return p.Err()
 }
