@@ -57,28 +57,19 @@ func (a *app) configCommand() *cobra.Command {
 		Use:   "docs",
 		Short: "Print the reference of all options as Markdown",
 		Args:  exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprint(a.Stdout, configDocs())
-			return err
-		},
+		RunE:  a.printing(configDocs),
 	}, &cobra.Command{
 		Use:    "keys",
 		Short:  "Print the YAML keys of all services, for pkg/conf/keys.txt",
 		Hidden: true, // for make gen
 		Args:   exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprint(a.Stdout, configKeys())
-			return err
-		},
+		RunE:   a.printing(configKeys),
 	}, &cobra.Command{
 		Use:    "options",
 		Short:  "Print which options each program reloads, for the Helm chart",
 		Hidden: true, // for make gen
 		Args:   exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprint(a.Stdout, chartOptions())
-			return err
-		},
+		RunE:   a.printing(chartOptions),
 	})
 	return cmd
 }

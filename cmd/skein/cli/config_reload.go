@@ -34,13 +34,7 @@ func (a *app) configReloadCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.print(r, r.text()...); err != nil {
-				return err
-			}
-			if !r.OK {
-				return errFindings
-			}
-			return nil
+			return a.printVerdict(r.OK, r, r.text()...)
 		},
 	}
 }

@@ -40,13 +40,7 @@ func (a *app) doctorCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.print(d, d.text()...); err != nil {
-				return err
-			}
-			if len(d.Findings) > 0 {
-				return errFindings
-			}
-			return nil
+			return a.printVerdict(d.Healthy, d, d.text()...)
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", duration, "time that a finding must last, such as 5s; 0s reports all immediately")

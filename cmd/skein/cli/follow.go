@@ -25,10 +25,6 @@ type follower struct {
 
 func (f *follower) flags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.detach, "detach", false, "start it without waiting for the end")
-	f.intervalFlag(cmd)
-}
-
-func (f *follower) intervalFlag(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.interval, "interval", time.Second, "time between two updates")
 }
 

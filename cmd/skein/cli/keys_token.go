@@ -42,14 +42,12 @@ func (a *app) writeKey(algorithm, path string, private, public []byte) error {
 		return err
 	}
 	pub := ""
+	check, wrote := path, fmt.Sprintf("Wrote a secret to %s.", path)
 	if public != nil {
 		pub = path + ".pub"
 		if err := create(pub, public, 0o644); err != nil {
 			return errors.Join(err, os.Remove(path))
 		}
-	}
-	check, wrote := path, fmt.Sprintf("Wrote a secret to %s.", path)
-	if public != nil {
 		check, wrote = pub, fmt.Sprintf("Wrote a private key to %s and its public key to %s.", path, pub)
 	}
 	return a.print(map[string]string{"alg": algorithm, "private": path, "public": pub}, wrote,

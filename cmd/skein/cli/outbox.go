@@ -57,10 +57,7 @@ func (a *app) outboxCommand() *cobra.Command {
 		Use:   "schema",
 		Short: "Print the SQL that creates the table",
 		Args:  exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprint(a.Stdout, outbox.Schema)
-			return err
-		},
+		RunE:  a.printing(func() string { return outbox.Schema }),
 	}, migrate, check)
 	return cmd
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	format "github.com/jedib0t/go-pretty/v6/text"
+	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/skein-mesh/skein/internal/display"
@@ -31,6 +32,22 @@ type report struct {
 // print writes the result of a command.
 func (a *app) print(value any, text ...any) error {
 	return a.write(a.Stdout, report{value, text}, "  ")
+}
+
+// printVerdict is print for a command that ends with exit code 1 unless its result is ok.
+func (a *app) printVerdict(ok bool, value any, text ...any) error {
+	if err := a.print(value, text...); err != nil || ok {
+		return err
+	}
+	return errFindings
+}
+
+// printing runs a command whose output is one text in every format.
+func (a *app) printing(text func() string) func(*cobra.Command, []string) error {
+	return func(*cobra.Command, []string) error {
+		_, err := fmt.Fprint(a.Stdout, text())
+		return err
+	}
 }
 
 // printEach writes one of several results: in JSON output each takes one line.

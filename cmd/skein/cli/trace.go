@@ -98,13 +98,8 @@ func (a *app) setSampling(ctx context.Context, node string, change *adminv1.SetS
 	if err != nil {
 		return err
 	}
-	if err := a.print(s, s.text()...); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" }) {
-		return errFindings
-	}
-	return nil
+	failed := slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" })
+	return a.printVerdict(!failed, s, s.text()...)
 }
 
 // sampling calls every router and edge, or one node, for its sampling.

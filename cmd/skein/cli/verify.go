@@ -60,13 +60,7 @@ func (a *app) verify(ctx context.Context, options verify.Options) error {
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	if err := a.print(result, verified(result)...); err != nil {
-		return err
-	}
-	if !result.OK {
-		return errFindings
-	}
-	return nil
+	return a.printVerdict(result.OK, result, verified(result)...)
 }
 
 // publicTLS trusts the authorities of the system and those of --tls-ca. Its name is
