@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
@@ -31,28 +32,31 @@ const (
 // call calls the current router. If the call fails and was not executed, call tries the
 // next routers in turn until ctx ends. With repeat, it also tries again if the call may
 // have been executed.
-func (c *Client) call(ctx context.Context, repeat bool, f func(context.Context, router) error) error {
-	ctx = withTrace(ctx)
+func call[Req, Resp any](
+	ctx context.Context, c *Client, repeat bool, method func(router, context.Context, Req, ...grpc.CallOption) (Resp, error), req Req,
+) (Resp, error) {
+	ctx, cancel := c.bounded(withTrace(ctx))
+	defer cancel()
 	done := false // an attempt may have been executed
 	for tries := 1; ; tries++ {
 		current := c.current.Load()
 		a := &attempt{}
-		err := f(context.WithValue(ctx, attemptKey{}, a), c.router(current))
+		resp, err := method(c.router(current), context.WithValue(ctx, attemptKey{}, a), req)
 		if err == nil {
-			return nil
+			return resp, nil
 		}
 		done = done || a.sent.Load() && uncertain(err)
 		switch {
 		case ctx.Err() != nil || status.Code(err) != codes.Unavailable:
-			return conclude(err, done)
+			return resp, conclude(err, done)
 		case done && !repeat:
 			c.failover(current)
-			return conclude(err, done)
+			return resp, conclude(err, done)
 		}
 		c.failover(current)
 		// After all routers have failed, wait before the next round.
 		if tries%len(c.routers) == 0 && !pause(ctx, tries/len(c.routers)) {
-			return conclude(err, done)
+			return resp, conclude(err, done)
 		}
 	}
 }
@@ -67,7 +71,7 @@ func (c *Client) failover(from uint64) { c.current.CompareAndSwap(from, from+1) 
 // bounded adds the default timeout to a context without a deadline.
 func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, set := ctx.Deadline(); set {
-		return context.WithCancel(ctx)
+		return ctx, func() {}
 	}
 	return context.WithTimeout(ctx, c.options.Timeout)
 }

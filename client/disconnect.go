@@ -54,14 +54,7 @@ func (c *Client) Disconnect(ctx context.Context, t Target) (Disconnected, error)
 	if err != nil {
 		return Disconnected{}, fmt.Errorf("disconnect: %w", err)
 	}
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	var resp *routerv1.DisconnectResponse
-	err = c.call(ctx, true, func(ctx context.Context, r router) error {
-		var err error
-		resp, err = r.Disconnect(ctx, req)
-		return err
-	})
+	resp, err := call(ctx, c, true, router.Disconnect, req)
 	if err != nil {
 		return Disconnected{}, fmt.Errorf("disconnect: %w", err)
 	}
@@ -90,14 +83,7 @@ func (c *Client) CloseChannels(ctx context.Context, topic string, t Target) (Clo
 	default:
 		req.Target = &routerv1.CloseChannelsRequest_User{User: t.User}
 	}
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	var resp *routerv1.CloseChannelsResponse
-	err := c.call(ctx, true, func(ctx context.Context, r router) error {
-		var err error
-		resp, err = r.CloseChannels(ctx, req)
-		return err
-	})
+	resp, err := call(ctx, c, true, router.CloseChannels, req)
 	if err == nil && strings.HasSuffix(topic, "*") && !resp.GetPrefix() {
 		err = errors.New("the router is too old to close channels by prefix; name each topic, or update it")
 	}

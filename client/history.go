@@ -30,17 +30,10 @@ type History struct {
 // History returns messages of a topic whose namespace has a history. Like [Client.Publish],
 // it tries again until the deadline if no router has the history now.
 func (c *Client) History(ctx context.Context, q HistoryQuery) (History, error) {
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
 	if q.Limit < 0 {
 		return History{}, fmt.Errorf("history of %q: the limit must not be negative, got %d", q.Topic, q.Limit)
 	}
-	var resp *routerv1.HistoryResponse
-	err := c.call(ctx, true, func(ctx context.Context, r router) error {
-		var err error
-		resp, err = r.History(ctx, &routerv1.HistoryRequest{Topic: q.Topic, Since: q.Since, PageSize: uint32(q.Limit)}) //nolint:gosec // routers reject large values
-		return err
-	})
+	resp, err := call(ctx, c, true, router.History, &routerv1.HistoryRequest{Topic: q.Topic, Since: q.Since, PageSize: uint32(q.Limit)}) //nolint:gosec // routers reject large values
 	if err != nil {
 		return History{}, fmt.Errorf("history of %q: %w", q.Topic, err)
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -78,7 +79,7 @@ func (m Message) encode() (*routerv1.PublishRequest, error) {
 		}
 		encoded.Payload = jsonPayload(text)
 	}
-	return encoded, checkTexts(encoded)
+	return encoded, cmp.Or(checkTexts(encoded), fits(encoded))
 }
 
 // checkTexts rejects a message that gRPC cannot encode, because it would fail its whole batch.

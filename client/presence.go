@@ -36,17 +36,12 @@ func (c *Client) ListPresences(ctx context.Context, topic string) ([]Presence, e
 	defer cancel()
 	var all []Presence
 	for req, more := (&presencev1.ListRequest{Topic: topic}), true; more; more = req.GetPageToken() != "" {
-		err := c.call(ctx, true, func(ctx context.Context, r router) error {
-			resp, err := r.List(ctx, req)
-			if err == nil {
-				all = append(all, newPresences(resp.GetPresences())...)
-				req.PageToken = resp.GetNextPageToken()
-			}
-			return err
-		})
+		resp, err := call(ctx, c, true, router.List, req)
 		if err != nil {
 			return nil, fmt.Errorf("list the online users of %q: %w", topic, err)
 		}
+		all = append(all, newPresences(resp.GetPresences())...)
+		req.PageToken = resp.GetNextPageToken()
 	}
 	return all, nil
 }
@@ -61,18 +56,13 @@ type PresenceCount struct {
 // CountPresences returns the number of online users of each topic, in the order of the
 // topics. One call accepts up to 1,000 topics.
 func (c *Client) CountPresences(ctx context.Context, topics ...string) ([]PresenceCount, error) {
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	var counts []PresenceCount
-	err := c.call(ctx, true, func(ctx context.Context, r router) error {
-		resp, err := r.Count(ctx, &presencev1.CountRequest{Topics: topics})
-		for _, n := range resp.GetCounts() {
-			counts = append(counts, PresenceCount{n.GetTopic(), n.GetKeys(), n.GetPresences()})
-		}
-		return err
-	})
+	resp, err := call(ctx, c, true, router.Count, &presencev1.CountRequest{Topics: topics})
 	if err != nil {
 		return nil, fmt.Errorf("count online users: %w", err)
+	}
+	var counts []PresenceCount
+	for _, n := range resp.GetCounts() {
+		counts = append(counts, PresenceCount{n.GetTopic(), n.GetKeys(), n.GetPresences()})
 	}
 	return counts, nil
 }
@@ -80,18 +70,11 @@ func (c *Client) CountPresences(ctx context.Context, topics ...string) ([]Presen
 // Online returns those of the given users who are online in any topic. One call accepts up
 // to 1,000 keys.
 func (c *Client) Online(ctx context.Context, keys ...string) ([]string, error) {
-	ctx, cancel := c.bounded(ctx)
-	defer cancel()
-	var online []string
-	err := c.call(ctx, true, func(ctx context.Context, r router) error {
-		resp, err := r.IsOnline(ctx, &presencev1.IsOnlineRequest{Keys: keys})
-		online = resp.GetOnline()
-		return err
-	})
+	resp, err := call(ctx, c, true, router.IsOnline, &presencev1.IsOnlineRequest{Keys: keys})
 	if err != nil {
 		return nil, fmt.Errorf("find online users: %w", err)
 	}
-	return online, nil
+	return resp.GetOnline(), nil
 }
 
 // PresenceChange is the list of the online users of a topic, or a change of it.

@@ -40,9 +40,6 @@ func (c *Client) PublishMessage(ctx context.Context, message Message) (Receipt, 
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()
 	m, err := message.encode()
-	if err == nil {
-		err = fits(m)
-	}
 	if err != nil {
 		return Receipt{}, failed(m, err)
 	}
@@ -78,13 +75,8 @@ func (c *Client) again(m *routerv1.PublishRequest, err error) bool {
 }
 
 func (c *Client) publish(ctx context.Context, m *routerv1.PublishRequest) (Receipt, error) {
-	var receipt Receipt
-	err := c.call(ctx, c.repeatable(m), func(ctx context.Context, r router) error {
-		resp, err := r.Publish(ctx, m)
-		receipt = Receipt{resp.GetOwner(), resp.GetCursor(), resp.GetWarning()}
-		return err
-	})
-	return receipt, err
+	resp, err := call(ctx, c, c.repeatable(m), router.Publish, m)
+	return Receipt{resp.GetOwner(), resp.GetCursor(), resp.GetWarning()}, err
 }
 
 // fits returns an error if a message is too large for any router.
@@ -126,9 +118,6 @@ func (c *Client) PublishBatch(ctx context.Context, messages []Message) ([]Result
 	}
 	for i, m := range messages {
 		encoded, err := m.encode()
-		if err == nil {
-			err = fits(encoded)
-		}
 		if err != nil {
 			results[i].Err = failed(encoded, err)
 			continue
@@ -168,13 +157,8 @@ func sum(results []Result) error {
 // publishAll sends all messages in one call. It repeats the call if no message can arrive
 // twice.
 func (c *Client) publishAll(ctx context.Context, messages []*routerv1.PublishRequest) []Result {
-	var resp *routerv1.PublishBatchResponse
 	repeat := !slices.ContainsFunc(messages, func(m *routerv1.PublishRequest) bool { return !c.repeatable(m) })
-	err := c.call(ctx, repeat, func(ctx context.Context, r router) error {
-		var err error
-		resp, err = r.PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: messages})
-		return err
-	})
+	resp, err := call(ctx, c, repeat, router.PublishBatch, &routerv1.PublishBatchRequest{Messages: messages})
 	if err == nil && len(resp.GetResults()) != len(messages) {
 		err = fmt.Errorf("the router returned %d results for %d messages (%w)", len(resp.GetResults()), len(messages), ErrUncertain)
 	}
