@@ -7,7 +7,9 @@ package doctor
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -142,24 +144,20 @@ func Lasting(earlier, later []Finding) []Finding {
 // members returns the routers and the presence instances.
 func (f Fleet) members() []Member { return slices.Concat(f.Routers, f.Presence) }
 
-// group is a value with the ids of all processes that have it.
-type group[K cmp.Ordered] struct {
-	value K
-	ids   []string
-}
-
-func grouped[K cmp.Ordered](values map[string]K) []group[K] {
-	byWhat := map[K][]string{}
-	for id, k := range values {
-		byWhat[k] = append(byWhat[k], id)
+// differences lists the processes that have each value, the most common value first, or returns
+// "" if all have the same. describe returns the text before the ids of a value.
+func differences(valueByID map[string]string, describe func(value string) string) string {
+	ids := map[string][]string{}
+	for _, id := range slices.Sorted(maps.Keys(valueByID)) {
+		ids[valueByID[id]] = append(ids[valueByID[id]], id)
 	}
-	var list []group[K]
-	for k, ids := range byWhat {
-		slices.Sort(ids)
-		list = append(list, group[K]{k, ids})
+	if len(ids) < 2 {
+		return ""
 	}
-	slices.SortFunc(list, func(a, b group[K]) int {
-		return cmp.Or(cmp.Compare(len(b.ids), len(a.ids)), cmp.Compare(a.value, b.value))
-	})
-	return list
+	var parts []string
+	byFrequency := func(a, b string) int { return cmp.Or(cmp.Compare(len(ids[b]), len(ids[a])), cmp.Compare(a, b)) }
+	for _, value := range slices.SortedFunc(maps.Keys(ids), byFrequency) {
+		parts = append(parts, describe(value)+strings.Join(ids[value], ", "))
+	}
+	return strings.Join(parts, "; ")
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,19 +70,11 @@ func elections(f Fleet) []Finding {
 }
 
 func disagreement(what string, values map[string]string, meaning, do string) []Finding {
-	groups := grouped(values)
-	if len(groups) < 2 {
+	text := differences(values, func(value string) string { return cmp.Or(value, "none") + " by " })
+	if text == "" {
 		return nil
 	}
-	var parts []string
-	for _, g := range groups {
-		value := g.value
-		if value == "" {
-			value = "none"
-		}
-		parts = append(parts, fmt.Sprintf("%s by %s", value, strings.Join(g.ids, ", ")))
-	}
-	return []Finding{{ViewDisagreement, what, "processes have different " + what + ": " + strings.Join(parts, "; "), meaning, do}}
+	return []Finding{{ViewDisagreement, what, "processes have different " + what + ": " + text, meaning, do}}
 }
 
 // attachments finds routers that edges cannot reach, and edges that have not registered

@@ -66,16 +66,12 @@ func versions(f Fleet) []Finding {
 	for _, e := range f.Edges {
 		versions[e.ID] = version.Display(e.Version)
 	}
-	groups := grouped(versions)
-	if len(groups) < 2 {
+	text := differences(versions, func(value string) string { return value + " on " })
+	if text == "" {
 		return nil
 	}
-	var parts []string
-	for _, g := range groups {
-		parts = append(parts, fmt.Sprintf("%s on %s", g.value, strings.Join(g.ids, ", ")))
-	}
 	return []Finding{{
-		MixedVersions, "fleet", "processes run different versions: " + strings.Join(parts, "; "),
+		MixedVersions, "fleet", "processes run different versions: " + text,
 		"This is normal during an upgrade. New features may not work yet.",
 		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/upgrading.md).",
 	}}
