@@ -78,14 +78,8 @@ func (l *Store) take(t *topic, s *share, c *meshv1.TrackChange, d *delta, now ti
 	for _, p := range c.GetPut() {
 		l.put(t, s, p, d)
 	}
-	if !c.GetUnwatch() || s.entries == 0 {
-		return
-	}
-	for _, r := range t.refs {
-		if r.edge == s.edge {
-			d.leaves = append(d.leaves, r)
-			l.drop(t, r)
-		}
+	if c.GetUnwatch() {
+		d.leaves = append(d.leaves, l.dropOf(t, s, allRounds)...)
 	}
 }
 
@@ -131,17 +125,13 @@ func (l *Store) watch(t *topic, s *share, c *meshv1.TrackChange, now time.Time) 
 // instance owns the topic now. The remaining watchers get no updates until all edges have
 // the same view.
 func (l *Store) release(t *topic, s *share, now time.Time) {
-	if s.entries > 0 {
-		for _, r := range t.refs {
-			if r.edge == s.edge {
-				l.drop(t, r)
-			}
-		}
-	}
+	l.dropOf(t, s, allRounds)
 	l.leave(t, s)
 	if len(t.shares) == t.sites.shares { // also remove the held presences of moving clients
-		for _, r := range t.of(nil) {
-			l.drop(t, r)
+		for _, r := range t.refs {
+			if r.edge == nil {
+				l.drop(t, r)
+			}
 		}
 		l.releaseSites(t)
 	}

@@ -34,10 +34,7 @@ func (l *Store) changed(t *topic, d *delta, now time.Time) {
 // sendToEdges sends a change to the watching edges. Edges do not receive changes of their
 // own presences.
 func (l *Store) sendToEdges(t *topic, d *delta) {
-	put := make([]*presencev1.Presence, 0, len(d.joins))
-	for _, r := range d.joins {
-		put = append(put, r.Presence)
-	}
+	put := presences(d.joins)
 	freed := refs(d.freed)
 	gone := append(refs(d.leaves), freed...)
 	for e, s := range t.shares {

@@ -135,12 +135,7 @@ func (l *Store) FromSite(site, writer string, p *meshv1.SitePresences, now time.
 	d := delta{by: e}
 	l.take(t, s, &meshv1.TrackChange{Put: p.GetPut(), Gone: p.GetGone()}, &d, now)
 	if p.GetComplete() {
-		for _, r := range t.of(e) {
-			if r.round < s.round {
-				d.leaves = append(d.leaves, r)
-				l.drop(t, r)
-			}
-		}
+		d.leaves = append(d.leaves, l.dropOf(t, s, s.round)...)
 	}
 	l.changed(t, &d, now)
 }
@@ -167,10 +162,7 @@ func (l *Store) RemoveWriter(writer string, now time.Time) {
 			if s.writer != writer {
 				continue
 			}
-			d := delta{by: e, leaves: t.of(e)}
-			for _, r := range d.leaves {
-				l.drop(t, r)
-			}
+			d := delta{by: e, leaves: l.dropOf(t, s, allRounds)}
 			l.leave(t, s)
 			l.changed(t, &d, now)
 		}
@@ -178,14 +170,4 @@ func (l *Store) RemoveWriter(writer string, now time.Time) {
 			delete(l.sites, site)
 		}
 	}
-}
-
-// of returns the presences of an edge.
-func (t *topic) of(e *Edge) (entries []*entry) {
-	for _, r := range t.refs {
-		if r.edge == e {
-			entries = append(entries, r)
-		}
-	}
-	return entries
 }

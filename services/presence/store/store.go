@@ -179,17 +179,7 @@ func (l *Store) Announced(e *Edge, view uint64, now time.Time) {
 // sweep removes presences and the watch if the edge has not reported them again on its
 // current stream.
 func (l *Store) sweep(t *topic, s *share, now time.Time) {
-	d := delta{by: s.edge}
-	if s.entries > 0 {
-		for _, r := range t.refs {
-			if r.edge == s.edge && r.round < s.edge.round {
-				d.leaves = append(d.leaves, r)
-			}
-		}
-		for _, r := range d.leaves {
-			l.drop(t, r)
-		}
-	}
+	d := delta{by: s.edge, leaves: l.dropOf(t, s, s.edge.round)}
 	if s.round < s.edge.round {
 		l.leave(t, s)
 	}

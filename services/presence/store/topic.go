@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -103,6 +104,23 @@ func (l *Store) drop(t *topic, r *entry) {
 	}
 	l.stats.Presences--
 }
+
+// dropOf removes and returns the presences of a share that were last reported before a round.
+func (l *Store) dropOf(t *topic, s *share, round uint64) (dropped []*entry) {
+	if s.entries == 0 {
+		return nil
+	}
+	for _, r := range t.refs {
+		if r.edge == s.edge && r.round < round {
+			dropped = append(dropped, r)
+			l.drop(t, r)
+		}
+	}
+	return dropped
+}
+
+// allRounds makes [Store.dropOf] remove all presences.
+const allRounds = math.MaxUint64
 
 // disown removes a presence from the counts of its edge. r.edge is still needed for the
 // update.
