@@ -10,7 +10,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
 	"github.com/skein-mesh/skein/pkg/node"
-	"github.com/skein-mesh/skein/pkg/ring"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -29,7 +28,7 @@ type admin struct {
 func (s admin) ListMembers(context.Context, *adminv1.ListMembersRequest) (*adminv1.ListMembersResponse, error) {
 	members := s.members.Members()
 	return &adminv1.ListMembersResponse{
-		Self: s.members.Self().ID, View: routers(members).Hash(), Members: memberpb.Public(memberpb.Encode(members)),
+		Self: s.members.Self().ID, View: viewOf(readyOf(members, cluster.RoleRouter)).Hash(), Members: memberpb.Public(memberpb.Encode(members)),
 	}, nil
 }
 
@@ -87,15 +86,4 @@ func Audited(method string) bool {
 		return true
 	}
 	return false
-}
-
-// routers returns the ring that a router computes for these members.
-func routers(members []cluster.Member) ring.Ring {
-	var ready []ring.Member
-	for _, m := range members {
-		if m.Role == cluster.RoleRouter && m.State == cluster.StateReady {
-			ready = append(ready, ring.Member{ID: m.ID, Incarnation: m.Incarnation})
-		}
-	}
-	return ring.New(ready...)
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -29,14 +30,10 @@ func newPeers(members Members, dial func(address string) (*grpc.ClientConn, erro
 }
 
 // ready returns the ready presence instances. They own the topics.
-func (p *peers) ready() []cluster.Member {
-	var ready []cluster.Member
-	for _, m := range p.members.Members() {
-		if m.Role == cluster.RolePresence && m.State == cluster.StateReady {
-			ready = append(ready, m)
-		}
-	}
-	return ready
+func (p *peers) ready() []cluster.Member { return readyOf(p.members.Members(), cluster.RolePresence) }
+
+func readyOf(members []cluster.Member, role cluster.Role) []cluster.Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Role != role || m.State != cluster.StateReady })
 }
 
 // owner returns the owner of a topic if it is another instance. Otherwise it returns
@@ -64,7 +61,7 @@ func viewOf(ready []cluster.Member) ring.Ring {
 func (p *peers) client(m cluster.Member) (presencev1.PresenceServiceClient, error) {
 	conn, err := p.conn(m)
 	if err != nil {
-		return nil, err
+		return nil, unreachable(m, err)
 	}
 	return presencev1.NewPresenceServiceClient(conn), nil
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -112,7 +113,7 @@ func (s presenceServer) countHere(topics []string, indexes []int, counts []*pres
 func (s presenceServer) countAt(ctx context.Context, m cluster.Member, topics []string, indexes []int, counts []*presencev1.TopicCount) error {
 	client, err := s.peers.client(m)
 	if err != nil {
-		return unreachable(m, err)
+		return err
 	}
 	req := &presencev1.CountRequest{}
 	for _, i := range indexes {
@@ -175,36 +176,28 @@ func (s presenceServer) onlineHere(req *presencev1.IsOnlineRequest) (found *pres
 
 // queryAll queries all other instances at the same time, and adds their results to found.
 func (s presenceServer) queryAll(ctx context.Context, req *presencev1.IsOnlineRequest, found *presencev1.IsOnlineResponse) error {
-	var mu sync.Mutex // guards found and failed
-	var failed error
-	var queries sync.WaitGroup
+	var mu sync.Mutex // guards found
+	var queries errgroup.Group
 	for _, m := range s.peers.ready() {
 		if m.ID == s.members.Self().ID {
 			continue
 		}
-		queries.Go(func() {
-			resp, err := s.query(ctx, m, req)
+		queries.Go(func() error {
+			client, err := s.peers.client(m)
+			if err != nil {
+				return err
+			}
+			resp, err := client.IsOnline(s.peers.forward(ctx), req)
+			if err != nil {
+				return unreachable(m, err)
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			failed = cmp.Or(failed, err)
 			found.Online, found.Occupied = append(found.Online, resp.GetOnline()...), append(found.Occupied, resp.GetOccupied()...)
+			return nil
 		})
 	}
-	queries.Wait()
-	return failed
-}
-
-// query queries another instance for the users and topics that it has.
-func (s presenceServer) query(ctx context.Context, m cluster.Member, req *presencev1.IsOnlineRequest) (*presencev1.IsOnlineResponse, error) {
-	client, err := s.peers.client(m)
-	if err != nil {
-		return nil, unreachable(m, err)
-	}
-	resp, err := client.IsOnline(s.peers.forward(ctx), req)
-	if err != nil {
-		return nil, unreachable(m, err)
-	}
-	return resp, nil
+	return queries.Wait()
 }
 
 // ownerOf returns a client for the owner of a topic, or nil if it is this instance.
@@ -219,11 +212,7 @@ func (s presenceServer) ownerOf(ctx context.Context, topic string) (presencev1.P
 	if !other {
 		return nil, nil
 	}
-	client, err := s.peers.client(m)
-	if err != nil {
-		return nil, unreachable(m, err)
-	}
-	return client, nil
+	return s.peers.client(m)
 }
 
 func unreachable(m cluster.Member, err error) error {
