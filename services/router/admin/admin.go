@@ -5,7 +5,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
@@ -20,12 +19,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/attach"
-)
-
-// Timeouts for responses of edges.
-const (
-	defaultTimeout = 5 * time.Second        // if the caller has set no deadline
-	responseTime   = 200 * time.Millisecond // time before the deadline of the caller in which to return the result
 )
 
 // Sizes of a page of connections or topics.
@@ -180,7 +173,7 @@ func (s *Server) TracePublish(ctx context.Context, req *adminv1.TracePublishRequ
 
 // callEdge calls one edge. An error is a gRPC status.
 func (s *Server) callEdge(ctx context.Context, edge string, call *meshv1.EdgeCall) (*meshv1.EdgeResponse, error) {
-	callCtx, cancel := context.WithTimeout(ctx, edgeTimeout(ctx))
+	callCtx, cancel := attach.Within(ctx)
 	defer cancel()
 	response, err := s.edges.Call(callCtx, edge, call)
 	switch {
@@ -194,17 +187,6 @@ func (s *Server) callEdge(ctx context.Context, edge string, call *meshv1.EdgeCal
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	return nil, status.Errorf(codes.Unavailable, "edge %q did not answer: %v", edge, err)
-}
-
-// edgeTimeout returns the timeout for an edge. It is a little shorter than the time that
-// the caller has left, so that the response can still list the edges that did not respond.
-func edgeTimeout(ctx context.Context) time.Duration {
-	deadline, set := ctx.Deadline()
-	if !set {
-		return defaultTimeout
-	}
-	left := time.Until(deadline)
-	return left - min(left/10, responseTime)
 }
 
 // bad returns the status for an invalid request.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,12 +15,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/internal/attach"
-)
-
-// Time for the responses of edges.
-const (
-	disconnectTime = 5 * time.Second        // if the caller set no deadline
-	responseMargin = 200 * time.Millisecond // maximum time between the timeout and the caller's deadline
 )
 
 // maxUser is the maximum length of a user, in bytes.
@@ -132,7 +125,7 @@ func (s *Server) disconnect(ctx context.Context, what *meshv1.Disconnect) (close
 			edges = append(edges, e.Hello.GetId())
 		}
 	}
-	calling, cancel := context.WithTimeout(ctx, edgeTimeout(ctx))
+	calling, cancel := attach.Within(ctx)
 	defer cancel()
 	sum, failed := s.callEdges(calling, edges, what)
 	switch {
@@ -149,17 +142,6 @@ func (s *Server) disconnect(ctx context.Context, what *meshv1.Disconnect) (close
 	}
 	return sum, status.Errorf(codes.Unavailable, "%d of %d edges did not respond, try again: %s",
 		len(failed), len(edges), strings.Join(reasons, ", "))
-}
-
-// edgeTimeout returns the timeout of calls to edges. It ends before the caller's
-// deadline, so that the caller still receives the list of edges that did not respond.
-func edgeTimeout(ctx context.Context) time.Duration {
-	deadline, set := ctx.Deadline()
-	if !set {
-		return disconnectTime
-	}
-	left := time.Until(deadline)
-	return left - min(left/10, responseMargin)
 }
 
 // unresponsiveEdge is an edge that did not respond, or returned an error.

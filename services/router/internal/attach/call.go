@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -56,6 +57,17 @@ func (s *Server) Call(ctx context.Context, edge string, call *meshv1.EdgeCall) (
 		}
 		return nil, context.Cause(ctx)
 	}
+}
+
+// Within returns the context for the calls that serve one request. It ends a little before the
+// deadline of that request, so that the response can still list the edges that did not respond.
+func Within(ctx context.Context) (context.Context, context.CancelFunc) {
+	const withoutDeadline, margin = 5 * time.Second, 200 * time.Millisecond
+	deadline, set := ctx.Deadline()
+	if !set {
+		return context.WithTimeout(ctx, withoutDeadline)
+	}
+	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, margin)))
 }
 
 // Leave rejects new polls, and cancels the polls that wait for messages.
