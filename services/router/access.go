@@ -64,8 +64,6 @@ func topicsOf(request any) []string {
 			patterns[i] = t.GetPattern()
 		}
 		return patterns
-	case *routerv1.HistoryRequest:
-		return []string{r.GetTopic()}
 	case *adminv1.ListTopicsRequest:
 		return []string{apikey.Prefix(r.GetPrefix())}
 	case interface{ GetTopic() string }:

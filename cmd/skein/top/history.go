@@ -5,6 +5,7 @@ package top
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -90,11 +91,7 @@ func (h *history) add(s Sample, at time.Time) {
 		}
 		e.add(now)
 	}
-	for id := range h.edges {
-		if !alive[id] {
-			delete(h.edges, id)
-		}
-	}
+	maps.DeleteFunc(h.edges, func(id string, _ *edge) bool { return !alive[id] })
 }
 
 // add adds a report of the edge. It ignores a repeated report, which arrives when only
@@ -121,11 +118,7 @@ func (h *history) totals() (in, out float64) {
 
 // sorted returns the edges by id, or by connections if busiest is set.
 func (h *history) sorted(busiest bool) []*edge {
-	list := make([]*edge, 0, len(h.edges))
-	for _, e := range h.edges {
-		list = append(list, e)
-	}
-	slices.SortFunc(list, func(a, b *edge) int {
+	return slices.SortedFunc(maps.Values(h.edges), func(a, b *edge) int {
 		if busiest {
 			if by := cmp.Compare(b.last.GetConnections(), a.last.GetConnections()); by != 0 {
 				return by
@@ -133,7 +126,6 @@ func (h *history) sorted(busiest bool) []*edge {
 		}
 		return cmp.Compare(a.last.GetId(), b.last.GetId())
 	})
-	return list
 }
 
 // bars are the eight heights of a sparkline.
@@ -154,9 +146,7 @@ func sparkline(r rates, width int) string {
 		top = max(top, v)
 	}
 	var b strings.Builder
-	for range width - len(r) {
-		b.WriteByte(' ')
-	}
+	b.WriteString(strings.Repeat(" ", width-len(r)))
 	for _, v := range r {
 		i := 0
 		if top > 0 {

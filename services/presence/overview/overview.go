@@ -7,6 +7,7 @@ package overview
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -120,10 +121,5 @@ func withVanished[P process](before, now map[string]P, vanished map[string]bool,
 }
 
 func sorted[P process](all map[string]P) []P {
-	list := make([]P, 0, len(all))
-	for _, p := range all {
-		list = append(list, p)
-	}
-	slices.SortFunc(list, func(a, b P) int { return cmp.Compare(a.GetId(), b.GetId()) })
-	return list
+	return slices.SortedFunc(maps.Values(all), func(a, b P) int { return cmp.Compare(a.GetId(), b.GetId()) })
 }

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -85,11 +86,7 @@ func busiest(routers []doctor.Member) []*fleetv1.BusyTopic {
 			}
 		}
 	}
-	all := make([]*fleetv1.BusyTopic, 0, len(byName))
-	for _, t := range byName {
-		all = append(all, t)
-	}
-	slices.SortFunc(all, func(a, b *fleetv1.BusyTopic) int {
+	all := slices.SortedFunc(maps.Values(byName), func(a, b *fleetv1.BusyTopic) int {
 		return cmp.Or(cmp.Compare(b.GetDeliveries(), a.GetDeliveries()), cmp.Compare(a.GetTopic(), b.GetTopic()))
 	})
 	return all[:min(len(all), maxListed)]

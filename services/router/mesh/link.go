@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -218,25 +219,15 @@ func packRequest(items []outItem) *meshv1.PeerRequest {
 		case it.delivery != nil:
 			m.Deliveries = append(m.Deliveries, it.delivery)
 		default:
-			if it.control.GetHello() != nil {
-				m.Hello = it.control.GetHello()
-			}
-			if it.control.GetSubscriptions() != nil {
-				m.Subscriptions = it.control.GetSubscriptions()
-			}
-			if it.control.GetEdges() != nil {
-				m.Edges = it.control.GetEdges()
-			}
+			m.Hello = cmp.Or(it.control.GetHello(), m.GetHello())
+			m.Subscriptions = cmp.Or(it.control.GetSubscriptions(), m.GetSubscriptions())
+			m.Edges = cmp.Or(it.control.GetEdges(), m.GetEdges())
 			m.Interests = append(m.Interests, it.control.GetInterests()...)
-			if it.control.GetReleased() != 0 {
-				m.Released = it.control.GetReleased()
-			}
+			m.Released = cmp.Or(it.control.GetReleased(), m.GetReleased())
 			m.Missed = m.GetMissed() || it.control.GetMissed()
 			m.Histories = append(m.Histories, it.control.GetHistories()...)
 			m.HistoryResponses = append(m.HistoryResponses, it.control.GetHistoryResponses()...)
-			if it.control.GetHistoryQuery() != nil {
-				m.HistoryQuery = it.control.GetHistoryQuery()
-			}
+			m.HistoryQuery = cmp.Or(it.control.GetHistoryQuery(), m.GetHistoryQuery())
 			m.HistoryNotes = append(m.HistoryNotes, it.control.GetHistoryNotes()...)
 			m.NoHistories = max(m.GetNoHistories(), it.control.GetNoHistories())
 		}

@@ -1,17 +1,16 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
@@ -115,26 +114,17 @@ func (p *routers) separately(ctx context.Context, rows []*row) error {
 	for _, r := range rows {
 		topics[r.topicHash] = append(topics[r.topicHash], r)
 	}
-	var calls sync.WaitGroup
-	var outage atomic.Pointer[error]
-	slots := make(chan struct{}, maxCalls)
+	var calls errgroup.Group
+	calls.SetLimit(maxCalls)
 	for _, rows := range topics {
-		slots <- struct{}{}
-		calls.Go(func() {
-			defer func() { <-slots }()
-			var err error
+		calls.Go(func() error {
 			if rows[0].action == publishAction {
-				err = p.together(ctx, rows)
-			} else {
-				err = p.act(ctx, rows[0])
+				return p.together(ctx, rows)
 			}
-			if err != nil {
-				outage.Store(&err)
-			}
+			return p.act(ctx, rows[0])
 		})
 	}
-	calls.Wait()
-	return *cmp.Or(outage.Load(), new(error))
+	return calls.Wait()
 }
 
 // inOrder publishes rows with one call, and returns the error of the call.
