@@ -159,7 +159,6 @@ func fanOut(ctx context.Context, o FanoutOptions, router func(context.Context) (
 	}
 	defer r.loop.close()
 	r.fanout = newFanout(o)
-	r.topicOf = func(c *conn, _ int) int { return c.topic }
 	err = r.dial(ctx, o.Topics*o.Sockets, func(i int) (*conn, int) {
 		c := &conn{topic: i % o.Topics}
 		publishers := r.fanout.byTopic[c.topic]
@@ -196,8 +195,7 @@ func (r *run) publish(ctx context.Context, o FanoutOptions, result *Result, rout
 		return err
 	}
 	p := &pace{r.fanout.publishers, senders, o.Rate, o.Window, r.clock}
-	processes, _ := parsePids(o.Pids) // Validate has checked it
-	target, self, err := watches(processes)
+	target, self, err := r.watches()
 	if err != nil {
 		return err
 	}

@@ -27,14 +27,12 @@ func presence(ctx context.Context, o PresenceOptions, holding func()) (*Result, 
 	}
 	defer r.loop.close()
 	r.users = newUsers(o)
-	r.topicOf = func(c *conn, _ int) int { return c.topic }
 	r.name, r.params = presenceTopic, r.users.params
 	err = r.dial(ctx, o.Users, func(i int) (*conn, int) { return r.users.user(i), (i + i/o.Topics) % len(r.edges) })
 	if err := errors.Join(err, r.first); err != nil {
 		return nil, err
 	}
-	processes, _ := parsePids(o.Pids) // Validate has checked it
-	target, self, err := watches(processes)
+	target, self, err := r.watches()
 	if err != nil {
 		return nil, err
 	}

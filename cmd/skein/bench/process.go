@@ -91,11 +91,7 @@ func (w watch) stop(operations, sockets int) []Process {
 // account computes the costs per operation and per socket.
 func (p measured) account(after usage, operations, sockets int) Process {
 	line := Process{Name: p.name, PID: p.pid, RSSBytes: after.rss, CPUSeconds: after.cpu - p.before.cpu}
-	if operations > 0 {
-		line.CPUMicrosPerOperation = line.CPUSeconds * 1e6 / float64(operations)
-	}
-	if sockets > 0 {
-		line.BytesPerSocket = (float64(after.rss) - float64(p.before.rss)) / float64(sockets)
-	}
+	line.CPUMicrosPerOperation = over(line.CPUSeconds*1e6, float64(operations))
+	line.BytesPerSocket = over(float64(after.rss)-float64(p.before.rss), float64(sockets))
 	return line
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -105,9 +106,7 @@ func (p *publisher) recordWaits(h *hdrhistogram.Histogram) {
 func (p *publisher) fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failed == nil {
-		p.failed = err
-	}
+	p.failed = cmp.Or(p.failed, err)
 }
 
 // err returns why the publisher stopped early, or nil.

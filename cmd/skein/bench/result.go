@@ -123,11 +123,14 @@ func (p *phase) result(ended time.Time) *Phase {
 	return &Phase{p.done, p.failed, took, perSecond(p.done, took), quantiles(p.latency)}
 }
 
-func perSecond(n int, seconds float64) float64 {
-	if seconds <= 0 {
+func perSecond(n int, seconds float64) float64 { return over(float64(n), seconds) }
+
+// over returns a quotient, or 0 if nothing was measured for the divisor.
+func over(a, b float64) float64 {
+	if b <= 0 {
 		return 0
 	}
-	return float64(n) / seconds
+	return a / b
 }
 
 // sum returns the total CPU and memory of all processes.
@@ -143,12 +146,6 @@ func (r *Result) sum() (cpu, memory float64) {
 func compare(target, floor *Result) *Ratios {
 	if floor == nil {
 		return nil
-	}
-	over := func(a, b float64) float64 {
-		if b <= 0 {
-			return 0
-		}
-		return a / b
 	}
 	var r Ratios
 	cpu, memory := target.sum()

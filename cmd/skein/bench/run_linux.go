@@ -42,7 +42,7 @@ func newRun(common Common, sockets int) (*run, error) {
 		return nil, fmt.Errorf("%d sockets need more than the limit of %d open files; raise it with ulimit -n, or run several processes", sockets, limit.Cur)
 	}
 	r := &run{
-		common: common, began: time.Now(), topicOf: func(*conn, int) int { return 0 },
+		common: common, began: time.Now(), topicOf: func(c *conn, _ int) int { return c.topic },
 		name: topicName, params: func(*conn) string { return "{}" },
 	}
 	for _, e := range common.Edge {
@@ -150,12 +150,7 @@ func (r *run) dial(ctx context.Context, n int, next func(i int) (c *conn, edge i
 // joinAll joins the topics of all sockets.
 func (r *run) joinAll(ctx context.Context, perSocket int) error {
 	r.join, r.joins = startPhase(), perSocket
-	want := 0
-	for _, c := range r.loop.conns {
-		if c.state == open {
-			want += perSocket
-		}
-	}
+	want := perSocket * r.open()
 	requested := 0
 	for next := 0; r.join.done+r.join.failed < want; {
 		for ; next < len(r.loop.conns)*perSocket && requested-r.join.done-r.join.failed < r.common.Concurrency; next++ {
@@ -224,7 +219,8 @@ func (r *run) conclude(result *Result) {
 }
 
 // watches starts to measure the processes of the target and this process.
-func watches(processes []measured) (target, self watch, err error) {
+func (r *run) watches() (target, self watch, err error) {
+	processes, _ := parsePids(r.common.Pids) // Validate has checked it
 	if target, err = startWatch(processes); err != nil {
 		return nil, nil, err
 	}
@@ -248,8 +244,7 @@ func join(ctx context.Context, o JoinOptions) (*Result, error) {
 		return nil, err
 	}
 	defer r.loop.close()
-	processes, _ := parsePids(o.Pids) // Validate has checked it
-	target, self, err := watches(processes)
+	target, self, err := r.watches()
 	if err != nil {
 		return nil, err
 	}
