@@ -179,7 +179,14 @@ func (p *Presence) Ready() error {
 	return nil
 }
 
+// serve also accepts the other services of this process, if [Deps.Listener] has a second listener for them.
 func (p *Presence) serve(ctx context.Context) error {
+	on := func(l net.Listener) lifecycle.Func {
+		return func(ctx context.Context) error { return meshrpc.Serve(ctx, p.server, l) }
+	}
+	if port, ok := p.deps.Listener.(interface{ Inner() net.Listener }); ok {
+		return lifecycle.Run(ctx, on(port.Inner()), on(p.deps.Listener))
+	}
 	return meshrpc.Serve(ctx, p.server, p.deps.Listener)
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
-	"sync"
 
 	"google.golang.org/grpc"
 
@@ -110,33 +109,26 @@ func (a addresses) json() string {
 	return string(text)
 }
 
-// port is the listener of a router or presence instance. It accepts the other services of the
-// process in memory, and backends over TCP. It marks the connections, so that the gate can tell them apart.
+// port is the listener of a router or presence instance. It accepts backends over TCP, and
+// [port.Inner] accepts the other services of the process in memory. Both mark their connections, so
+// that the gate can tell them apart.
 type port struct {
+	net.Listener
 	id      string
 	address string // in the list of members; the id if there is no TCP port
 	memory  rpc.Memory
 	tcp     net.Listener // nil for none
-	guarded bool         // callers over TCP cannot act as services without a certificate
-
-	split bool // the service has taken [port.Inner]; static after its construction
-
-	start    sync.Once
-	accepted chan accepted
-	closed   chan struct{}
-	stop     func() // closes closed
 }
 
-type accepted struct {
-	conn net.Conn
-	err  error
-}
-
+// newPort returns a port. If it is guarded, callers over TCP cannot act as services without a certificate.
 func newPort(id string, tcp net.Listener, guarded bool) *port {
-	p := &port{id: id, address: id, memory: rpc.ListenMemory(), tcp: tcp, guarded: guarded, accepted: make(chan accepted), closed: make(chan struct{})}
-	p.stop = sync.OnceFunc(func() { close(p.closed) })
+	p := &port{Listener: tcp, id: id, address: id, memory: rpc.ListenMemory(), tcp: tcp}
 	if tcp == nil {
+		p.Listener = rpc.ListenMemory() // nothing connects to it
 		return p
+	}
+	if guarded {
+		p.Listener = markingListener{tcp, meshcall.MarkBackend}
 	}
 	var err error
 	p.address, err = cluster.Reachable(tcp.Addr(), "")
@@ -146,79 +138,19 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 	return p
 }
 
-// Inner takes the connections in memory out of the port, for a service that serves them separately.
-func (p *port) Inner() net.Listener {
-	p.split = true
-	return ownListener{p.memory}
+// Inner returns the listener for the other services. The router and presence look for this method.
+func (p *port) Inner() net.Listener { return markingListener{p.memory, meshcall.MarkOwn} }
+
+type markingListener struct {
+	net.Listener
+	mark func(net.Conn) net.Conn
 }
 
-// ownListener accepts the other services of the process.
-type ownListener struct{ net.Listener }
-
 // Accept implements [net.Listener].
-func (l ownListener) Accept() (net.Conn, error) {
+func (l markingListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return meshcall.MarkOwn(conn), nil
-}
-
-// Accept implements [net.Listener].
-func (p *port) Accept() (net.Conn, error) {
-	p.start.Do(func() {
-		if !p.split {
-			go p.forward(p.memory, meshcall.MarkOwn)
-		}
-		if p.guarded && p.tcp != nil {
-			go p.forward(p.tcp, meshcall.MarkBackend)
-		} else if p.tcp != nil {
-			go p.forward(p.tcp, func(c net.Conn) net.Conn { return c })
-		}
-	})
-	select {
-	case a := <-p.accepted:
-		return a.conn, a.err
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// forward also passes errors on, so that the caller of Accept decides when to try again.
-func (p *port) forward(from net.Listener, mark func(net.Conn) net.Conn) {
-	for {
-		conn, err := from.Accept()
-		if err == nil {
-			conn = mark(conn)
-		}
-		select {
-		case p.accepted <- accepted{conn, err}:
-		case <-p.closed:
-			if err == nil {
-				_ = conn.Close() // nobody has used it
-			}
-			return
-		}
-	}
-}
-
-// Close implements [net.Listener].
-func (p *port) Close() error {
-	p.stop()
-	var err error
-	if !p.split {
-		err = p.memory.Close()
-	}
-	if p.tcp != nil {
-		return p.tcp.Close()
-	}
-	return err
-}
-
-// Addr implements [net.Listener].
-func (p *port) Addr() net.Addr {
-	if p.tcp != nil {
-		return p.tcp.Addr()
-	}
-	return p.memory.Addr()
+	return l.mark(conn), nil
 }
