@@ -9,6 +9,7 @@ package verify
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -98,10 +99,15 @@ func (o *Options) endpoint(edge string) (string, error) {
 		u.Path = "/socket"
 	}
 	u.Path = strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/websocket") + "/websocket" // like phoenix.js
-	query, err := url.ParseQuery(o.Params)
+	params, err := url.ParseQuery(o.Params)
 	if err != nil {
 		return "", fmt.Errorf("socket-params: %w", err)
 	}
+	query := u.Query()
+	if o.TokenFile != "" {
+		query.Del("token") // each connection adds the current one
+	}
+	maps.Copy(query, params)
 	query.Set("vsn", "2.0.0")
 	u.RawQuery = query.Encode()
 	return u.String(), nil

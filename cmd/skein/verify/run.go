@@ -112,7 +112,8 @@ func newRun(o Options, deps Deps) *run {
 	r.deliveries = newDeliveries(o.Topics, publishers, o.Subscribers, o.Resume)
 	for i := range o.Subscribers {
 		edge := o.Edge[i%len(o.Edge)]
-		address, _ := o.endpoint(edge) // Validate has checked it
+		address, _ := o.endpoint(edge)      // Validate has checked it
+		edge, _, _ = strings.Cut(edge, "?") // results must not show a token
 		r.clients = append(r.clients, &client{
 			run: r, index: i, edge: edge, url: address, tls: configFor(address, deps.TLS), channels: make([]channel, o.Topics), closed: map[string]int{}, reloads: map[string]int{},
 		})
