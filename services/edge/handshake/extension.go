@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // deflateName is the extension of RFC 7692.
@@ -22,8 +24,7 @@ func OffersDeflate(lines []string) bool { return AcceptDeflate(lines) != "" }
 // an unknown, repeated or malformed parameter (RFC 7692, section 7). A malformed header
 // contains no offer.
 func AcceptDeflate(lines []string) string {
-	offers, _ := parseExtensions(lines)
-	for _, o := range offers {
+	for _, o := range parseExtensions(lines) {
 		switch {
 		case o.name != deflateName || !o.acceptable():
 		case slices.ContainsFunc(o.params, func(p param) bool { return p.name == "server_max_window_bits" }):
@@ -100,104 +101,40 @@ func windowBits(value string) bool {
 const maxOffers = 32
 
 // parseExtensions parses the lines of a header with the grammar of RFC 6455, section 9.1.
-// It returns false above [maxOffers].
-func parseExtensions(lines []string) (all []extension, ok bool) {
-	for _, line := range lines {
-		p := scanner{rest: line}
-		for more := true; more; more = p.skip(',') {
-			p.space()
-			if p.rest == "" || p.rest[0] == ',' {
-				continue // an empty element
+// It returns nothing for a malformed header, and above [maxOffers]. Even a quoted value must be
+// a token, so every comma and semicolon is a separator.
+func parseExtensions(lines []string) (all []extension) {
+	for element := range List(lines) {
+		parts := strings.SplitN(element, ";", 1+maxOffers) // further ones make the last part malformed
+		e := extension{name: trimSpace(parts[0])}
+		if !isToken(e.name) || len(all) == maxOffers {
+			return nil
+		}
+		for _, part := range parts[1:] {
+			name, value, given := strings.Cut(part, "=")
+			p := param{trimSpace(name), unquote(trimSpace(value)), given}
+			if !isToken(p.name) || given && !isToken(p.value) {
+				return nil
 			}
-			e, ok := p.extension()
-			if !ok || len(all) == maxOffers {
-				return nil, false
-			}
-			all = append(all, e)
+			e.params = append(e.params, p)
 		}
-		if p.rest != "" {
-			return nil, false
-		}
+		all = append(all, e)
 	}
-	return all, true
+	return all
 }
 
-// scanner reads a header line from left to right.
-type scanner struct{ rest string }
-
-func (s *scanner) space() { s.rest = strings.TrimLeft(s.rest, " \t") }
-
-// skip skips a separator with the space before it. It returns false if there is none.
-func (s *scanner) skip(separator byte) bool {
-	s.space()
-	if s.rest == "" || s.rest[0] != separator {
-		return false
+// unquote removes the quotes and escapes of a value. It leaves one with an escaped backslash or
+// an escaped last quote as it is, because that is no token either way.
+func unquote(value string) string {
+	inner, opens := strings.CutPrefix(value, `"`)
+	inner, closes := strings.CutSuffix(inner, `"`)
+	if !opens || !closes || strings.Contains(inner, `\\`) || strings.HasSuffix(inner, `\`) {
+		return value
 	}
-	s.rest = s.rest[1:]
-	return true
+	return strings.ReplaceAll(inner, `\`, "")
 }
 
-func (s *scanner) extension() (e extension, ok bool) {
-	if e.name, ok = s.token(); !ok {
-		return e, false
-	}
-	for s.skip(';') {
-		var p param
-		if p.name, ok = s.token(); !ok || len(e.params) == maxOffers {
-			return e, false
-		}
-		if p.given = s.skip('='); p.given {
-			if p.value, ok = s.value(); !ok {
-				return e, false
-			}
-		}
-		e.params = append(e.params, p)
-	}
-	return e, true
-}
+func trimSpace(text string) string { return strings.Trim(text, " \t") }
 
-// token reads a token as defined in RFC 7230.
-func (s *scanner) token() (string, bool) {
-	s.space()
-	end := 0
-	for end < len(s.rest) && isTokenByte(s.rest[end]) {
-		end++
-	}
-	t := s.rest[:end]
-	s.rest = s.rest[end:]
-	return t, end > 0
-}
-
-// value reads a token, or a quoted string that contains a token.
-func (s *scanner) value() (string, bool) {
-	s.space()
-	quoted, ok := strings.CutPrefix(s.rest, `"`)
-	if !ok {
-		return s.token()
-	}
-	var unquoted strings.Builder
-	for i := 0; i < len(quoted); i++ {
-		switch c := quoted[i]; {
-		case c == '"':
-			s.rest = quoted[i+1:]
-			return unquoted.String(), unquoted.Len() > 0
-		case c == '\\' && i+1 < len(quoted) && isTokenByte(quoted[i+1]):
-			i++
-			unquoted.WriteByte(quoted[i])
-		case isTokenByte(c):
-			unquoted.WriteByte(c)
-		default:
-			return "", false
-		}
-	}
-	return "", false
-}
-
-func isTokenByte(c byte) bool {
-	switch {
-	case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9':
-		return true
-	default:
-		return strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0
-	}
-}
+// isToken applies the grammar of RFC 7230, in which the name of a header is a token, too.
+func isToken(text string) bool { return httpguts.ValidHeaderFieldName(text) }
