@@ -19,19 +19,7 @@ func (s Security) localOnly() []grpc.ServerOption {
 	if s.refusals == nil || s.tls != nil || s.insecure {
 		return nil
 	}
-	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		if err := s.checkLocal(ctx, info.FullMethod); err != nil {
-			return nil, err
-		}
-		return handle(ctx, req)
-	}
-	stream := func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-		if err := s.checkLocal(stream.Context(), info.FullMethod); err != nil {
-			return err
-		}
-		return handle(service, stream)
-	}
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream)}
+	return checked(s.checkLocal)
 }
 
 // checkLocal refuses a forwarded call without a key. Health checks and xDS are calls of the proxy itself.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
@@ -171,8 +172,9 @@ func instrumentation(tel *telemetry.Telemetry) []otelgrpc.Option {
 // unary reports whether a method, as "/package.Service/Method", is known and unary. It
 // excludes health checks and the check-ins of the outbox, because their traces are not useful.
 func unary(method string) bool {
-	name, ok := methodName(method)
-	if !ok || string(name.Parent()) == healthv1.Health_ServiceDesc.ServiceName || name.Parent() == "skein.router.v1.OutboxReaderService" {
+	path, ok := strings.CutPrefix(method, "/")
+	name := protoreflect.FullName(strings.ReplaceAll(path, "/", "."))
+	if !ok || !name.IsValid() || string(name.Parent()) == healthv1.Health_ServiceDesc.ServiceName || name.Parent() == "skein.router.v1.OutboxReaderService" {
 		return false
 	}
 	descriptor, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
@@ -181,21 +183,6 @@ func unary(method string) bool {
 	}
 	m, ok := descriptor.(protoreflect.MethodDescriptor)
 	return ok && !m.IsStreamingClient() && !m.IsStreamingServer()
-}
-
-// methodName converts "/package.Service/Method" to "package.Service.Method".
-func methodName(method string) (protoreflect.FullName, bool) {
-	if len(method) == 0 || method[0] != '/' {
-		return "", false
-	}
-	name := []byte(method[1:])
-	for i, c := range name {
-		if c == '/' {
-			name[i] = '.'
-		}
-	}
-	full := protoreflect.FullName(name)
-	return full, full.IsValid()
 }
 
 // logUnary logs calls that failed because of an error in the server.
