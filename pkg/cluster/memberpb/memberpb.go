@@ -12,7 +12,7 @@ func Encode(members []cluster.Member) []*meshv1.Member {
 	encoded := make([]*meshv1.Member, len(members))
 	for i, m := range members {
 		encoded[i] = &meshv1.Member{
-			Id: m.ID, Incarnation: m.Incarnation, Role: role(m.Role), State: state(m.State), Address: m.Address, Version: m.Version,
+			Id: m.ID, Incarnation: m.Incarnation, Role: roles[m.Role], State: states[m.State], Address: m.Address, Version: m.Version,
 		}
 	}
 	return encoded
@@ -36,7 +36,7 @@ func Public(members []*meshv1.Member) []*adminv1.Member {
 func Decode(encoded []*meshv1.Member) []cluster.Member {
 	members := make([]cluster.Member, 0, len(encoded))
 	for _, m := range encoded {
-		role, state := roleOf(m.GetRole()), stateOf(m.GetState())
+		role, state := nameOf(roles, m.GetRole()), nameOf(states, m.GetState())
 		if role == "" || state == "" {
 			continue
 		}
@@ -47,50 +47,25 @@ func Decode(encoded []*meshv1.Member) []cluster.Member {
 	return members
 }
 
-func role(r cluster.Role) meshv1.Role {
-	switch r {
-	case cluster.RoleRouter:
-		return meshv1.Role_ROLE_ROUTER
-	case cluster.RolePresence:
-		return meshv1.Role_ROLE_PRESENCE
-	default:
-		return meshv1.Role_ROLE_UNSPECIFIED
+//nolint:gochecknoglobals // constant tables
+var (
+	roles = map[cluster.Role]meshv1.Role{
+		cluster.RoleRouter:   meshv1.Role_ROLE_ROUTER,
+		cluster.RolePresence: meshv1.Role_ROLE_PRESENCE,
 	}
-}
+	states = map[cluster.State]meshv1.State{
+		cluster.StateJoining: meshv1.State_STATE_JOINING,
+		cluster.StateReady:   meshv1.State_STATE_READY,
+		cluster.StateLeaving: meshv1.State_STATE_LEAVING,
+	}
+)
 
-func roleOf(r meshv1.Role) cluster.Role {
-	switch r {
-	case meshv1.Role_ROLE_ROUTER:
-		return cluster.RoleRouter
-	case meshv1.Role_ROLE_PRESENCE:
-		return cluster.RolePresence
-	default:
-		return ""
+// nameOf reads a table backwards. It returns "" for an unknown value.
+func nameOf[N ~string, V comparable](table map[N]V, value V) N {
+	for name, v := range table {
+		if v == value {
+			return name
+		}
 	}
-}
-
-func state(s cluster.State) meshv1.State {
-	switch s {
-	case cluster.StateJoining:
-		return meshv1.State_STATE_JOINING
-	case cluster.StateReady:
-		return meshv1.State_STATE_READY
-	case cluster.StateLeaving:
-		return meshv1.State_STATE_LEAVING
-	default:
-		return meshv1.State_STATE_UNSPECIFIED
-	}
-}
-
-func stateOf(s meshv1.State) cluster.State {
-	switch s {
-	case meshv1.State_STATE_JOINING:
-		return cluster.StateJoining
-	case meshv1.State_STATE_READY:
-		return cluster.StateReady
-	case meshv1.State_STATE_LEAVING:
-		return cluster.StateLeaving
-	default:
-		return ""
-	}
+	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -57,13 +58,7 @@ func (c command) Addresses(ctx context.Context) ([]string, error) {
 
 // withoutKeys returns env without the variables of Skein.
 func withoutKeys(env []string) []string {
-	kept := []string{}
-	for _, v := range env {
-		if !strings.HasPrefix(v, "SKEIN_") {
-			kept = append(kept, v)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "SKEIN_") })
 }
 
 // bounded keeps the beginning of the text that is written to it.

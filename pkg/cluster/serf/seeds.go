@@ -40,21 +40,6 @@ func (c Config) watchSeeds() (*seeds.Watcher, error) {
 	return seeds.Watch(sources, seeds.Options{Interval: c.DiscoveryInterval, Log: c.Log, Meter: c.Meter})
 }
 
-// findSeeds queries the addresses of the seeds until ctx ends. Then it closes the
-// channel.
-func (s *Serf) findSeeds(ctx context.Context) <-chan struct{} {
-	done := make(chan struct{})
-	if s.seeds == nil {
-		close(done)
-		return done
-	}
-	go func() {
-		defer close(done)
-		_ = s.seeds.Run(ctx) // it never fails
-	}()
-	return done
-}
-
 // joinSeeds joins the seeds until ctx ends. Each has its own goroutine, so that one that does not
 // respond delays no other.
 func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
@@ -63,6 +48,7 @@ func (s *Serf) joinSeeds(ctx context.Context, agent *gossip.Serf) {
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
+	running.Go(func() { _ = s.seeds.Run(ctx) }) // it never fails
 	all := map[string]*seed{}
 	for {
 		found := s.seeds.Addresses()

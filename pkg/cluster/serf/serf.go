@@ -146,7 +146,6 @@ func (s *Serf) Run(ctx context.Context) error {
 	var joining sync.WaitGroup
 	joining.Go(func() { s.joinSeeds(joinCtx, agent) })
 	joining.Go(func() { s.announce(joinCtx, agent) })
-	finding := s.findSeeds(joinCtx)
 	var foreign error
 	select {
 	case <-ctx.Done():
@@ -155,7 +154,6 @@ func (s *Serf) Run(ctx context.Context) error {
 	err = errors.Join(foreign, s.stop(context.WithoutCancel(ctx), agent))
 	cancel()
 	joining.Wait()
-	<-finding
 	close(stopped) // serf sends events until it is shut down
 	<-following
 	return err
