@@ -36,7 +36,6 @@ type Server struct {
 	mu       sync.Mutex
 	sessions map[secret]*Conn                 // including ended sessions whose client may still poll
 	ended    []*Conn                          // sessions whose Handler.Closed may have to be called
-	open     int                              // sessions whose Handler.Closed was not called yet
 	refusing bool                             // new sessions are rejected temporarily
 	over     bool                             // new sessions are rejected permanently, because Run is ending
 	forwards map[*context.CancelFunc]struct{} // requests to other edges
@@ -193,7 +192,7 @@ func (s *Server) drain(ctx context.Context) {
 func (s *Server) finished() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.open == 0 && len(s.forwards) == 0
+	return s.Count() == 0 && len(s.forwards) == 0
 }
 
 // add stores a session. It returns false if new sessions are rejected.
@@ -204,7 +203,6 @@ func (s *Server) add(c *Conn) bool {
 		return false
 	}
 	s.sessions[c.secret] = c
-	s.open++
 	s.count.open.Add(1)
 	s.count.opened.Add(1)
 	return true
@@ -234,8 +232,5 @@ func (s *Server) handlerClosed(c *Conn) {
 	s.opts.Addresses.Leave(c.addr)
 	s.count.open.Add(-1)
 	s.count.ended.Add(-1)
-	s.mu.Lock()
-	s.open--
-	s.mu.Unlock()
 	wait.Wake(s.ending)
 }
