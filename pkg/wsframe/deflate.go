@@ -29,25 +29,16 @@ func Deflate(f Frame) Frame {
 	if op := f.Op(); op != Text && op != Binary || f.Deflated() {
 		return f
 	}
-	out := appender(make([]byte, MaxHeader, MaxHeader+len(f.Payload())/2+64))
-	if flate.StatelessDeflate(&out, f.Payload(), false, nil) != nil || !bytes.HasSuffix(out, []byte(flushed)) {
-		return f // this never happens, because an appender does not fail
+	out := bytes.NewBuffer(make([]byte, MaxHeader, MaxHeader+len(f.Payload())/2+64))
+	if flate.StatelessDeflate(out, f.Payload(), false, nil) != nil || !bytes.HasSuffix(out.Bytes(), []byte(flushed)) {
+		return f // this never happens, because a buffer does not fail
 	}
-	d := seal(f.Op(), out[:len(out)-len(flushed)])
+	d := seal(f.Op(), out.Bytes()[:out.Len()-len(flushed)])
 	d.wire[0] |= rsv1
 	if d.Len() >= f.Len() {
 		return f
 	}
 	return d
-}
-
-// appender is a writer that never fails.
-type appender []byte
-
-// Write implements io.Writer.
-func (a *appender) Write(p []byte) (int, error) {
-	*a = append(*a, p...)
-	return len(p), nil
 }
 
 // Inflater decompresses messages from clients. It belongs to one goroutine, which may use

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,11 +42,7 @@ func (l loggedRequest) LogValue() slog.Value {
 
 // params formats parameters without secret values.
 func (g judge) params(all url.Values) string {
-	names := make([]string, 0, len(all))
-	for name := range all {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(all))
 	var words []string
 	for i, name := range names {
 		if i == maxLoggedParams {

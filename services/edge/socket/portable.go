@@ -1,7 +1,9 @@
 package socket
 
 import (
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -85,11 +87,7 @@ func (p *portable) each(yield func(*Conn) bool) {
 func (p *portable) snapshot() []*portableConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	conns := make([]*portableConn, 0, len(p.conns))
-	for c := range p.conns {
-		conns = append(conns, c)
-	}
-	return conns
+	return slices.Collect(maps.Keys(p.conns))
 }
 
 func (p *portable) abort() {

@@ -112,11 +112,7 @@ func (m *counters) observe(meter metric.Meter, c *core) (unregister func(), _ er
 		metrics.Int(o, agreeing, s.agreeing)
 		metrics.Int(o, queued, s.queued)
 		for _, m := range s.owners {
-			value := 0
-			if slices.Contains(s.unreachable, m.ID) {
-				value = 1
-			}
-			metrics.Int(o, unreachable, value, "router", m.ID)
+			metrics.Bool(o, unreachable, slices.Contains(s.unreachable, m.ID), "router", m.ID)
 		}
 	})
 }
