@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/clustertest"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
@@ -342,7 +341,7 @@ func TestJoined(t *testing.T) {
 }
 
 func TestMembersWithoutUDPLearnChangesAtOnceAndReportIt(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
 		f := newFleet(t, clustertest.Options{Delay: time.Millisecond})
 		nodes := f.three()
 		f.network.SetLoss(1)
