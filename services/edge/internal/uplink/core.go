@@ -43,7 +43,6 @@ type core struct {
 	pending       map[string]*want      // topics whose joins are not confirmed yet
 	flows         map[string]*flow      // by topic
 	barriers      map[string][]*barrier // by router id, in their order
-	idle          []*flow               // for reuse
 	buffered      int                   // number of buffered publishes
 	bufferedBytes int
 	reach         reach

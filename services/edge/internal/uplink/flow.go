@@ -26,7 +26,8 @@ func (c *core) publish(b channel.Broadcast, done func(error)) error {
 	p := newPublish(b, done, c.now)
 	f := c.flows[b.Topic]
 	if f == nil {
-		f = c.newFlow(b.Topic)
+		f = &flow{topic: b.Topic}
+		c.flows[b.Topic] = f
 	}
 	if len(f.buffered) == 0 {
 		if out := c.streamFor(f); out != nil {
@@ -206,30 +207,10 @@ func (c *core) expireBuffered(f *flow, late time.Time, fx *effects) {
 	}
 }
 
-// newFlow reuses a removed flow if possible, so that a topic with one publish per
-// second does not need an allocation for each.
-func (c *core) newFlow(topic string) *flow {
-	var f *flow
-	if n := len(c.idle); n > 0 {
-		f, c.idle = c.idle[n-1], c.idle[:n-1]
-	} else {
-		f = &flow{}
-	}
-	f.topic = topic
-	c.flows[topic] = f
-	return f
-}
-
-const maxIdle = 1024
-
 // removeIdleFlow removes f if it is empty.
 func (c *core) removeIdleFlow(f *flow) {
 	if f.inFlight > 0 || len(f.buffered) > 0 {
 		return
 	}
 	delete(c.flows, f.topic)
-	if len(c.idle) < maxIdle {
-		*f = flow{buffered: f.buffered[:0]}
-		c.idle = append(c.idle, f)
-	}
 }
