@@ -232,13 +232,14 @@ func TestPrivateAuthorityAndClientCertificate(t *testing.T) {
 func TestPublishesOvertakeQueries(t *testing.T) {
 	t.Parallel()
 	store := open(t, redisstore.Options{Address: redistest.Start(t).Address()})
-	const queries = 4000
+	const queries = 500
+	topics := store.TopicsOfOneQueue(queries)
 	var answered atomic.Int64
 	var all sync.WaitGroup
 	all.Add(queries)
 	queued, published := make(chan struct{}), make(chan error)
-	for i := range queries {
-		store.Last(fmt.Sprint(i), limits, func(_ channel.Position, err error) {
+	for _, topic := range topics {
+		store.Last(topic, limits, func(_ channel.Position, err error) {
 			<-queued
 			if answered.Add(1); err != nil {
 				t.Error(err)
@@ -246,9 +247,9 @@ func TestPublishesOvertakeQueries(t *testing.T) {
 			all.Done()
 		})
 	}
-	// The last query waits behind 500 others of its queue, unless the publish takes it along.
+	// The last query waits behind all others, unless the publish takes it along.
 	var before int64
-	store.Append(fmt.Sprint(queries-1), limits, []*meshv1.Publish{publish("a", "")}, func(_ []history.Appended, err error) {
+	store.Append(topics[queries-1], limits, []*meshv1.Publish{publish("a", "")}, func(_ []history.Appended, err error) {
 		before = answered.Load()
 		published <- err
 	})
