@@ -138,10 +138,14 @@ for (const [version, phoenix] of Object.entries(versions)) {
     });
 
     test("heartbeats get a reply, and the socket stays open", async () => {
-      const client = connect(0, { heartbeatIntervalMs: 100 });
+      const client = connect(0);
       let answers = 0;
       client.socket.onMessage(({ topic, event }) => topic === "phoenix" && event === "phx_reply" && answers++);
-      await eventually("five heartbeats", () => answers >= 5);
+      await client.connected();
+      for (let sent = 1; sent <= 5; sent++) {
+        client.socket.sendHeartbeat(); // a short interval would also be the timeout for the reply
+        await eventually("phoenix.js accepts the reply", () => answers >= sent && client.socket.pendingHeartbeatRef === null);
+      }
       assert.equal(client.opens, 1);
       assert.deepEqual(client.closes, []);
     });

@@ -32,7 +32,7 @@ before(() => run("skein", ["keys", "token", "--out", key]));
 const perAddress = 30; // more than one test needs, including the remaining connections of earlier tests
 const flags = [
   "--drain-delay", "0s", "--outbox-bytes", "16KiB", "--send-buffer", "8KiB", "--sockets-per-ip", `${perAddress}`, "--token-keys", key, "--longpoll-window", "2s",
-  "--mounts", "[{path: /strict, idle_timeout: 1s, longpoll_window: 1s, max_frame_size: 4KiB, max_fragmented_message_size: 4KiB}, {path: /private, connect: token}, {path: /patient, longpoll_window: 60s}]",
+  "--mounts", "[{path: /strict, idle_timeout: 1s, longpoll_window: 1s}, {path: /small, longpoll_window: 2s, max_frame_size: 4KiB, max_fragmented_message_size: 4KiB}, {path: /private, connect: token}, {path: /patient, longpoll_window: 60s}]",
 ];
 
 // More data than an edge and the kernel buffer for a socket.
@@ -62,8 +62,13 @@ const endings = [
   },
   {
     name: "it is idle for too long", code: 1002, mount: "/strict",
-    end({ client }) {
-      client.socket.onClose(() => (client.socket.heartbeatIntervalMs = 200)); // when it reconnects
+    end({ client: { socket } }) {
+      // Pings keep the next connection open. Frequent heartbeats would have a short timeout, too.
+      socket.onOpen(() => {
+        const connection = socket.conn;
+        const pings = setInterval(() => connection.ping(), 100);
+        connection.once("close", () => clearInterval(pings));
+      });
     },
   },
   {
@@ -79,7 +84,7 @@ const endings = [
     },
   },
   {
-    name: "it sends a frame that is too large", code: 1009, mount: "/strict",
+    name: "it sends a frame that is too large", code: 1009, mount: "/small",
     end({ member }) {
       member.channel.push("big", { text: "x".repeat(5000) });
     },

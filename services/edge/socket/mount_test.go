@@ -55,10 +55,12 @@ func TestMountsHaveTheirOwnLimits(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
 		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Mounts: []socket.Mount{
 			{Path: "/socket", Admit: admit(echoes), MountConfig: socket.MountConfig{MaxFrameSize: 1024}},
+			{Path: "/large", Admit: admit(echoes)},
 			{Path: "/hasty", Admit: admit(echoes), MountConfig: socket.MountConfig{IdleTimeout: 50 * time.Millisecond}},
 		}})
-		other := strings.Replace(hello, "/socket/", "/hasty/", 1)
-		small, large, hasty := dial(t, s), dialBy(t, s, other), dialBy(t, s, other)
+		small := dial(t, s)
+		large := dialBy(t, s, strings.Replace(hello, "/socket/", "/large/", 1))
+		hasty := dialBy(t, s, strings.Replace(hello, "/socket/", "/hasty/", 1))
 		large.text(strings.Repeat("x", 5000))
 		large.expect(strings.Repeat("x", 5000))
 		hasty.expect("close 1002", "end")
@@ -69,6 +71,7 @@ func TestMountsHaveTheirOwnLimits(t *testing.T) {
 		unused.expect("a")
 		s.stop()
 		unused.expect("close 1012")
+		large.expect("close 1012")
 	})
 }
 
