@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
-	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
 // movingTime is how long an edge counts as moving clients after its last call.
@@ -21,7 +21,7 @@ const movingTime = time.Second
 type handlerLoad struct {
 	meshv1.UnimplementedHandlerLoadServiceServer
 
-	states func() []*fleetv1.HandlerState
+	handlers *handlers.Proxy
 
 	mu     sync.Mutex           // guards moving
 	moving map[string]time.Time // latest call by edge id
@@ -32,7 +32,8 @@ func (s *handlerLoad) GetHandlerLoad(_ context.Context, req *meshv1.GetHandlerLo
 	if err := cluster.CheckID(req.GetEdge()); err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "edge: %v", err)
 	}
-	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.states(), MovingEdges: s.count(req.GetEdge(), time.Now())}
+	s.handlers.ExpectMoves(movingTime)
+	resp := &meshv1.GetHandlerLoadResponse{Handlers: s.handlers.States(), MovingEdges: s.count(req.GetEdge(), time.Now())}
 	for _, h := range resp.GetHandlers() {
 		h.BusiestTenants = nil
 	}

@@ -71,7 +71,7 @@ func (r *Router) registerProxy() {
 	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))
 	handlerv1.RegisterChannelHandlerServer(server, r.handlers)
 	handlerv1.RegisterEventServiceServer(server, r.handlers)
-	meshv1.RegisterHandlerLoadServiceServer(server, &handlerLoad{states: r.handlers.States, moving: map[string]time.Time{}})
+	meshv1.RegisterHandlerLoadServiceServer(server, &handlerLoad{handlers: r.handlers, moving: map[string]time.Time{}})
 	meshv1.RegisterEdgeListServiceServer(server, edgeList{router: r})
 }
 

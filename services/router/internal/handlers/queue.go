@@ -55,6 +55,11 @@ func (q *queue) overdue(c *schedule.Call) (behind bool) {
 	return behind
 }
 
+// expectMoves is [schedule.Scheduler.ExpectMoves].
+func (q *queue) expectMoves(d time.Duration) {
+	q.step(func(now time.Time) { q.scheduler.ExpectMoves(now.Add(d)) })
+}
+
 func (q *queue) state() (s schedule.State, limits schedule.Limits) {
 	q.step(func(now time.Time) { s = q.scheduler.State(now) })
 	return s, q.limits()

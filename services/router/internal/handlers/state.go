@@ -26,6 +26,13 @@ func (p *Proxy) States() (all []*fleetv1.HandlerState) {
 	return all
 }
 
+// ExpectMoves tells the schedulers that edges move clients for some time.
+func (p *Proxy) ExpectMoves(d time.Duration) {
+	for target := range p.routes().uses {
+		p.backends.configured(target).queue.expectMoves(d)
+	}
+}
+
 func (b *backend) state() *fleetv1.HandlerState {
 	s, limits := b.queue.state()
 	state := &fleetv1.HandlerState{

@@ -14,6 +14,7 @@ type demand struct {
 	deferred int // refused callers that have yet to return
 
 	silence time.Duration // since the latest response
+	moves   time.Time     // until when edges move clients, which ramp up too gently for a surge
 
 	lives, others flow // a wave of joins says nothing about the usual rate of pushes
 }

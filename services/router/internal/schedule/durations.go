@@ -112,20 +112,26 @@ func (d *durations) certain(wait time.Duration, samples int) time.Duration {
 	return wait - time.Duration(float64(d.noise.value)/math.Sqrt(float64(samples)))
 }
 
+// shorter returns how much less time the calls of this round took than those of the last one.
+func (d *durations) shorter() time.Duration { return d.last.took.value - d.round.took.value }
+
 // gain returns how many times longer the calls of the last round took than those of this one, because they waited.
 func (d *durations) gain() float64 {
 	saved := d.certain(d.last.wait.value-d.round.wait.value, min(d.last.wait.n, d.round.wait.n))
+	saved = min(saved, d.shorter()+d.noise.value) // the two rounds may have samples of different kinds
 	return 1 + float64(saved)/float64(d.round.took.value+jitter)
 }
 
-// learn takes the calls of the round as calls that did not wait. After a clear change, the baselines
-// of the kinds without samples are void too.
+// learn takes the calls of the round as calls that did not wait.
 func (d *durations) learn() {
 	for _, k := range d.kinds {
-		if d.round.wait.value.Abs() > d.round.took.value/3 {
+		switch {
+		case d.round.wait.value.Abs() > d.round.took.value/3: // after a clear change, kinds without samples begin anew
 			k.baseline = k.samples.value
-		} else if k.samples.n > 0 {
+		case k.samples.n > 0:
 			k.baseline = (k.baseline + k.samples.value) / 2
+		default: // its latest call has waited no longer than the others
+			k.baseline = max(k.baseline, k.previous-max(d.shorter(), 0)-2*d.noise.value)
 		}
 	}
 	d.wait, d.round.wait.value = 0, 0

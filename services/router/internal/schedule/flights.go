@@ -11,9 +11,16 @@ const maxSilence = 2 * time.Second
 // flight is the time between the sending of a call and its end.
 type flight struct {
 	kind  *kind
+	batch *batch
 	load  int // calls at the backend when it was sent, with itself
 	sent  time.Time
 	place *list.Element // nil if it takes no place
+}
+
+// batch has calls that were sent together, so that each of them can have met any of their loads.
+type batch struct {
+	began time.Time
+	load  mean[float64]
 }
 
 // flights counts the calls that stand in the queue of the backend or keep a worker busy.
@@ -25,6 +32,7 @@ type flights struct {
 	places list.List // of *flight, the oldest first
 	count  int       // calls in flight, with or without a place
 	bytes  int       // of these
+	batch  *batch    // the latest one
 
 	heard   time.Time // the latest response, or the first call after an idle time
 	sent    time.Time // the latest call
@@ -48,6 +56,11 @@ func (fs *flights) begin(now time.Time, c *Call, scout bool) {
 	fs.sent = now
 	c.flight.place = fs.places.PushBack(&c.flight)
 	c.flight.sent, c.flight.load = now, fs.load()
+	if fs.batch == nil || now.Sub(fs.batch.began) > together {
+		fs.batch = &batch{began: now}
+	}
+	fs.batch.load.add(float64(fs.load()))
+	c.flight.batch = fs.batch
 }
 
 // end removes a call. One that lingers at the backend keeps its place like one that hangs.

@@ -45,6 +45,9 @@ type limit struct {
 	reduced  float64 // takes its place while checking or measuring
 	workers  float64 // according to the latest response
 
+	trend   trend     // of the present surge of live calls
+	overran time.Time // when the first of them could wait no longer
+
 	now, entered, resumed time.Time // the latest event, change of the state, and end of stalled
 }
 
@@ -54,7 +57,6 @@ type overload struct {
 	settled  float64   // the limit after the latest measurement
 	calm     int       // rounds in a row without a wait
 	queues   bool      // calls wait in the backend, according to fresh baselines
-	deepens  bool      // each further call of a surge has waited longer
 	timedOut bool
 	sheds    bool // a live call was refused
 }
@@ -72,18 +74,6 @@ func (l *limit) allowed() int {
 	default:
 		return int(l.calls)
 	}
-}
-
-// hopeless reports whether the backend has shown that it cannot serve the demand within a timeout,
-// even without a limit. Slow calls give too few rounds for that, so with them only a timeout counts.
-func (l *limit) hopeless(timeout time.Duration) bool {
-	rate := l.calls / l.typical.value.Seconds()
-	if !l.timedOut {
-		rate = max(rate, 2*l.lives.usual)
-	}
-	sure := l.timedOut || l.lives.surge() && (l.deepens || l.queues && l.settled > 0 && min(l.last.took.value, l.typical.value) < timeout/5)
-	l.sheds = l.sheds || sure && float64(l.load+l.waiting+l.deferred) > rate*timeout.Seconds()
-	return l.sheds || l.state == stalled
 }
 
 func (l *limit) enter(next state) {
@@ -109,11 +99,15 @@ func (l *limit) advance(now time.Time) {
 		return
 	}
 	l.pass(l.state, elapsed)
+	if !l.lives.surge() {
+		l.trend, l.overran = trend{}, time.Time{}
+	}
 	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.state == checking && l.waiting > 0 {
 		l.needed = now
 	}
 	switch {
 	case l.state == open:
+		l.sheds = l.sheds && l.waiting > 0
 		l.ramp(elapsed.Seconds())
 	case now.Sub(l.needed) > minRetry && (!l.timedOut || now.Sub(l.needed) > l.period()): // clients pause after timeouts
 		l.enter(open)

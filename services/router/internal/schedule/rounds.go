@@ -21,6 +21,7 @@ func (l *limit) cached(c *Call, took time.Duration) bool {
 
 // answered learns from a response, and decides if it completes a round.
 func (l *limit) answered(f *flight, took time.Duration) {
+	l.trend.add(f.batch.load.value, took.Seconds())
 	if earlier := f.sent.Before(l.entered); earlier && !l.draining {
 		return
 	} else if !earlier && l.draining { // the calls of the previous state are a round of their own
@@ -31,9 +32,6 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	l.workers = float64(f.load) * float64(took-l.wait) / float64(took)
 	if l.state == open { // by one place, or two for live calls; fast calls count in part, so that a round can follow them
 		l.grow(min(took.Seconds()/moment.Seconds(), 1) * float64(1+min(l.live, 1)))
-	}
-	if l.state == measuring && l.draining && l.settled == 0 && l.live > 0 {
-		l.deepen(f)
 	}
 	age, trip := l.now.Sub(l.round.began), l.round.took.value
 	switch {
@@ -50,32 +48,23 @@ func (l *limit) answered(f *flight, took time.Duration) {
 	}
 }
 
-// deepen confirms a queue before it has drained: calls that met more load have waited so much longer
-// that the number of workers is the same.
-func (l *limit) deepen(f *flight) {
-	longer := l.wait-l.last.wait.value > max(f.kind.baseline/2, 2*l.noise.value)
-	same := math.Abs(math.Log(l.workers/l.last.workers())) < math.Log(faster)
-	if longer && same && f.load > firstLimit && l.wait > 3*f.kind.baseline && l.noise.value < f.kind.baseline {
-		l.deepens, l.calls = true, max(min(l.calls, 2*l.workers), 1)
-	}
-}
-
 // watch ends a round of open.
 func (l *limit) watch() {
 	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
-	r := l.round
+	r, moving := l.round, l.now.Before(l.moves)
 	// A queue needs many calls, and leaves the workers as busy as before.
 	few, slower := r.load.value <= firstLimit/2 && !r.held, r.stretch() > 2 && r.workers() < l.last.workers()/2
 	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
 	slow := r.took.value > slowCall && r.stretch() > faster && !l.surge() && faster*r.load.value > l.steady()*r.took.value.Seconds()
-	if !l.last.held && (few || slower) || slow {
+	if !l.last.held && (few || slower && !moving) || slow {
 		l.learn()
 	}
 	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
 	l.endRound(l.now)
 	switch {
 	case l.last.wait.value < harmless:
-	case r.held && r.stretch() > queued && (l.surge() || l.live == 0 && r.took.value < rampTime): // for these, a mistake is soon corrected
+	case r.held && r.stretch() > queued && (l.surge() || l.live == 0 && r.took.value < rampTime), // for these, a mistake is soon corrected
+		moving && r.stretch() > queued && l.load > firstLimit:
 		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
 	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
 		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4) // half of what the calls in flight have met
@@ -84,6 +73,10 @@ func (l *limit) watch() {
 
 // measure ends a round that had fewer calls than the one before it.
 func (l *limit) measure() {
+	if l.state == measuring && l.queues && l.round.load.value > 2*l.reduced && l.round.stretch() > queued {
+		l.enter(measuring) // live calls have passed the limit, and their queue must not become the baseline
+		return
+	}
 	gain := l.gain()
 	if gain > faster {
 		l.queues = l.queues || l.last.wait.n > 1
@@ -95,12 +88,12 @@ func (l *limit) measure() {
 	}
 	next := limited
 	if l.round.stretch() > faster && gain <= faster { // the work has become slower, and the limit has fallen for nothing
-		l.calls, l.queues, l.deepens = max(l.calls, l.settled), false, false
+		l.calls, l.queues = max(l.calls, l.settled), false
 		if l.round.took.value > rampTime && !l.surge() && !l.timedOut {
 			next = open
 		}
 	}
-	if l.live > 0 && !l.queues && !l.timedOut {
+	if (l.live > 0 || l.typical.value > slowCall) && !l.queues && !l.timedOut { // these cannot wait for many rounds
 		l.calm = 2 * calmRounds
 	}
 	l.learn()
@@ -115,7 +108,7 @@ func (l *limit) adjust() {
 	l.calm++
 	if l.last.stretch() > prompt {
 		l.calm = 0
-		l.queues = l.queues || l.typical.value < 2*moment // many rounds will have corrected a mistake before a wait ends
+		l.queues = l.queues || l.typical.value < 2*moment // many rounds will soon have corrected a mistake
 	}
 	target := prompt + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
 	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)

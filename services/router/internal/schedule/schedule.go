@@ -5,6 +5,7 @@
 //	limit.go      the states, and how many calls each of them allows
 //	rounds.go     what each state decides after a round of responses
 //	demand.go     whether there are more calls than usual
+//	surge.go      whether the backend cannot serve them, so that live calls are refused
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
 //	report.go     what refused callers and operators are told
@@ -79,6 +80,10 @@ func New(limits Limits, seed uint64) *Scheduler {
 
 // SetLimits replaces the limits. Calls that wait or are in flight stay.
 func (s *Scheduler) SetLimits(limits Limits) { s.limits = limits }
+
+// ExpectMoves reports that edges move clients until a time. Slower calls then mean a queue, which a check
+// would not find while other routers keep it full.
+func (s *Scheduler) ExpectMoves(until time.Time) { s.limit.moves = until }
 
 // Submit adds a call, and reports whether it is sent at once. Otherwise a decision follows.
 func (s *Scheduler) Submit(now time.Time, c *Call) bool {

@@ -1,0 +1,63 @@
+package schedule
+
+import (
+	"cmp"
+	"math"
+	"time"
+)
+
+// trend fits a line to the calls of a surge: their duration, by the load that they have met.
+// With free workers it is flat, however slow the work is. Behind a queue, twice the load takes twice as long.
+type trend struct {
+	load, took mean[float64]
+
+	loadSquares, tookSquares, products float64 // sums over the deviations from the means
+}
+
+func (t *trend) add(load, seconds float64) {
+	x, y := load-t.load.value, seconds-t.took.value
+	t.load.add(load)
+	t.took.add(seconds)
+	t.loadSquares += x * (load - t.load.value)
+	t.tookSquares += y * (seconds - t.took.value)
+	t.products += x * (seconds - t.took.value)
+}
+
+// rises reports whether the load accounts for a quarter of the duration, even if the slope is two standard errors too high.
+func (t *trend) rises() bool {
+	if t.load.n <= firstLimit || t.loadSquares == 0 {
+		return false
+	}
+	slope := t.products / t.loadSquares
+	scatter := max(t.tookSquares-slope*t.products, 0) / float64(t.load.n-2)
+	return (slope-2*math.Sqrt(scatter/t.loadSquares))*t.load.value > t.took.value/4
+}
+
+// rate returns the higher of two estimates of the calls per second. One is the inverse of the slope. The other
+// is Little's law with a margin, because the limit has left the backend idle at times.
+func (t *trend) rate() float64 {
+	return max(t.loadSquares/t.products, queued*t.load.value/t.took.value)
+}
+
+// utmost returns the calls per second that the backend has shown to be its most, or infinity.
+func (l *limit) utmost(timeout time.Duration) float64 {
+	present := l.calls / l.typical.value.Seconds()
+	switch {
+	case l.timedOut:
+		return present
+	case l.queues && l.now.Sub(l.overran) > timeout: // any burst that fits would be over
+		return max(present, 2*l.lives.usual)
+	case l.trend.rises():
+		return max(l.trend.rate(), 2*l.lives.usual)
+	default:
+		return math.Inf(1)
+	}
+}
+
+// hopeless reports whether the backend could not serve the demand within a timeout, even without a limit.
+// That holds until the backlog has ended.
+func (l *limit) hopeless(timeout time.Duration) bool {
+	l.overran = cmp.Or(l.overran, l.now)
+	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred) > l.utmost(timeout)*timeout.Seconds()
+	return l.sheds || l.state == stalled
+}
