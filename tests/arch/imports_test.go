@@ -48,7 +48,8 @@ var layers = []struct {
 	{"services/edge/report/", []string{"pkg/", "proto/gen/"}},
 	{"services/edge/", []string{"pkg/", "proto/gen/", "web/"}},
 
-	{"services/router/internal/handlers/", []string{"services/router/internal/schedule/", "pkg/", "proto/gen/"}},
+	{"services/router/internal/handlers/", []string{"services/router/internal/jsonform/", "services/router/internal/schedule/", "pkg/", "proto/gen/"}},
+	{"services/router/internal/jsonform/", []string{"pkg/phx/", "proto/gen/skein/payload/"}},
 	{"services/router/internal/attach/", []string{"services/router/exchange/", "services/router/internal/fanout/", "pkg/", "proto/gen/"}},
 	{"services/router/internal/httpdeps/", []string{"proto/gen/"}},
 	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},

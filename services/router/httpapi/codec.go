@@ -12,11 +12,9 @@ import (
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/compat"
-	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
@@ -43,7 +41,7 @@ type codec struct {
 }
 
 func newCodec(f framing) *codec {
-	return &codec{JSONPb: runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{EmitUnpopulated: true}}, framing: f}
+	return &codec{framing: f}
 }
 
 // codec returns a codec that follows the option compatibility.
@@ -78,23 +76,8 @@ func (c *codec) Marshal(v any) ([]byte, error) {
 }
 
 func (c *codec) response(v any) ([]byte, error) {
-	switch v := v.(type) {
-	case *routerv1.SubscribeResponse:
-		if m := v.GetMessage(); m != nil {
-			return marshal(map[string]message{"message": newMessage(m)}), nil
-		}
-	case *routerv1.PublishResponse:
-		return publishResult{Owner: v.GetOwner(), Cursor: v.GetCursor(), Warning: v.GetWarning()}.text(), nil
-	case *routerv1.HistoryResponse:
-		return marshal(newHistoryResponse(v)), nil
-	case *routerv1.PublishBatchResponse:
-		return marshal(newBatchResponse(v)), nil
-	case *presencev1.ListResponse:
-		return marshal(presencePage{newPresences(v.GetPresences()), v.GetNextPageToken()}), nil
-	case *presencev1.IsOnlineResponse:
-		return marshal(onlineResponse{append([]string{}, v.GetOnline()...), v.GetOccupied()}), nil
-	case *presencev1.WatchResponse:
-		return marshal(presenceChange{v.GetState(), v.GetMore(), newPresences(v.GetJoins()), newPresences(v.GetLeaves())}), nil
+	if result, ok := v.(proto.Message); ok {
+		return encode(result), nil
 	}
 	return c.JSONPb.Marshal(v)
 }
@@ -159,7 +142,7 @@ func (c *codec) Unmarshal(text []byte, v any) error {
 	return nil
 }
 
-// protoPrefix has a position in the text without payloads, which the caller never saw.
+// protoPrefix has a position in a text that the caller never saw.
 var protoPrefix = regexp.MustCompile(`^proto: ((syntax error )?\(line \d+:\d+\): )?`)
 
 // plain returns the text of an error without the prefix of protojson.

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -14,7 +15,7 @@ const usualPublish = `{"topic":"room:\u00e9", "event":"e", "idempotencyKey":"k",
 
 func TestUsualPublishesArePlain(t *testing.T) {
 	if !decodePlain([]byte(usualPublish), new(routerv1.PublishRequest)) || !decodePlain([]byte(`{"messages":[`+usualPublish+`]}`), new(routerv1.PublishBatchRequest)) {
-		t.Error("a usual request needs the translation")
+		t.Error("a usual request needs descriptors")
 	}
 }
 
@@ -32,7 +33,7 @@ func TestEveryFieldOfAPublishIsPlain(t *testing.T) {
 	}
 }
 
-func FuzzPlainAgreesWithTheTranslation(f *testing.F) {
+func FuzzPlainAgreesWithDecode(f *testing.F) {
 	for _, text := range []string{
 		usualPublish, `{"topic":"a","topic":"b"}`, `{"exclude_user":"a","excludeUser":"b"}`, `{"topic":"\ud800"}`, `{"topic":"a"} x`, `{"payload":{,}}`,
 		`{"topic":"a",}`, `{"payload":null}`, `{"topic":""}`, `["topic"]`, "{\"topic\":\"\xff\"}", `{"skip_history":false}`,
@@ -42,27 +43,27 @@ func FuzzPlainAgreesWithTheTranslation(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
 		for _, plain := range []proto.Message{new(routerv1.PublishRequest), new(routerv1.PublishBatchRequest)} {
-			translated := proto.Clone(plain)
+			general := proto.Clone(plain)
 			if !decodePlain(text, plain) {
 				continue
 			}
-			if err := decode(text, translated); err != nil || !proto.Equal(plain, translated) {
-				t.Errorf("got %v, but the translation has %v, %v", plain, translated, err)
+			if err := decode(text, general); err != nil || !proto.Equal(plain, general) {
+				t.Errorf("got %v, but decode has %v, %v", plain, general, err)
 			}
 		}
 	})
 }
 
-func TestResultsHaveTheTextOfPackageJSON(t *testing.T) {
-	texts := []string{"", "r1", "s:a:1", `a"b`, `a\b`, "<é\u2028>", "a\nb"}
-	for _, owner := range texts {
-		for _, cursor := range texts {
-			for _, warning := range texts[:2] {
-				r := publishResult{Owner: owner, Cursor: cursor, Warning: warning}
-				if got, want := string(r.text()), string(marshal(r)); got != want {
-					t.Errorf("got %s, want %s", got, want)
-				}
-			}
+func BenchmarkBatch(b *testing.B) {
+	body := []byte(`{"messages":[` + strings.Repeat(usualPublish+",", 49) + usualPublish + `]}`)
+	b.Run("plain", func(b *testing.B) {
+		for b.Loop() {
+			decodePlain(body, new(routerv1.PublishBatchRequest))
 		}
-	}
+	})
+	b.Run("descriptors", func(b *testing.B) {
+		for b.Loop() {
+			_ = decode(body, new(routerv1.PublishBatchRequest))
+		}
+	})
 }

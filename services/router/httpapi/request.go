@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -11,15 +12,8 @@ import (
 
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/phx"
-	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-)
-
-// Names of fields in JSON. Over HTTP, the field payload contains the JSON object itself,
-// and binary payloads have their own field.
-const (
-	payloadField = "payload"
-	binaryField  = "binary"
+	"github.com/skein-mesh/skein/services/router/internal/jsonform"
 )
 
 // maxMembers is more than any object of a request has fields.
@@ -27,32 +21,24 @@ const maxMembers = 32
 
 // decode reads the body of a request.
 func decode(text []byte, request proto.Message) error {
-	message := request.ProtoReflect().Descriptor()
-	if name, found := phx.LongList(text, limits.List); found {
-		if field := fieldOf(message, name); field == nil || !field.IsList() {
+	m := request.ProtoReflect()
+	if name, found := phx.LongList(text, limits.List); found { // only the outermost object has lists
+		if f := jsonform.FieldOf(m, string(name)); f == nil || !f.Proto.IsList() {
 			return fmt.Errorf("%.64q is not a list of this request", name)
 		}
 		return fmt.Errorf("%s: must be at most %d, got more", name, limits.List)
 	}
-	var t translation
-	if err := t.object(text, message); err != nil {
+	var d dialect
+	if err := d.Object(m, text); err != nil {
 		return err
 	}
 	if err := checkSyntax(text); err != nil {
 		return err
 	}
-	if !isObject(text) {
+	if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		return errors.New("must be a JSON object")
 	}
-	if err := protojson.Unmarshal(t.text, request); err != nil {
-		return err
-	}
-	for i, m := range messagesOf(request) {
-		if t.payloads[i] != nil {
-			m.Payload = &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(t.payloads[i])}}
-		}
-	}
-	return nil
+	return d.mistake
 }
 
 func messagesOf(request proto.Message) []*routerv1.PublishRequest {
@@ -65,108 +51,92 @@ func messagesOf(request proto.Message) []*routerv1.PublishRequest {
 	return nil
 }
 
-func isObject(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) }
-
-// translation converts a body to the JSON form of its proto, and stops at the first part
-// that exceeds a limit. It skips what is not JSON. Only the outermost object of a request has
-// lists, and [decode] has counted them.
-type translation struct {
-	text     []byte   // for protojson
-	payloads [][]byte // JSON of each message, or nil; protojson would change the order of keys and large integers
+// dialect is the [jsonform.Dialect] of one request.
+type dialect struct {
+	mistake error // the first wrong or repeated value; invalid JSON may be its cause, and is reported instead
 }
 
-func (t *translation) object(text []byte, message protoreflect.MessageDescriptor) error {
-	publishes := message == (*routerv1.PublishRequest)(nil).ProtoReflect().Descriptor()
-	contents := map[string][]byte{}
-	members := 0
-	t.text = append(t.text, '{')
-	for name, value := range phx.Each(text) {
-		if members++; members > maxMembers {
-			return fmt.Errorf("an object has more than %d fields", maxMembers)
-		}
-		if publishes && (string(name) == payloadField || string(name) == binaryField) {
-			if contents[string(name)] != nil {
-				return fmt.Errorf("duplicate field %q", name)
+// Object implements [jsonform.Dialect].
+func (d *dialect) Object(m protoreflect.Message, text []byte) error {
+	members, complete := jsonform.Members(make([]jsonform.Member, 0, 8), m, text, maxMembers)
+	var payload, binary jsonform.Member
+	for i, v := range members {
+		switch {
+		case v.Proto == nil:
+			return fmt.Errorf("unknown field %.64q", v.Name)
+		case v.Field == payload.Field, v.Field == binary.Field:
+			return fmt.Errorf("duplicate field %q", v.Name)
+		case v.Name == jsonform.Binary:
+			binary = v
+		case v.Kind == jsonform.Payload:
+			payload = v
+		default:
+			if err := d.member(m, v, members[:i]); err != nil {
+				return err
 			}
-			contents[string(name)] = value
-			continue
-		}
-		field := fieldOf(message, name)
-		if field == nil {
-			return fmt.Errorf("unknown field %.64q", name)
-		}
-		t.separate()
-		t.text = append(phx.AppendText(t.text, string(name)), ':')
-		if err := t.field(value, field); err != nil {
-			return err
 		}
 	}
-	if publishes {
-		if err := t.content(contents[payloadField], contents[binaryField]); err != nil {
-			return err
-		}
-	}
-	t.text = append(t.text, '}')
-	return nil
-}
-
-// fieldOf returns the field for a name in snake case or camel case, or nil.
-func fieldOf(message protoreflect.MessageDescriptor, name []byte) protoreflect.FieldDescriptor {
-	if field := message.Fields().ByTextName(string(name)); field != nil {
-		return field
-	}
-	return message.Fields().ByJSONName(string(name))
-}
-
-// separate adds a comma, unless an object or a list has just begun.
-func (t *translation) separate() {
-	if last := t.text[len(t.text)-1]; last != '{' && last != '[' {
-		t.text = append(t.text, ',')
-	}
-}
-
-func (t *translation) field(value []byte, field protoreflect.FieldDescriptor) error {
-	if !field.IsList() || isNull(value) {
-		return t.value(value, field)
-	}
-	if value[0] != '[' {
-		return listError(field)
-	}
-	t.text = append(t.text, '[')
-	for element := range phx.Elements(value) {
-		if field.Message() != nil && element[0] != '{' {
-			return listError(field)
-		}
-		t.separate()
-		if err := t.value(element, field); err != nil {
-			return err
-		}
-	}
-	t.text = append(t.text, ']')
-	return nil
-}
-
-func listError(field protoreflect.FieldDescriptor) error {
-	if field.Message() != nil {
-		return fmt.Errorf("%s: must be a list of JSON objects", field.Name())
-	}
-	return fmt.Errorf("%s: must be a list", field.Name())
-}
-
-func (t *translation) value(value []byte, field protoreflect.FieldDescriptor) error {
 	switch {
-	case field.Message() != nil && value[0] == '{':
-		return t.object(value, field.Message())
-	case len(value) > limits.Text:
-		return fmt.Errorf("%s: is far too long, with %d bytes", field.Name(), len(value))
-	case value[0] == '"' && !phx.Valid(value) && phx.WellFormed(value):
-		return fmt.Errorf("%s: has half a surrogate pair; cut text only between characters", field.Name())
-	case isID(field) && len(bytes.Trim(value, "-0123456789")) == 0:
-		t.text = phx.AppendText(t.text, string(value))
+	case !complete:
+		return fmt.Errorf("an object has more than %d fields", maxMembers)
+	case binary.IsNull():
+		return payload.Read(d, m)
+	case !payload.IsNull():
+		return errors.New("set either payload or binary, not both")
+	case binary.Value[0] != '"':
+		return errors.New("binary: must be a string in base64")
+	}
+	d.merge(m, fmt.Appendf(nil, `{"payload":{"binary":%s}}`, binary.Value))
+	return nil
+}
+
+// member reads a member that is no payload.
+func (d *dialect) member(m protoreflect.Message, v jsonform.Member, earlier []jsonform.Member) error {
+	if slices.ContainsFunc(earlier, func(e jsonform.Member) bool { return e.Proto == v.Proto }) {
+		m.Clear(v.Proto) // so that repeated lists do not add up
+		if d.mistake == nil {
+			d.mistake = fmt.Errorf("duplicate field %q", v.Name)
+		}
+	}
+	if d.mistake == nil && !v.IsNull() && v.Excluded(m) {
+		d.mistake = fmt.Errorf("error parsing %q, oneof %s is already set", v.Name, v.Proto.ContainingOneof().FullName())
+	}
+	err := v.Read(d, m)
+	switch {
+	case !errors.Is(err, jsonform.ErrNoList):
+		return err
+	case v.Kind == jsonform.Object:
+		return fmt.Errorf("%s: must be a list of JSON objects", v.Proto.Name())
+	}
+	return fmt.Errorf("%s: must be a list", v.Proto.Name())
+}
+
+// Other implements [jsonform.Dialect].
+func (d *dialect) Other(m protoreflect.Message, v jsonform.Member) error {
+	switch {
+	case v.Kind == jsonform.Object && v.Proto.IsList():
+		return jsonform.ErrNoList
+	case len(v.Value) > limits.Text:
+		return fmt.Errorf("%s: is far too long, with %d bytes", v.Proto.Name(), len(v.Value))
+	case v.Value[0] == '"' && !phx.Valid(v.Value) && phx.WellFormed(v.Value):
+		return fmt.Errorf("%s: has half a surrogate pair; cut text only between characters", v.Proto.Name())
+	case isID(v.Proto) && v.IsWhole():
+		v.Store(m, protoreflect.ValueOfString(string(v.Value)))
+	case v.Proto.IsList():
+		d.merge(m, fmt.Appendf(nil, "{%q:[%s]}", v.Name, v.Value))
 	default:
-		t.text = append(t.text, value...)
+		d.merge(m, fmt.Appendf(nil, "{%q:%s}", v.Name, v.Value))
 	}
 	return nil
+}
+
+// merge lets protojson read one field. It knows all forms of numbers and bytes, and has the words for wrong types.
+func (d *dialect) merge(m protoreflect.Message, object []byte) {
+	if d.mistake == nil {
+		part := m.New().Interface()
+		d.mistake = protojson.Unmarshal(object, part)
+		proto.Merge(m.Interface(), part)
+	}
 }
 
 // isID reports whether a field often contains an id of a database, and therefore accepts a
@@ -175,25 +145,3 @@ func isID(field protoreflect.FieldDescriptor) bool {
 	name := field.Name()
 	return name == "user" || name == "exclude_user" || name == "idempotency_key" || name == "latest_key" || name == "keys"
 }
-
-// content adds the payload of a message.
-func (t *translation) content(payload, binary []byte) error {
-	switch {
-	case !isNull(payload) && !isNull(binary):
-		return errors.New("set either payload or binary, not both")
-	case !isNull(binary):
-		if binary[0] != '"' {
-			return errors.New("binary: must be a string in base64")
-		}
-		t.separate()
-		t.text = append(append(append(t.text, `"payload":{"binary":`...), binary...), '}')
-		payload = nil
-	case isNull(payload):
-		payload = nil
-	}
-	t.payloads = append(t.payloads, payload)
-	return nil
-}
-
-// isNull reports whether a value is missing or null.
-func isNull(value []byte) bool { return value == nil || phx.Term(value) == phx.Null }

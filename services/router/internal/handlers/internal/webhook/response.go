@@ -61,7 +61,7 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	case !utf8.Valid(body):
 		return InvalidError{"body", "must be UTF-8"}
 	}
-	return readMessage("", body, into.ProtoReflect())
+	return decode(body, into.ProtoReflect())
 }
 
 // decides reports whether a response has any fields.

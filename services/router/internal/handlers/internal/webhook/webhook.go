@@ -104,7 +104,7 @@ func (c *Conn) Invoke(ctx context.Context, method string, args, reply any, _ ...
 	if at.settings.FinalSlash {
 		at.path += "/"
 	}
-	body := appendMessage(make([]byte, 0, 512), req.ProtoReflect())
+	body := encode(req.ProtoReflect())
 	header := c.header(ctx, at, req, body)
 	err := c.retries.do(ctx, !at.Repeatable, func() error { return c.post(ctx, at, header, body, resp) })
 	telemetry.Fail(span, err)

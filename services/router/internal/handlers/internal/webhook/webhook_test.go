@@ -19,6 +19,7 @@ import (
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	"github.com/skein-mesh/skein/services/router/internal/jsonform"
 )
 
 func TestOpenAPIHasEveryPathAndField(t *testing.T) {
@@ -48,8 +49,8 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 				if f := m.Fields().Get(i); f.ContainingOneof() != nil && slices.Contains(document.Components.Schemas[string(m.Name())].Required, string(f.Name())) {
 					t.Errorf("%s is required, but it can be absent", f.FullName())
 				}
-				if want = append(want, string(m.Fields().Get(i).Name())); isPayload(m.Fields().Get(i)) {
-					want = append(want, binaryMember)
+				if want = append(want, string(m.Fields().Get(i).Name())); isPayload(m.Fields().Get(i).Message()) {
+					want = append(want, jsonform.Binary)
 				}
 			}
 			slices.Sort(want)
@@ -82,10 +83,10 @@ func FuzzReadMessage(f *testing.F) {
 			t.Error("the summary is not UTF-8")
 		}
 		for _, m := range []proto.Message{&handlerv1.JoinResponse{}, &handlerv1.PushResponse{}} {
-			if !utf8.Valid(body) || readMessage("", body, m.ProtoReflect()) != nil {
+			if !utf8.Valid(body) || decode(body, m.ProtoReflect()) != nil {
 				continue
 			}
-			if _, err := proto.Marshal(m); err != nil || !json.Valid(appendMessage(nil, m.ProtoReflect())) {
+			if _, err := proto.Marshal(m); err != nil || !json.Valid(encode(m.ProtoReflect())) {
 				t.Errorf("%v: %v", m, err)
 			}
 		}
@@ -141,3 +142,5 @@ func TestResponseOverHTTP2IsReadToItsEnd(t *testing.T) {
 		}
 	}
 }
+
+func isPayload(m protoreflect.MessageDescriptor) bool { return m != nil && m.Name() == "Payload" }

@@ -22,7 +22,7 @@ func TestItemsAreCountedBeforeTheyAreDecoded(t *testing.T) {
 		text := []byte(body)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		err := readMessage("", text, new(handlerv1.PushResponse).ProtoReflect())
+		err := decode(text, new(handlerv1.PushResponse).ProtoReflect())
 		runtime.ReadMemStats(&after)
 		if used := after.TotalAlloc - before.TotalAlloc; !strings.Contains(fmt.Sprint(err), want) || used > 4*uint64(len(text)) {
 			t.Errorf("%.30s: got %v with %d bytes of memory, want %s", body, err, used, want)
