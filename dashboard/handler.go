@@ -4,14 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/apikey"
-	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
-	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/pkg/wsframe"
 )
 
 // Topics of the pages.
@@ -21,101 +20,100 @@ const (
 	prefixUser  = "user:"
 )
 
-// handler implements [handlerv1.ChannelHandlerServer]. The user of a socket is the id of its
-// session.
-type handler struct {
-	handlerv1.UnimplementedChannelHandlerServer
-	*Dashboard
+// callTimeout is longer than the timeout of calls to the fleet, so that pages receive their error.
+const callTimeout = fleetTimeout + 2*time.Second
+
+var (
+	errEnded     = errors.New("the session has ended; log in again")
+	errUnmatched = errors.New("unmatched topic")
+)
+
+// handle replies to a message of a page, as a Phoenix server does.
+func (s *socket) handle(ctx context.Context, m phx.Message) {
+	ctx, cancel := context.WithTimeout(s.user.credentials(ctx), callTimeout)
+	defer cancel()
+	topics := s.dashboard.topics
+	topic, _ := m.Topic.Text()
+	event, _ := m.Event.Text()
+	joined := topics.joinRef(topic, s)
+	switch {
+	case topic == "phoenix" && event == "heartbeat":
+		s.send(s.version.OK(phx.Null, m.Ref, m.Topic))
+	case s.dashboard.sessions.get(s.user.id) == nil:
+		s.send(s.reply(m, nil, errEnded))
+	case event == channel.EventJoin:
+		if joined != "" {
+			topics.leave(topic, s)
+			defer s.send(s.version.Close(joined, m.Topic, ""))
+		}
+		if response, err := s.join(ctx, topic); err != nil {
+			s.send(s.reply(m, response, err))
+		} else {
+			topics.confirm(topic, s, m.JoinRef, s.reply(m, response, nil))
+		}
+	case joined != "" && m.JoinRef != joined && m.JoinRef != phx.Null: // it belongs to an earlier join
+	case event == channel.EventLeave:
+		s.send(s.version.OK(m.JoinRef, m.Ref, m.Topic))
+		if joined != "" {
+			topics.leave(topic, s)
+			s.send(s.version.Close(joined, m.Topic, ""))
+		}
+	case joined == "":
+		s.send(s.reply(m, nil, errUnmatched))
+	default:
+		m.JoinRef = joined
+		response, err := s.push(ctx, event, m.Payload)
+		s.send(s.reply(m, response, err))
+	}
 }
 
-var errEnded = errors.New("the session has ended; log in again")
-
-// Connect accepts sockets with the token of a session.
-func (h *handler) Connect(_ context.Context, r *handlerv1.ConnectRequest) (*handlerv1.ConnectResponse, error) {
-	// The host of the request is also the allowed origin. This check prevents DNS rebinding.
-	uri, err := url.Parse(r.GetInfo().GetUri())
-	if err == nil {
-		err = h.deps.Hosts.Check(uri.Host)
+// reply encodes the result of a message. Only a topic has details besides the reason of an error.
+func (s *socket) reply(m phx.Message, response any, err error) wsframe.Frame {
+	if errors.Is(err, errUnmatched) {
+		m.JoinRef = phx.Null
 	}
+	status := phx.StatusOK
 	if err != nil {
-		return &handlerv1.ConnectResponse{Rejection: rejection(err)}, nil
+		if t, _ := response.(topicReply); t.Reason == "" {
+			return s.version.Refusal(m.JoinRef, m.Ref, m.Topic, reason(err))
+		}
+		status = phx.StatusError
 	}
-	s := h.sessions.byToken(r.GetInfo().GetAuthToken())
-	if s == nil {
-		return &handlerv1.ConnectResponse{Rejection: rejection(errEnded)}, nil
-	}
-	return &handlerv1.ConnectResponse{User: s.id, Assigns: object(assigns{r.GetInfo().GetPeerAddress()})}, nil
+	// Only binary responses fail.
+	frame, _ := s.version.Reply(phx.Reply{JoinRef: m.JoinRef, Ref: m.Ref, Topic: m.Topic, Status: status, Response: []byte(object(response))})
+	return frame
 }
 
-func rejection(err error) *handlerv1.Rejection { return &handlerv1.Rejection{Reason: reason(err)} }
-
-// assigns of a socket.
-type assigns struct {
-	Address string `json:"address"` // of the user, for the audit log
-}
-
-// Join implements [handlerv1.ChannelHandlerServer].
-func (h *handler) Join(ctx context.Context, r *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
-	caller := r.GetCaller()
-	s := h.sessions.get(caller.GetUser())
-	if s == nil {
-		return &handlerv1.JoinResponse{Rejection: rejection(errEnded)}, nil
-	}
-	topic := caller.GetTopic()
-	ctx = s.credentials(ctx)
-	var reply any
-	var err error
-	if name, ok := strings.CutPrefix(topic, prefixTopic); ok {
+func (s *socket) join(ctx context.Context, topic string) (response any, err error) {
+	d := s.dashboard
+	switch {
+	case strings.HasPrefix(topic, prefixTopic):
 		var t topicReply
-		if t, err = h.joinTopic(ctx, name); err == nil && !s.may(apikey.Subscribe) {
+		if t, err = d.joinTopic(ctx, topic[len(prefixTopic):]); err == nil && !s.user.may(apikey.Subscribe) {
 			// The messages of the topic go to all channels, so this one cannot stay open. The
 			// page still receives the reply.
 			t.Tail = missingScope(apikey.Subscribe)
-			t.Reason = t.Tail
-			return &handlerv1.JoinResponse{Rejection: &handlerv1.Rejection{Reason: t.Reason}, Reply: payload(t)}, nil
+			t.Reason, err = t.Tail, errors.New(t.Tail)
 		}
-		reply = t
-	} else if user, ok := strings.CutPrefix(topic, prefixUser); ok {
-		reply, err = h.joinUser(ctx, user)
+		response = t
+	case strings.HasPrefix(topic, prefixUser):
+		response, err = d.joinUser(ctx, topic[len(prefixUser):])
+	case topic != topicFleet:
+		err = errUnmatched
 	}
-	if err != nil {
-		return &handlerv1.JoinResponse{Rejection: rejection(err)}, nil
+	if err == nil {
+		err = d.topics.join(ctx, topic, s)
 	}
-	h.topics.join(topic, channel(caller), s.credentials)
-	if topic == topicFleet {
-		if reply, err = h.joinFleet(ctx); err != nil {
-			h.topics.leave(topic, channel(caller))
-			return &handlerv1.JoinResponse{Rejection: rejection(err)}, nil
+	if err == nil && topic == topicFleet { // its response comes from the feed
+		if response, err = d.joinFleet(ctx); err != nil {
+			d.topics.leave(topic, s)
 		}
 	}
-	return &handlerv1.JoinResponse{Reply: payload(reply)}, nil
+	return response, err
 }
 
-// Leave implements [handlerv1.ChannelHandlerServer].
-func (h *handler) Leave(_ context.Context, r *handlerv1.LeaveRequest) (*handlerv1.LeaveResponse, error) {
-	h.topics.leave(r.GetCaller().GetTopic(), channel(r.GetCaller()))
-	return &handlerv1.LeaveResponse{}, nil
-}
-
-// channel identifies one join.
-func channel(c *handlerv1.Caller) string { return c.GetConnectionId() + " " + c.GetJoinRef() }
-
-// Push implements [handlerv1.ChannelHandlerServer].
-func (h *handler) Push(ctx context.Context, r *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	s := h.sessions.get(r.GetCaller().GetUser())
-	reply, err := any(nil), errEnded
-	if s != nil {
-		reply, err = h.push(s.credentials(ctx), s, r)
-	}
-	if err != nil {
-		return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Status: "error", Response: payload(map[string]string{"reason": reason(err)})}}, nil
-	}
-	return &handlerv1.PushResponse{Reply: &handlerv1.Reply{Response: payload(reply)}}, nil
-}
-
-func (h *handler) push(ctx context.Context, s *session, r *handlerv1.PushRequest) (any, error) {
-	text := []byte(r.GetPayload().GetJson())
-	switch r.GetEvent() {
+func (s *socket) push(ctx context.Context, event string, text []byte) (any, error) {
+	switch event {
 	case "search":
 		var query struct {
 			Text string `json:"text"`
@@ -123,15 +121,13 @@ func (h *handler) push(ctx context.Context, s *session, r *handlerv1.PushRequest
 		if err := json.Unmarshal(text, &query); err != nil {
 			return nil, err
 		}
-		return h.search(ctx, query.Text)
+		return s.dashboard.search(ctx, query.Text)
 	case "preview":
-		return h.preview(ctx, s, text)
+		return s.dashboard.preview(ctx, s.user, text)
 	case "run":
-		var at assigns
-		_ = json.Unmarshal([]byte(r.GetCaller().GetAssigns()), &at) // made by Connect
-		return h.run(ctx, s, at.Address, text)
+		return s.dashboard.run(ctx, s.user, s.address, text)
 	}
-	return nil, errors.New("unknown event " + r.GetEvent())
+	return nil, errors.New("unknown event " + event)
 }
 
 func missingScope(scope apikey.Scope) string {
@@ -147,20 +143,6 @@ func (d *Dashboard) feed(ctx context.Context, topic string) {
 	} else {
 		d.watchFleet(ctx)
 	}
-}
-
-// publish sends an event to all pages that have joined a topic.
-func (d *Dashboard) publish(ctx context.Context, topic, event string, content any) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	_, err := d.router.Publish(ctx, &routerv1.PublishRequest{Topic: topic, Event: event, Payload: payload(content)})
-	if err != nil && ctx.Err() == nil {
-		d.deps.Log.WarnContext(ctx, "dashboard: an event was not sent to the pages", "event", event, "error", err)
-	}
-}
-
-func payload(content any) *payloadv1.Payload {
-	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: object(content)}}
 }
 
 // object returns content as JSON. All contents are structs and maps that can be encoded.

@@ -198,7 +198,7 @@ func (b *browser) token() string {
 	return session["token"].(string)
 }
 
-// upgrade opens a socket. The private router may need a moment to start.
+// upgrade opens a socket. A proxy can be ready before the dashboard.
 func upgrade(t *testing.T, address, token string, header http.Header) (*wsclient.Conn, int) {
 	t.Helper()
 	t.Helper()

@@ -103,7 +103,7 @@ func (d *Dashboard) tail(ctx context.Context, topic string) {
 	for {
 		err := d.receiveMessages(ctx, topic)
 		if ctx.Err() == nil {
-			d.publish(ctx, prefixTopic+topic, "stale", stale{time.Now(), reason(err)})
+			d.topics.publish(ctx, prefixTopic+topic, "stale", stale{time.Now(), reason(err)})
 		}
 		if !wait.Sleep(ctx, retryInterval) {
 			return
@@ -154,7 +154,7 @@ func (d *Dashboard) receiveMessages(ctx context.Context, topic string) error {
 		if m.GetPublished() != nil {
 			event.Time = m.GetPublished().AsTime()
 		}
-		d.publish(ctx, prefixTopic+topic, "message", event)
+		d.topics.publish(ctx, prefixTopic+topic, "message", event)
 		skipped = 0
 	}
 }
@@ -203,7 +203,7 @@ func (d *Dashboard) joinUser(ctx context.Context, user string) (connections, err
 func (d *Dashboard) watchUser(ctx context.Context, user string) {
 	for wait.Sleep(ctx, connectionsInterval) {
 		if all, err := d.joinUser(ctx, user); err == nil {
-			d.publish(ctx, prefixUser+user, "connections", all)
+			d.topics.publish(ctx, prefixUser+user, "connections", all)
 		}
 	}
 }

@@ -155,7 +155,7 @@ func (l *login) start(w http.ResponseWriter, r *http.Request, s session) {
 
 func (l *login) logout(w http.ResponseWriter, r *http.Request) {
 	if s, _ := l.sessions.ofCookie(r); s != nil {
-		l.sessions.end(r.Context(), s.id)
+		l.sessions.end(s.id)
 	}
 	setCookie(w, r, l.options.Secure(), "")
 	w.WriteHeader(http.StatusNoContent)

@@ -121,7 +121,7 @@ func (d *Dashboard) watchFleet(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.publish(ctx, topicFleet, "stale", d.overview.fail(err))
+		d.topics.publish(ctx, topicFleet, "stale", d.overview.fail(err))
 		if !wait.Sleep(ctx, retryInterval) {
 			return
 		}
@@ -150,7 +150,7 @@ func (d *Dashboard) receiveOverviews(parent context.Context) error {
 			return err
 		}
 		changed, removed := d.overview.update(next)
-		d.publish(ctx, topicFleet, "overview", struct {
+		d.topics.publish(ctx, topicFleet, "overview", struct {
 			Changed fields   `json:"changed"`
 			Removed []string `json:"removed,omitempty"`
 		}{changed, removed})

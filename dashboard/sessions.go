@@ -31,7 +31,8 @@ type session struct {
 	scopes []string
 	key    string // API key for calls to the fleet; empty for the credentials of the process
 
-	anonymous bool // all users share it while there is no login
+	anonymous bool          // all users share it while there is no login
+	ended     chan struct{} // closes its pages
 }
 
 func (s *session) may(scope apikey.Scope) bool { return apikey.Allow(s.scopes, scope) }
@@ -65,38 +66,37 @@ func derive(secret string) string {
 
 // sessions contains the users who have logged in. All methods may be called concurrently.
 type sessions struct {
-	ended func(ctx context.Context, id string) // closes the pages of a session
-	keys  func() *apikey.Keys
+	keys func() *apikey.Keys
 
 	mu   sync.Mutex // guards byID
 	byID map[string]*session
 }
 
-func newSessions(ended func(ctx context.Context, id string), keys func() *apikey.Keys) *sessions {
-	return &sessions{ended: ended, keys: keys, byID: map[string]*session{}}
+func newSessions(keys func() *apikey.Keys) *sessions {
+	return &sessions{keys: keys, byID: map[string]*session{}}
 }
 
 // start adds a session, and returns its secret. It ends after a time, unless that is 0.
 func (s *sessions) start(added session, lifetime time.Duration) (secret string) {
 	secret = rand.Text()
 	added.id = derive(derive(secret))
+	added.ended = make(chan struct{})
 	s.mu.Lock()
 	s.byID[added.id] = &added
 	s.mu.Unlock()
 	if lifetime > 0 {
-		time.AfterFunc(lifetime, func() { s.end(context.Background(), added.id) }) //nolint:forbidigo // the request has ended
+		time.AfterFunc(lifetime, func() { s.end(added.id) })
 	}
 	return secret
 }
 
 // end removes a session and closes its pages.
-func (s *sessions) end(ctx context.Context, id string) {
+func (s *sessions) end(id string) {
 	s.mu.Lock()
-	_, known := s.byID[id]
-	delete(s.byID, id)
-	s.mu.Unlock()
-	if known {
-		s.ended(ctx, id)
+	defer s.mu.Unlock()
+	if found := s.byID[id]; found != nil {
+		delete(s.byID, id)
+		close(found.ended)
 	}
 }
 
@@ -114,13 +114,13 @@ func (s *sessions) get(id string) *session {
 }
 
 // endInvalid ends the sessions that the current keys do not allow.
-func (s *sessions) endInvalid(ctx context.Context) {
+func (s *sessions) endInvalid() {
 	s.mu.Lock()
 	all := slices.Collect(maps.Values(s.byID))
 	s.mu.Unlock()
 	for _, one := range all {
 		if !one.valid(s.keys()) {
-			s.end(ctx, one.id)
+			s.end(one.id)
 		}
 	}
 }

@@ -65,12 +65,13 @@ var layers = []struct {
 	{"services/presence/", []string{"dashboard/settings/", "pkg/", "proto/gen/"}},
 
 	{"dashboard/settings/", []string{"pkg/"}},
-	{"dashboard/", []string{"services/edge/", "services/router/", "pkg/", "proto/gen/", "web/"}}, // an edge and a router for its pages
+	{"dashboard/", []string{"pkg/", "proto/gen/", "web/"}},
 
 	{"internal/callstream/", []string{"pkg/", "proto/gen/"}},
 	{"internal/steps/", []string{"proto/gen/skein/admin/", "proto/gen/skein/fleet/"}},
 	{"internal/survey/", []string{"pkg/doctor/", "proto/gen/skein/admin/"}},
 	{"internal/reload/", []string{"pkg/", "proto/gen/skein/admin/"}},
+	{"internal/upgrade/", []string{"pkg/phx/"}},
 	{"internal/pushkey/", []string{"pkg/channel/", "pkg/phx/"}},
 	{"internal/retention/", []string{"pkg/channel/", "pkg/namespace/", "pkg/phx/"}},
 	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
@@ -169,7 +170,7 @@ var heavy = []struct {
 	{"github.com/hashicorp/", []string{"pkg/cluster/serf/", "pkg/cluster/clustertest/"}},
 	{"github.com/gofiber/", []string{"services/edge/socket/"}},
 	{"github.com/valyala/", []string{"services/edge/socket/"}},
-	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/"}},
+	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/", "dashboard/"}},
 	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
 	{"github.com/prometheus/", []string{"docs/reference/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
@@ -261,7 +262,7 @@ func TestBinariesLinkOnlyTheirService(t *testing.T) {
 		"cmd/skein-edge":     slices.Concat(gossip, terminal, xds, []string{module + "/services/router/", module + "/services/presence/"}),
 		"cmd/skein-router":   slices.Concat(webServer, terminal, []string{module + "/services/edge/", module + "/services/presence/", module + "/web/"}),
 		"cmd/skein":          slices.Concat(xds, k8s, plotting), // make dev should compile quickly on a new machine
-		"cmd/skein-presence": terminal,                          // the dashboard has an edge and a router
+		"cmd/skein-presence": slices.Concat(terminal, []string{module + "/services/edge/", module + "/services/router/"}),
 	} {
 		linked := list(t, "-deps", "./"+binary)
 		for _, p := range linked {

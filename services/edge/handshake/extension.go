@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
+
+	"github.com/skein-mesh/skein/internal/upgrade"
 )
 
 // deflateName is the extension of RFC 7692.
@@ -36,20 +38,8 @@ func AcceptDeflate(lines []string) string {
 	return ""
 }
 
-// KeepsContext reports whether a User-Agent belongs to Safari 15.0 to 15.3, or to another
-// browser on these versions of iOS. They ignore client_no_context_takeover, so an edge
-// cannot decompress their second message.
-func KeepsContext(userAgent string) bool {
-	if !strings.Contains(userAgent, "AppleWebKit/605.") {
-		return false
-	}
-	for _, prefix := range []string{" Version/15.", " OS 15_"} {
-		if _, minor, _ := strings.Cut(userAgent, prefix); minor != "" && minor[0] >= '0' && minor[0] <= '3' {
-			return true
-		}
-	}
-	return false
-}
+// KeepsContext reports whether a browser ignores client_no_context_takeover.
+func KeepsContext(userAgent string) bool { return upgrade.KeepsContext(userAgent) }
 
 // extension is one element of Sec-WebSocket-Extensions.
 type extension struct {

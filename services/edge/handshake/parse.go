@@ -1,36 +1,19 @@
 package handshake
 
 import (
-	"encoding/base64"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/skein-mesh/skein/internal/upgrade"
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
 // ParseVersion returns the serializer for the parameter vsn, and whether it is supported.
-// The supported versions are "~> 1.0.0" and "~> 2.0.0". Clients without the parameter use
-// version 1.
-func ParseVersion(vsn string, given bool) (phx.Version, bool) {
-	if !given {
-		return phx.V1, true
-	}
-	version := phx.V2
-	patch, ok := strings.CutPrefix(vsn, "2.0.")
-	if !ok {
-		version = phx.V1
-		patch, ok = strings.CutPrefix(vsn, "1.0.")
-	}
-	if !ok || patch == "" || len(patch) > 1 && patch[0] == '0' || strings.Trim(patch, "0123456789") != "" {
-		return 0, false
-	}
-	return version, true
-}
+func ParseVersion(vsn string, given bool) (phx.Version, bool) { return upgrade.Version(vsn, given) }
 
 // ParamsVersion calls [ParseVersion] with the parameter vsn. If it is repeated, the last
 // value is used, as in Phoenix. Lists and maps, such as vsn[]=2.0.0, are not supported.
@@ -71,23 +54,9 @@ func ParseParams(query string) (url.Values, error) {
 	return params, nil
 }
 
-// tokenPrefix is the prefix of the subprotocol that contains the authToken of phoenix.js.
-const tokenPrefix = "base64url.bearer.phx." //nolint:gosec // not a secret
-
-// BearerToken returns the token in a subprotocol base64url.bearer.phx.TOKEN, and whether
-// it has this form. phoenix.js uses btoa, so both alphabets of base64 are accepted, with
-// or without padding.
+// BearerToken returns the token in a subprotocol base64url.bearer.phx.TOKEN, and whether it has this form.
 func BearerToken(subprotocol string) (token string, ok bool, err error) {
-	encoded, ok := strings.CutPrefix(subprotocol, tokenPrefix)
-	if !ok {
-		return "", false, nil
-	}
-	encoded = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(encoded, "="))
-	decoded, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil || !utf8.Valid(decoded) {
-		return "", true, fmt.Errorf("the token after %q is not base64url-encoded UTF-8", tokenPrefix)
-	}
-	return string(decoded), true, nil
+	return upgrade.BearerToken(subprotocol)
 }
 
 // Subprotocols contains the values of Sec-WebSocket-Protocol.
@@ -172,7 +141,7 @@ func VisibleHeader(h http.Header) http.Header {
 	delete(visible, protocol)
 	var rest []string
 	for p := range List(offered) {
-		if !strings.HasPrefix(p, tokenPrefix) {
+		if !strings.HasPrefix(p, upgrade.TokenPrefix) {
 			rest = append(rest, p)
 		}
 	}
