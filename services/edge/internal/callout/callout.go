@@ -238,7 +238,12 @@ func (c *Callout) Push( //nolint:revive // the interface has that many arguments
 	resp := &handlerv1.PushResponse{}
 	call := &callstream.Call{Request: req, Response: resp}
 	call.Publish, call.Key = c.flush != nil, who.ScopedKey
-	c.send(c.spec(callstream.Push, ns, who), call, func(err error) {
+	o := c.spec(callstream.Push, ns, who)
+	// Routers need some time to allow so many calls at once, which must not fail a push that no client repeats.
+	if who.Key == "" && c.cfg().Calls >= DefaultCalls {
+		o.patience += o.patience / 2
+	}
+	c.send(o, call, func(err error) {
 		if err != nil {
 			done(session.PushResponse{}, err)
 			return

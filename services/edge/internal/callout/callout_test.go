@@ -230,6 +230,23 @@ func TestSlowNamespaceDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
+// Four rounds of 450 ms fit into the timeout of 2 s, but the router holds the first one back.
+func TestABurstOutlastsTheRampOfItsRouter(t *testing.T) {
+	inWorld(t, defaults(), func(t *testing.T, w *world) {
+		const ramp, work = 800 * time.Millisecond, 450 * time.Millisecond
+		ramped := time.Now().Add(ramp)
+		w.serve("a", &router{before: func(context.Context, string) error {
+			time.Sleep(max(time.Until(ramped), 0) + work) // virtual time
+			return nil
+		}})
+		var last <-chan result[session.PushResponse]
+		for range 4 * DefaultCalls {
+			last = w.push(room("room:*"), "room:1", "e")
+		}
+		expect(t, last, nil, ramp+4*work)
+	})
+}
+
 func TestQueuedCallsKeepTheirOrder(t *testing.T) {
 	cfg := defaults()
 	cfg.Calls = 1
