@@ -38,6 +38,7 @@ type Call struct {
 	Terms
 
 	Waited  time.Duration // at the edge
+	Behind  int           // the router's share of the calls that still wait there
 	Timeout time.Duration // that the edge gives the handler; only routers have it, and 0 is none
 
 	Response proto.Message // the edge passes an empty one

@@ -126,7 +126,7 @@ func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bo
 	}
 	m := &meshv1.HandlerCall{
 		Method: call.Method, Request: request, Namespace: call.Namespace.Topics, HandlerDigest: []byte(call.Namespace.digest),
-		Publish: call.Publish, PushKey: []byte(call.Key), WaitedUs: call.Waited.Microseconds(),
+		Publish: call.Publish, PushKey: []byte(call.Key), WaitedUs: call.Waited.Microseconds(), Behind: int64(call.Behind),
 	}
 	propagation.TraceContext{}.Inject(ctx, carrier{m})
 	r := s.exchange(ctx, m)

@@ -152,7 +152,8 @@ func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *mes
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100q", m.GetMethod())
 	}
 	call := &Call{
-		Method: kind.Method, Request: kind.request.ProtoReflect().New().Interface(), Timeout: timeoutOf(m), Waited: time.Duration(m.GetWaitedUs()) * time.Microsecond,
+		Method: kind.Method, Request: kind.request.ProtoReflect().New().Interface(), Timeout: timeoutOf(m),
+		Waited: time.Duration(m.GetWaitedUs()) * time.Microsecond, Behind: int(m.GetBehind()),
 		Terms: Terms{Namespace: Namespace{m.GetNamespace(), string(m.GetHandlerDigest())}, Publish: m.GetPublish(), Key: string(m.GetPushKey())},
 	}
 	began := time.Now()

@@ -318,6 +318,9 @@ func (c *Callout) attempt(o callSpec, call *callstream.Call, queued time.Time) e
 	if !o.Outlives {
 		call.Waited = time.Since(queued)
 	}
+	if waiting := o.pool.jobs() - c.cfg().Calls; waiting > 0 {
+		call.Behind = waiting / max(len(c.routers.source.Routers()), 1)
+	}
 	backoff := wait.Backoff{First: leavePause, Max: maxLeavePause}
 	for {
 		ctx, cancel := c.within(o)

@@ -120,7 +120,7 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 	}
 	if push, ok := r.edge.Request.(*handlerv1.PushRequest); ok {
 		c.Kind.Event = push.GetEvent()[:min(len(push.GetEvent()), maxEventKind)]
-		c.Live = push.GetKey() == ""
+		c.Live, c.Behind = push.GetKey() == "", r.edge.Behind
 		c.Timeout = r.timeout // its broadcasts are published even if the edge has less time
 	}
 	return c

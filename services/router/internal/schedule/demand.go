@@ -12,6 +12,7 @@ type demand struct {
 	waiting  int // at the router
 	live     int // of these
 	deferred int // refused callers that have yet to return
+	behind   int // at the edge with the longest queue
 
 	silence time.Duration // since the latest response
 	moves   time.Time     // until when edges move clients, which ramp up too gently for a surge
@@ -41,7 +42,7 @@ func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 func (d *demand) arrive(in state, c *Call, waits bool) {
 	f := &d.others
 	if c.Live {
-		f = &d.lives
+		f, d.behind = &d.lives, max(d.behind-1, c.Behind)
 	}
 	f.excess++
 	if in == open && (!waits || f.excess <= firstLimit) {

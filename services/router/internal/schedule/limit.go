@@ -101,6 +101,7 @@ func (l *limit) advance(now time.Time) {
 	l.pass(l.state, elapsed)
 	if !l.lives.surge() {
 		l.trend, l.overran = trend{}, time.Time{}
+		l.behind = 0
 	}
 	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.state == checking && l.waiting > 0 {
 		l.needed = now

@@ -36,6 +36,7 @@ type Call struct {
 	Kind    Kind
 	Bytes   int
 	Live    bool          // nobody repeats it after a refusal
+	Behind  int           // calls that still wait at its edge
 	Latest  time.Time     // when its wait ends
 	Timeout time.Duration // begins when it is sent
 	Owner   any           // for the caller

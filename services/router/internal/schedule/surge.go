@@ -58,6 +58,6 @@ func (l *limit) utmost(timeout time.Duration) float64 {
 // That holds until the backlog has ended.
 func (l *limit) hopeless(timeout time.Duration) bool {
 	l.overran = cmp.Or(l.overran, l.now)
-	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred) > l.utmost(timeout)*timeout.Seconds()
+	l.sheds = l.sheds || float64(l.load+l.waiting+l.deferred+l.behind) > l.utmost(timeout)*timeout.Seconds()
 	return l.sheds || l.state == stalled
 }
