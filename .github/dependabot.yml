@@ -6,6 +6,20 @@ updates:
     schedule: {interval: weekly}
     groups:
       go: {patterns: ["*"]}
+    allow:
+      - dependency-type: direct
+      # Go marks the module of a tool as indirect.
+      - {dependency-type: all, dependency-name: github.com/CycloneDX/cyclonedx-gomod}
+      - {dependency-type: all, dependency-name: github.com/golangci/golangci-lint/v2}
+      - {dependency-type: all, dependency-name: github.com/goreleaser/nfpm/v2}
+      - {dependency-type: all, dependency-name: github.com/grpc-ecosystem/grpc-gateway/v2}
+      - {dependency-type: all, dependency-name: golang.org/x/perf}
+      - {dependency-type: all, dependency-name: golang.org/x/vuln}
+      - {dependency-type: all, dependency-name: google.golang.org/grpc/cmd/protoc-gen-go-grpc}
+      - {dependency-type: all, dependency-name: google.golang.org/protobuf}
+      - {dependency-type: all, dependency-name: gotest.tools/gotestsum}
+      - {dependency-type: all, dependency-name: helm.sh/helm/v4}
+      - {dependency-type: all, dependency-name: sigs.k8s.io/kustomize/kustomize/v5}
     ignore:
       # go.mod has the reasons.
       - dependency-name: github.com/klauspost/compress
@@ -23,6 +37,12 @@ updates:
   - package-ecosystem: pip
     directory: /examples/python-inbox
     schedule: {interval: weekly}
+
+  - package-ecosystem: gradle
+    directory: /clients/kotlin
+    schedule: {interval: weekly}
+    groups:
+      gradle: {patterns: ["*"]}
 
   - package-ecosystem: docker
     directory: /deploy/docker
