@@ -54,30 +54,6 @@ download() { GOMAXPROCS=16 go list -deps "$@" >/dev/null; }
 # commit: prints the commit that programs report after their number, or nothing without git.
 commit() { [ ! -e .git ] || git describe --always --dirty --exclude '*' --abbrev=8 2>/dev/null || true; }
 
-# binaries SYSTEM ARCHITECTURE BUILD FOLDER: builds all programs for a release, without
-# paths, times or settings of this machine.
-binaries() {
-  step "build $1/$2 ($version $3)"
-  GOOS=$1 GOARCH=$2 GOFLAGS=$build_flags GOAMD64=v1 GOARM64=v8.0 go build -buildvcs=false \
-    -ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.build=$3" -o "$4/" ./cmd/...
-}
-
-# documents FOLDER: adds the manual, and the protos from which backends generate their code.
-documents() {
-  git ls-files -z LICENSE README.md 'docs/*.md' 'docs/*.png' 'docs/*.svg' 'proto/skein/*.proto' | tar -cf - --null -T - | tar -xof - -C "$1"
-  chmod -R u=rwX,go=rX "$1"
-  find "$1" -exec touch -d 1970-01-01T00:00:00Z {} +
-}
-
-# debian_package ARCHITECTURE CONTENTS FOLDER: packs a folder with binaries and documents, and prints
-# the path of the package.
-debian_package() {
-  local file=$3/skein-$version-$1.deb
-  ARCH=$1 VERSION=$version BINARIES=$2 SOURCE_DATE_EPOCH=0 \
-    .ci/tool nfpm package --config deploy/package/nfpm.yaml --packager deb --target "$file" >/dev/null
-  echo "$file"
-}
-
 # go_files: prints all Go files that are not generated, including untracked files,
 # separated by NUL.
 go_files() { git ls-files -z --cached --others --exclude-standard -- '*.go' ':!proto/gen'; }

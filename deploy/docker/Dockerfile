@@ -3,11 +3,11 @@
 #
 #   docker build -f deploy/docker/Dockerfile --build-arg SERVICE=skein-router -t skein-router .
 #
-# The image contains the program and three empty folders. It runs as an unprivileged user, and
-# works with a read-only file system. BuildKit builds only the stages that it needs.
+# The image contains the program, its licences and three empty folders. It runs as an unprivileged
+# user, and works with a read-only file system. BuildKit builds only the stages that it needs.
 
 # BINARIES=prebuilt copies the program from bin/ instead of compiling it. .ci/images uses it
-# for the images of a release.
+# for the images of a release, and also writes the notices to bin/.
 ARG BINARIES=compiled
 
 FROM golang:1.26-bookworm AS compiled
@@ -19,11 +19,14 @@ ARG VERSION=
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false \
 	-ldflags "-s -w -buildid= -X github.com/skein-mesh/skein/pkg/version.build=$VERSION" \
-	-o /image/skein "./cmd/$SERVICE"
+	-o /image/skein "./cmd/$SERVICE" && \
+	CGO_ENABLED=0 go run -trimpath ./.ci/notices linux "$(go env GOARCH)" "./cmd/$SERVICE" >/image/THIRD_PARTY_NOTICES.md
+COPY LICENSE /image/
 
 FROM scratch AS prebuilt
 ARG SERVICE=skein-edge
 COPY bin/$SERVICE /image/skein
+COPY LICENSE bin/*.md /image/
 
 FROM $BINARIES AS binaries
 

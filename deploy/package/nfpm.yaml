@@ -34,7 +34,7 @@ contents:
   - {src: deploy/systemd/presence.env, dst: /etc/skein/presence.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/systemd/fleet.yaml, dst: /etc/skein/fleet.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/skein/copyright, file_info: {mode: 0644}}
-  - {src: README.md, dst: /usr/share/doc/skein/README.md, file_info: {mode: 0644}}
+  - {src: "${BINARIES}/*.md", dst: /usr/share/doc/skein/, file_info: {mode: 0644}, expand: true}
   - {src: "${BINARIES}/docs", dst: /usr/share/doc/skein/docs, type: tree, expand: true}
   - {src: "${BINARIES}/proto", dst: /usr/share/skein/proto, type: tree, expand: true}
 overrides:

@@ -28,7 +28,7 @@ func packLastRelease(t *testing.T, file string) {
 	t.Helper()
 	folders := strings.Split(run(t, ".ci/baselines"), "\n")
 	run(t, "sh", "-ec", `cd "$0"
-		cp -r bin/* docs proto "$1"
+		cp -r bin/* README.md docs proto "$1"
 		ARCH=amd64 VERSION=$(cat pkg/version/VERSION) BINARIES=$1 .ci/tool nfpm package --config deploy/package/nfpm.yaml --target "$2"`,
 		folders[len(folders)-1], t.TempDir(), file)
 }

@@ -91,8 +91,13 @@ func unpacked(t *testing.T, dist string) {
 
 func documented(t *testing.T, manual, protos string) {
 	t.Helper()
+	// Packing changes the targets of links, which tests/release checks.
+	targets := regexp.MustCompile(`\]\([^)]*\)`)
+	text := func(folder, name string) string {
+		return targets.ReplaceAllString(read(t, filepath.Join(folder, name)), "]")
+	}
 	for name, folder := range map[string]string{"README.md": manual, "docs/backends.md": manual, "proto/skein/handler/v1/handler.proto": protos} {
-		if read(t, filepath.Join(folder, name)) != read(t, filepath.Join(root, name)) {
+		if text(folder, name) != text(root, name) {
 			t.Errorf("%s differs from its source", name)
 		}
 	}
