@@ -1,7 +1,7 @@
 # Targets with more than one or two commands are scripts in .ci/.
 .DEFAULT_GOAL := help
 SHELL := /usr/bin/env bash
-.PHONY: help dev test check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web deb release images go-client
+.PHONY: help dev test check conformance chaos faults kube build bench bench-fleet gen lint vuln fuzz race clean e2e web deb release publish images go-client
 
 # Go with the flags of the scripts, so that it finds their packages in its cache.
 go := source .ci/lib.sh && go
@@ -43,8 +43,11 @@ web: ## regenerate web/dist, the pages of the demo and the dashboard
 deb: ## build only the Debian package, in dist/: make deb, or make deb ARCH=arm64 TO=FOLDER
 	@.ci/deb "$(ARCH)" "$(TO)"
 
-release: ## build reproducible archives, Debian packages, images and checksums for all systems, in dist/
-	@.ci/release
+release: ## build all files of a release in dist/, or some: make release TARGETS='linux/amd64 images chart clients'
+	@.ci/release dist $(TARGETS)
+
+publish: ## publish dist/: make publish TAG=v1.2.3 REGISTRY=HOST/PATH, and TO=FOLDER or GITHUB=OWNER/NAME
+	@.ci/publish
 
 images: ## build the Docker images of all four programs for amd64 and arm64: make images, or make images TAG=test
 	@.ci/images $(TAG)

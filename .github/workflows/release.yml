@@ -1,0 +1,67 @@
+# Publishes the release of a tag. docs/releases.md runs the same targets on any machine.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+concurrency: release-${{ github.ref }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: make test
+
+  publish:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: write
+      packages: write
+    env:
+      REGISTRY: ghcr.io/${{ github.repository_owner }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache: false # a release contains nothing that another job has compiled
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends libokhttp-java junit4
+      - run: |
+          (umask 077 && echo "$KEY" >"$RUNNER_TEMP/key")
+          make release SIGNING_KEY="${KEY:+$RUNNER_TEMP/key}"
+          rm "$RUNNER_TEMP/key"
+        env:
+          KEY: ${{ secrets.SIGNING_KEY }}
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - run: make publish TAG="$GITHUB_REF_NAME" GITHUB="$GITHUB_REPOSITORY"
+        env:
+          GH_TOKEN: ${{ github.token }}
