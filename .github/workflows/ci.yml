@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, race, deploy, cluster, e2e, fleet, manual, clients, compose, package, cost]
+        part: [lint, race, deploy, cluster, e2e, fleet, manual, clients, compose, package, release, cost]
     # The tests use Debian's builds of Chromium, the proxies and PostgreSQL. They create network
     # namespaces and start a container engine, which needs the privileges.
     container:
@@ -48,7 +48,7 @@ jobs:
         with:
           fetch-depth: 0 # the checks of compatibility build the releases
           persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: for folder in "$GITHUB_WORKSPACE" "$GITHUB_WORKSPACE/.git"; do git config --global --add safe.directory "$folder"; done
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2
       - uses: actions/setup-node@v5
         with:
@@ -64,7 +64,7 @@ jobs:
             /go/pkg/mod
           key: ${{ matrix.part }}-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
       # With cgroup v2, only a group without processes can give memory limits to the groups below it.
-      - if: matrix.part == 'compose'
+      - if: matrix.part == 'compose' || matrix.part == 'release'
         working-directory: /sys/fs/cgroup
         run: |
           mkdir job
