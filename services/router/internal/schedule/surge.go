@@ -36,7 +36,7 @@ func (t *trend) rises() bool {
 // rate returns the higher of two estimates of the calls per second. One is the inverse of the slope. The other
 // is Little's law with a margin, because the limit has left the backend idle at times.
 func (t *trend) rate() float64 {
-	return max(t.loadSquares/t.products, queued*t.load.value/t.took.value)
+	return max(t.loadSquares/t.products, 1.1*t.load.value/t.took.value)
 }
 
 // utmost returns the calls per second that the backend has shown to be its most, or infinity.
