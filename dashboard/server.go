@@ -32,10 +32,12 @@ func (d *Dashboard) serve(ctx context.Context) error {
 	mux := http.NewServeMux()
 	mux.Handle("/", d.login)
 	mux.Handle("GET /readyz", telemetry.Readiness(ctx.Err))
-	mux.HandleFunc("/dashboard/socket/websocket", func(w http.ResponseWriter, r *http.Request) { d.connect(ctx, w, r) })
+	connect := func(w http.ResponseWriter, r *http.Request) { d.connect(ctx, w, r) }
+	mux.HandleFunc("/dashboard/socket/websocket", connect)
+	mux.HandleFunc("/dashboard/socket/websocket/{$}", connect)
 	server := &http.Server{
 		Handler: mux, ReadTimeout: requestTime, WriteTimeout: idleTime, IdleTimeout: keepAlive, MaxHeaderBytes: 32 << 10,
-		ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelWarn),
+		ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelWarn), ConnState: new(idleConns).track,
 	}
 	limiter := descriptors.NewLimiter(func() descriptors.Budget { return descriptors.Budget{Connections: maxConnections} }, nil)
 	served := make(chan error, 1)
