@@ -15,6 +15,9 @@ import (
 // filtered replaces secret values in logs.
 const filtered = "[FILTERED]"
 
+// jwtStart reveals a token that a client has sent in the wrong parameter.
+const jwtStart = "eyJ"
+
 // Limits for client data in one log line.
 const (
 	maxLoggedParams = 20
@@ -50,7 +53,7 @@ func (g judge) params(all url.Values) string {
 			break
 		}
 		value := filtered
-		if !g.secret(name) {
+		if !g.secret(name) && !strings.Contains(all.Get(name), jwtStart) {
 			value = fmt.Sprintf("%.*q", maxLoggedValue, all.Get(name))
 		}
 		words = append(words, fmt.Sprintf("%.*q: %s", maxLoggedValue, name, value))
