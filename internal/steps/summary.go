@@ -12,6 +12,10 @@ import (
 // Check is the kind of the finding about a step that only fails.
 const Check = "step-fails"
 
+// LoggedOut is the reason for a client that has shown no login. Every correct server refuses it, so it
+// causes no finding.
+const LoggedOut = "logged_out"
+
 // repeated is the number of failures that are no accident. One page has as many within seconds.
 const repeated = 3
 
@@ -99,11 +103,18 @@ func (s *Summary) Add(r *adminv1.Step) {
 // Untried reports whether the step has certainly neither worked since the start, nor failed lately.
 func (s *Summary) Untried() bool { return !s.hasWorked && s.Failed == 0 && len(s.Uncounted) == 0 }
 
+// OnlyLoggedOut reports whether the step has never worked, and all recent clients were [LoggedOut].
+func (s *Summary) OnlyLoggedOut() bool {
+	return !s.hasWorked && len(s.Uncounted) == 0 && len(s.Causes) == 1 && s.Causes[0].Reason == LoggedOut
+}
+
 // Fails returns the main cause if the step has repeated failures and no success. Once a step has
 // worked, the usual refusals of single clients do not count: at night, the tab of a user who has
 // logged out may be the only one that connects.
 func (s *Summary) Fails() (Cause, bool) {
-	causes := slices.DeleteFunc(slices.Clone(s.Causes), func(c Cause) bool { return s.hasWorked && remedyFor(s.step, c.Reason).usual })
+	causes := slices.DeleteFunc(slices.Clone(s.Causes), func(c Cause) bool {
+		return c.Reason == LoggedOut || s.hasWorked && remedyFor(s.step, c.Reason).usual
+	})
 	var failed uint64
 	for _, c := range causes {
 		failed += c.Count

@@ -30,6 +30,7 @@ func TestAStepFailsWithRepeatedFailuresAndNoSuccess(t *testing.T) {
 		"a recent success":            {success: 8 * time.Minute, reason: "origin_refused", failures: 100},
 		"an old success":              {success: long, reason: "origin_refused", failures: 3, fails: true},
 		"nobody could ever log in":    {reason: "handler_refused", failures: 3, fails: true},
+		"a visitor without a login":   {reason: LoggedOut, failures: 100},
 		"a forgotten tab at night":    {success: long, reason: "handler_refused", failures: 100},
 		"an earlier version may work": {reason: "origin_refused", failures: 3, old: 1},
 	} {

@@ -29,12 +29,14 @@ async function application(t, routes = {}) {
 }
 
 /** serve starts skein serve, and returns its addresses and a function that runs a command there. */
-async function serve(t, { namespace, routes }) {
+async function serve(t, { namespace, routes, tokens }) {
   const handler = await application(t, routes);
   const home = mkdtempSync(`${tmpdir()}/skein-doctor-`);
   const [listen, api, grpc, presence, admin, dashboard] = await addresses(6);
+  writeFileSync(`${home}/token.key`, "a secret of the application, for tokens!");
+  const login = tokens ? { connect: "token", token_keys: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
-    connect: "handler", connect_handler: handler, connect_cookies: ["session"], check_origin: [origin], rejection_delay: "0s",
+    ...login, check_origin: [origin], rejection_delay: "0s",
     namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],
   }));
   const ports = ["--listen", listen, "--http", api, "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];
@@ -52,13 +54,13 @@ async function serve(t, { namespace, routes }) {
 }
 
 /** use opens a page, and returns a function with which it pushes and the backend publishes. */
-function use(t, server, { port = "listen", path = "/socket", headers, topic = "room:1", payload = {}, publish = {} }) {
+function use(t, server, { port = "listen", path = "/socket", headers, params, topic = "room:1", payload = {}, publish = {} }) {
   const transport = class extends WebSocket {
     constructor(url) {
       super(url, { headers: { origin, cookie: "session=private", ...headers } });
     }
   };
-  const socket = new Socket(`ws://${server[port]}${path}`, { transport, reconnectAfterMs: () => 100, rejoinAfterMs: () => 100 });
+  const socket = new Socket(`ws://${server[port]}${path}`, { transport, params, reconnectAfterMs: () => 100, rejoinAfterMs: () => 100 });
   const channel = socket.channel(topic);
   socket.connect();
   channel.join();
@@ -89,7 +91,10 @@ const cases = [
   ["no mistake", {}, /^Nothing is wrong: checked Skein.*connect +1 +0.*join +1 +0.*push +[1-9]\d* +0.*publish +[1-9]\d* +0.*delivery +[1-9]/s],
   ["another origin", { headers: { origin: "http://app.example" } }, /every connect fails.*http:\/\/app.example.*check_origin/s],
   ["another cookie", { headers: { cookie: "sid=private" } }, /every connect fails.*passed \[\] of the cookies \["sid"\]/],
-  ["no cookie", { headers: { cookie: "" } }, /sent no cookie.*may\s+be\s+right/s],
+  ["no cookie", { headers: { cookie: "" } }, /^Nothing is wrong.*connect +0 +([3-9]|\d\d+) .*sent no cookie.*without a login/s],
+  ["a cookie that the application refuses", { routes: { connect: [401, { reason: "no session" }] } }, /every connect fails.*may\s+be\s+right/s],
+  ["an empty token", { tokens: true, params: { token: "" } }, /^Nothing is wrong.*connect +0 +([3-9]|\d\d+) .*without a login/s],
+  ["a token in another parameter", { tokens: true, params: { jwt: "eyJhbGciOiJIUzI1NiJ9.e30.private" } }, /every connect fails: token_missing.*"jwt"/],
   ["a URL with the transport", { path: "/socket/websocket" }, /every connect fails: path.*websocket\/websocket/],
   ["a page at the port of the API", { port: "api" }, /every connect fails: wrong_port/],
   ["a gateway before the handler", { routes: { connect: [403, {}] } }, /handler-rejects-all.*every connect fails/s],

@@ -45,6 +45,9 @@ func firstUntried(all []steps.Summary) string {
 	switch {
 	case all[steps.Connect].Untried():
 		return "No client has connected yet. If a page is open, check its URL, its call of connect(), and the proxy."
+	case all[steps.Connect].OnlyLoggedOut():
+		return "Only clients without a login have tried to connect. If you are logged in, check that the page passes its token, " +
+			"or that the browser and the proxy send the session cookie to this host."
 	case all[steps.Connect].Worked > 0 && join.Untried():
 		return "No client has joined a topic yet. Check that the page calls join() on its channel."
 	case join.Worked > 0 && publish.Untried() && all[steps.Push].Untried():

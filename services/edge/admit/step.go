@@ -17,7 +17,11 @@ func (g judge) countRefusal(r *handshake.Request, v decision) {
 	if !r.HasOrigin && !r.Params.Has("vsn") && r.Transport != handshake.SSE {
 		return
 	}
-	g.deps.Rejected.At(steps.Connect).Failed(v.outcome.String(), func() string {
+	reason := v.outcome.String()
+	if g.loggedOut(r, v) {
+		reason = steps.LoggedOut
+	}
+	g.deps.Rejected.At(steps.Connect).Failed(reason, func() string {
 		switch {
 		case v.outcome == tokenMissing:
 			return fmt.Sprintf("the parameter %q is missing or empty; the client sent %.30q", g.config.TokenParam, slices.Sorted(maps.Keys(r.Params)))
@@ -28,6 +32,15 @@ func (g judge) countRefusal(r *handshake.Request, v decision) {
 		}
 		return http.StatusText(v.refusal.Status)
 	})
+}
+
+// loggedOut reports whether a rejected client had no login to show. An absent token parameter, or
+// a cookie of any name, may instead be a login under a name that the settings lack.
+func (g judge) loggedOut(r *handshake.Request, v decision) bool {
+	if v.outcome == tokenMissing {
+		return r.Params.Has(g.config.TokenParam)
+	}
+	return v.outcome == handlerRefused && len(g.config.ConnectCookies) > 0 && r.AllHeaders.Get("Cookie") == ""
 }
 
 // cookieNames says which cookies of a request have reached the handler, without their values.
