@@ -32,13 +32,14 @@ func (d *Drain) prepareSolo() time.Time {
 // still served meanwhile. Later, a slow call would extend their outage, and the publishes of its handler would fail.
 func (d *Drain) awaitCalls() {
 	began, busy := time.Now(), slices.Collect(d.deps.Conns)
+	limit := min(d.cfg().Spread, max(d.cfg().Timeout, maxBusyTime))
 	for d.work() > 0 {
 		busy = slices.DeleteFunc(busy, func(c Conn) bool {
 			info := c.Info()
 			return info.NoPending || info.Closing
 		})
 		spent := time.Since(began)
-		if spent >= d.solo.Patience && (len(busy) == 0 || spent >= min(d.cfg().Spread, maxBusyTime)) {
+		if spent >= d.solo.Patience && (len(busy) == 0 || spent >= limit) {
 			return
 		}
 		<-time.After(tick)

@@ -62,9 +62,16 @@ func TestTheOnlyEdgeLetsShortCallsPublishBeforeItCloses(t *testing.T) {
 }
 
 func TestTheOnlyEdgeServesAllClientsDuringASlowRequest(t *testing.T) {
-	for request, want := range map[time.Duration]time.Duration{3*time.Second - tick/2: 3 * time.Second, time.Hour: maxBusyTime} {
+	for _, c := range []struct{ request, timeout, want time.Duration }{
+		{request: 3*time.Second - tick/2, want: 3 * time.Second},
+		{request: time.Hour, want: maxBusyTime},
+		{request: 7*time.Second - tick/2, timeout: 9 * time.Second, want: 7 * time.Second},
+		{request: time.Hour, timeout: 9 * time.Second, want: 9 * time.Second},
+		{request: time.Hour, timeout: time.Hour, want: time.Minute},
+	} {
+		request, want := c.request, c.want
 		bubble.Test(t, func(t *testing.T) {
-			e, began := newEdge(t, Config{Spread: time.Minute}), time.Now()
+			e, began := newEdge(t, Config{Spread: time.Minute, Timeout: c.timeout}), time.Now()
 			e.deps.Abandon = func() {}
 			e.deps.Work = func() int { return 1 }
 			conns := e.add(2)
