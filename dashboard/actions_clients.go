@@ -107,7 +107,7 @@ func publish(ctx context.Context, f Fleet, a *arguments) (string, error) {
 func traceEffect(_ context.Context, _ Fleet, a *arguments) (effect, error) {
 	return effect{
 		Title: "Trace the messages of " + a.Topic + "?", Button: "Start tracing",
-		Text: fmt.Sprintf("All routers and edges record a trace of each message for %s. Clients notice nothing.", a.duration()),
+		Text: fmt.Sprintf("Skein records a trace of each message for %s. Clients notice nothing.", a.duration()),
 	}, nil
 }
 
@@ -130,7 +130,7 @@ func trace(ctx context.Context, f Fleet, a *arguments) (string, error) {
 		}
 		changed++
 	}
-	return fmt.Sprintf("Routers and edges that record traces: %d.", changed), errors.Join(errs...)
+	return fmt.Sprintf("Services that record traces: %d.", changed), errors.Join(errs...)
 }
 
 func logLevelEffect(_ context.Context, _ Fleet, a *arguments) (effect, error) {

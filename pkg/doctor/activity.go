@@ -50,8 +50,8 @@ func queues(f Fleet) []Finding {
 		}
 		all = append(all, Finding{
 			RouterQueue, r.ID, fmt.Sprintf("router %s has long queues: %s", r.ID, strings.Join(long, ", ")),
-			"These receivers get messages late. If a queue is full, the router drops messages.",
-			"Check the network between the router and these receivers, and their CPU usage.",
+			"These receivers get messages late. If a queue is full, further messages are dropped.",
+			"Check the network to these receivers, and their CPU usage.",
 		})
 	}
 	return all

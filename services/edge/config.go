@@ -56,7 +56,7 @@ type Sockets struct {
 
 	Mounts           []Mount       `conf:"mounts" reload:"rows" usage:"additional mounts next to /socket, as a list of mappings; missing values are those of the options with the same names"`
 	SupabaseKeys     []string      `conf:"supabase-keys" reload:"true" usage:"API keys of which clients of the mount /realtime/v1 need one, such as the publishable key of your project; such a client connects without a token. Empty accepts every key" secret:"true"`
-	MaxPendingPushes int           `conf:"max-pending-pushes" reload:"true" usage:"maximum number of pushes of one socket without a reply; the edge reads no further messages until a reply is sent"`
+	MaxPendingPushes int           `conf:"max-pending-pushes" reload:"true" usage:"maximum number of pushes of one socket without a reply; Skein reads no further messages until a reply is sent"`
 	MaxConnections   int           `conf:"max-connections" reload:"true" usage:"maximum number of client connections, including HTTP requests; 0 uses the descriptor limit (ulimit -n) minus a reserve. Further clients get status 503"`
 	SocketsPerIP     int           `conf:"sockets-per-ip" reload:"true" usage:"maximum number of sockets for each IPv4 address or IPv6 /64 network; 0 turns the limit off"`
 	ConnectInfo      []string      `conf:"connect-info" reload:"true" usage:"parts of the connection request that handlers receive: any of peer_data, x_headers, uri, user_agent, trace_context_headers, sec_websocket_headers, auth_token"`
@@ -71,7 +71,7 @@ type Sockets struct {
 	admit.RefusalThrottle `reload:"true"`
 	HandlerCalls          int           `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls of this edge to the handler of one namespace"`
 	HandlerWaitBytes      conf.Size     `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the queue of calls to the handler of one namespace; further calls fail"`
-	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, the edge reads them again when the client has room. 0 uses the default"`
+	ReplayBytes           conf.Size     `conf:"replay-bytes" reload:"true" usage:"memory for missed messages that wait for slow clients, in all sockets together; above it, Skein reads them again when the client has room. 0 uses the default"`
 	TokenGrace            time.Duration `conf:"token-grace" reload:"true" usage:"time for a client to push a new token after its token expired; then its channels are closed"`
 	PresenceInterval      time.Duration `conf:"presence-interval" reload:"true" usage:"minimum time between two presence_diff events of a topic; raise it to send fewer messages in busy topics"`
 	token.Config          `reload:"true"`

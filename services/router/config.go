@@ -27,12 +27,12 @@ type Config struct {
 	namespace.Settings `reload:"true"`
 	Limits
 
-	HistoryStore string `conf:"history-store" usage:"where message histories are kept: memory of the routers, or redis://host:6379/0, rediss:// with TLS, redis+sentinel://host:26379/master/0, redis+cluster://host:6379. With Redis or Valkey they survive crashes of routers"`
+	HistoryStore string `conf:"history-store" usage:"where message histories are kept: memory, or redis://host:6379/0, rediss:// with TLS, redis+sentinel://host:26379/master/0, redis+cluster://host:6379. With Redis or Valkey they survive crashes"`
 	HistoryWait  int    `conf:"history-wait" usage:"number of Redis replicas that must have a message before it is delivered and acknowledged"`
 
 	bridge.Options
 
-	HandlerCA         string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; the router uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
+	HandlerCA         string   `conf:"handler-tls-ca" usage:"PEM file with the certificate authorities of your handlers; Skein uses tls-cert as its client certificate; empty calls gRPC handlers without TLS, and trusts the authorities of the system for https://"`
 	HandlerSecret     []string `conf:"handler-secret" reload:"true" secret:"true" usage:"secret that signs requests to HTTP handlers as Standard Webhooks: whsec_ and at least 24 bytes in base64; list two while you replace one; empty sends no signature"`
 	HandlerSecretFile string   `conf:"handler-secret-file" reload:"true" secret:"file" usage:"file with further secrets like handler-secret, one in each line; each reload reads it again"`
 	HandlerHeaders    []string `conf:"handler-headers" reload:"true" secret:"true" usage:"headers for every call of every handler, each as Name: value, such as the API key of a gateway; gRPC handlers receive them as metadata"`
@@ -45,9 +45,9 @@ type Limits struct {
 	PeerBytes        conf.Size `conf:"peer-bytes" usage:"maximum size of the queue of messages for each other router; further publishes are rejected, and further messages for its backends are dropped"`
 	SubscriberBytes  conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
-	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this router; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
+	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this process; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
 	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; the router finds the capacity of the handler below this ceiling by itself"`
-	HandlerMinCalls  int       `conf:"handler-min-calls" reload:"true" usage:"number of concurrent calls that each handler gets from this router whatever its capacity seems to be; for backends that scale by themselves and get bursts of slow calls. 0 leaves it to the router"`
+	HandlerMinCalls  int       `conf:"handler-min-calls" reload:"true" usage:"number of concurrent calls that each handler gets from this process whatever its capacity seems to be; for backends that scale by themselves and get bursts of slow calls. 0 leaves it to Skein"`
 	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }
 

@@ -63,7 +63,7 @@ func (c Config) redisWarnings() (warnings []conf.Warning) {
 		warnings = append(warnings, conf.Warning{Option: "history-wait", Text: "histories in memory have no replicas", Fix: "Set history-store, or remove history-wait."})
 	}
 	if c.Fleet != "" && c.Bridge == "" {
-		warnings = append(warnings, conf.Warning{Option: "redis-fleet", Text: "this router uses no Redis", Fix: "Set history-store or bridge, or remove redis-fleet.", Minor: true})
+		warnings = append(warnings, conf.Warning{Option: "redis-fleet", Text: "this process uses no Redis", Fix: "Set history-store or bridge, or remove redis-fleet.", Minor: true})
 	}
 	return warnings
 }

@@ -114,7 +114,7 @@ type common struct {
 	Presence []string      `conf:"presence" usage:"gRPC addresses of presence instances, used like those of routers"`
 	Timeout  time.Duration `conf:"timeout"  usage:"timeout of each call, such as 5s"`
 	Output   string        `conf:"output"   usage:"output format: table or json" short:"o"`
-	APIKey   string        `conf:"api-key"  usage:"API key for routers and presence instances; use SKEIN_API_KEY instead to hide it from other users of this machine" secret:"true"`
+	APIKey   string        `conf:"api-key"  usage:"API key for the calls to Skein; use SKEIN_API_KEY instead to hide it from other users of this machine" secret:"true"`
 	Insecure bool          `conf:"insecure" usage:"send the API key to other machines without TLS"`
 	tlsfiles.TLS
 }

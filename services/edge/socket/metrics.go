@@ -64,7 +64,7 @@ func (s *Server) register(meter metric.Meter) (unregister func(), _ error) {
 	}{
 		{all.Gauge("skein.socket.connections", "{connection}", "Open sockets"), n.open.Load},
 		{all.Gauge("skein.socket.streams", "{connection}", "Streams of server-sent events among the open sockets"), n.streams.Load},
-		{all.Gauge("skein.socket.queue", "By", "Bytes in the outboxes of all clients"), s.queued},
+		{all.Gauge("skein.socket.queue", "By", "Bytes in the send queues of all clients"), s.queued},
 		{all.Gauge("skein.socket.accepted", "{connection}", "Open client connections, including HTTP requests"), s.load.connections.Load},
 		{all.Counter("skein.socket.opens", "{connection}", "Opened sockets"), n.opened.Load},
 		{all.Counter("skein.socket.frames.in", "{frame}", "Frames received from clients"), n.framesIn.Load},

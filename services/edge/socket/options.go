@@ -25,7 +25,7 @@ import (
 // Limits apply to the sockets of all mounts. Zero means the default. Operators can set
 // the fields that have a conf tag.
 type Limits struct {
-	OutboxBytes conf.Size     `conf:"outbox-bytes" reload:"true" usage:"size of the outbox of one client; it can grow to eight times this size while the client keeps reading. Above the limit, the connection is closed with 1013"`
+	OutboxBytes conf.Size     `conf:"outbox-bytes" reload:"true" usage:"size of the send queue of one client; it can grow to eight times this size while the client keeps reading. Above the limit, the connection is closed with 1013"`
 	SendBuffer  conf.Size     `conf:"send-buffer" reload:"true" usage:"size of the kernel's send buffer for one socket"`
 	Handshake   time.Duration `conf:"handshake-timeout" usage:"maximum time for a client to send its request after it has connected"` // applies separately to [Mount.Admit], and to the body of a request
 	MaxHeader   conf.Size     `conf:"max-header-size" usage:"maximum size of the URL and the headers of a request, including cookies and tokens; larger requests get status 431. Each request in progress needs this much memory"`

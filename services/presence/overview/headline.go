@@ -35,9 +35,13 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 			Detail: "Start one with skein-edge --routers HOST:PORT. It appears here within a second.",
 		}
 	}
+	servers := counted(serving, "edge", "edges")
+	if len(o.GetEdges()) == 1 && len(o.GetRouters()) == 1 { // as in one server, whose operator knows no edges
+		servers = "Skein"
+	}
 	return &fleetv1.Headline{
 		Level: fleetv1.Level_LEVEL_WELL, Title: "All is well",
-		Detail: fmt.Sprintf("%s connected to %s.", counted(clients, "client is", "clients are"), counted(serving, "edge", "edges")),
+		Detail: fmt.Sprintf("%s connected to %s.", counted(clients, "client is", "clients are"), servers),
 	}
 }
 

@@ -138,3 +138,10 @@ func TestNumber(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHeadlineOfOneServerNamesNoEdge(t *testing.T) {
+	o := &fleetv1.Overview{Edges: []*fleetv1.EdgeOverview{{Connections: 2}}, Routers: []*fleetv1.RouterOverview{{}}}
+	if got, want := headline(o, nil).GetDetail(), "2 clients are connected to Skein."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -52,7 +52,7 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 	}
 	return []doctor.Finding{{
 		Check: doctor.ClientsRejected, Subject: "fleet", Text: "edges reject many clients: " + strings.Join(parts, ", "),
-		Meaning: fmt.Sprintf("Edges rejected %s attempts in the last minute, while %s connected.", number(total), counted(clients, "client is", "clients are")),
+		Meaning: fmt.Sprintf("Skein rejected %s attempts in the last minute, while %s connected.", number(total), counted(clients, "client is", "clients are")),
 		Do:      "Run skein doctor for an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
 	}}
 }

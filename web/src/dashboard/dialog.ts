@@ -115,7 +115,7 @@ export class Dialog {
 
   private push<T>(event: string): Promise<T> {
     const link = this.link();
-    return link ? link.push<T>(event, this.payload()) : Promise.reject(new Error("This page has no connection to the fleet."));
+    return link ? link.push<T>(event, this.payload()) : Promise.reject(new Error("This page has no connection to Skein."));
   }
 
   private showPreview({ title, text, rows = [], command, allowed, scope, confirm }: Preview): void {
@@ -123,7 +123,7 @@ export class Dialog {
     show(this.effect,
       text && el("p", {}, text),
       rows.length > 0 && facts(rows),
-      !allowed && el("p", { class: "notice" }, "You can see the fleet, but not change it", scope && ": this needs the scope ", scope && el("code", {}, scope), ". Send this command to a colleague who has it."),
+      !allowed && el("p", { class: "notice" }, "You can see the state, but not change it", scope && ": this needs the scope ", scope && el("code", {}, scope), ". Send this command to a colleague who has it."),
       command && el("div", { class: "command" }, el("code", {}, command), el("button", { type: "button", class: "link", "data-copy": command }, "Copy")),
       allowed && confirm && el("label", { class: "confirm", "data-key": "confirm" }, "This cannot be undone. Type ", el("b", {}, confirm), " to confirm: ", el("input", { id: "confirm", name: "confirm", autocomplete: "off", spellcheck: "false" })));
     this.showButtons();

@@ -13,7 +13,7 @@ const announceEvery = 10_000;
 
 /** FleetPage answers first what is wrong, and then since when, where and why. */
 export class FleetPage {
-  private readonly first = el("section", { class: "first", "aria-label": "State of the fleet" });
+  private readonly first = el("section", { class: "first", "aria-label": "State of Skein" });
   private readonly spoken = el("p", { class: "hidden", role: "status" });
   private readonly problems = el("div");
   private readonly charts: Charts;

@@ -40,7 +40,7 @@ export function summarize(state: State, now: number): Summary {
     const wait = Math.max(0, Math.ceil((state.retryAt - now) / 1000));
     return {
       mood: "LEVEL_TROUBLE", title: "This page has no connection to the fleet",
-      detail: [el("b", {}, "The fleet may be well."), ` ${shown ? `The page shows the state of ${shown}. ` : ""}`, wait > 0 ? `It tries again in ${wait} s.` : "It is connecting."],
+      detail: [el("b", {}, "Skein may be well."), ` ${shown ? `The page shows the state of ${shown}. ` : ""}`, wait > 0 ? `It tries again in ${wait} s.` : "It is connecting."],
       side: since(state.lostAt, now),
       buttons: [el("button", { type: "button", class: "button", "data-retry": "" }, "Try now")],
     };
@@ -49,7 +49,7 @@ export function summarize(state: State, now: number): Summary {
     return { mood: "LEVEL_NOTICE", title: "The fleet does not respond", detail: [sentence(state.staleReason)], side: since(state.staleSince, now), buttons: [] };
   }
   if (!overview) {
-    return { mood: "waiting", title: "Loading", detail: [now - state.startedAt > 1000 && "The fleet has not responded yet."], side: [], buttons: [] };
+    return { mood: "waiting", title: "Loading", detail: [now - state.startedAt > 1000 && "Skein has not responded yet."], side: [], buttons: [] };
   }
   if (state.staleSince) {
     const age = duration((now - state.staleSince) / 1000);

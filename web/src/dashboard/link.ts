@@ -99,7 +99,7 @@ export class Link {
         .push(event, payload)
         .receive("ok", (reply) => resolve(reply as T))
         .receive("error", (reply) => reject(new Error(reasonOf(reply))))
-        .receive("timeout", () => reject(new Error("The fleet did not respond. Try again.")));
+        .receive("timeout", () => reject(new Error("Skein did not respond. Try again.")));
     });
   }
 

@@ -121,7 +121,7 @@ export class UserPage {
 function endingsTable(endings: Ending[]): HTMLElement {
   const columns = [["Time", ""], ["What", ""], ["Reason", ""], ["Times", "number medium"], ["Edge", "wide"]];
   return el("section", { class: "connections endings", "aria-labelledby": "endings-title" },
-    el("div", { class: "head" }, el("h2", { id: "endings-title" }, "Rejections and endings"), el("p", { class: "soft" }, "The latest ones that the running edges have recorded.")),
+    el("div", { class: "head" }, el("h2", { id: "endings-title" }, "Rejections and endings"), el("p", { class: "soft" }, "The latest ones that the running processes have recorded.")),
     endings.length === 0 ? el("p", { class: "more" }, "None.") : el("table", {},
       el("thead", {}, el("tr", {}, ...columns.map(([name, kind]) => el("th", { scope: "col", class: kind }, name)))),
       el("tbody", {}, ...endings.map(({ time, kind, topic, reason, detail, count: times, edge }) => {
