@@ -322,7 +322,7 @@ class Authenticator {
     const { owner } = this;
     const login = owner.logins.current;
     const request = {};
-    login.asking = request;
+    if (login.named || !owner.logins.over) login.asking = request; // after a logout, the token cannot tell who wrote the earlier messages
     try {
       const text = await requestToken(caller, getToken, owner.wire.timing.timeout);
       if (login.asking === request) owner.learn(login, text); // otherwise a later request knows better
@@ -579,6 +579,7 @@ class Logins {
     this.first = this.current; // only its user can be the last one of a store
     this.getUser = (null); // with identify
     this.name = (null); // the argument of connect
+    this.naming = ({ name: null });
   }
 
   begin() {
@@ -587,14 +588,16 @@ class Logins {
   }
 
   end() {
+    const { current } = this;
     this.over ||= this.active;
     this.active = false;
+    // A request that is under way can return the token of the next user. A connect that follows at once, as in the strict mode of React, is no logout.
+    void Promise.resolve().then(() => this.over && (current.asking = undefined));
   }
 
   learn(login, credentials) {
     const claimed = credentials === null ? null : userOf(credentials);
-    if (claimed?.named && login === this.current) this.checkSubject(claimed.user);
-    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    const name = this.validName(claimed?.named && login === this.current ? claimed.user : undefined);
     const found = name === null ? claimed : { user: name, named: true };
     if (!found || (found.user === login.user && found.named === login.named)) return false;
     if (!login.named) Object.assign(login, found);
@@ -602,9 +605,15 @@ class Logins {
     return true;
   }
 
-  checkSubject(subject) {
-    this.current.subject ??= subject;
-    if (subject !== this.current.subject) this.name = null;
+  validName(subject) {
+    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    if (name !== this.naming.name) {
+      this.naming = { name }; // the token may be older than the name
+    } else if (subject !== undefined) {
+      this.naming.subject ??= subject;
+      this.naming.outdated = subject !== this.naming.subject;
+    }
+    return this.naming.outdated ? null : name;
   }
 
   compare(login) {
@@ -828,7 +837,9 @@ class Connection {
     if (!logins.learn(login, credentials)) return;
     // A connection keeps its user, so the new one needs another.
     if (logins.current !== before) {
-      this.authenticator?.forget();
+      // A token that has revealed the change replaces the old one. If each token has its own sub, further requests would never end.
+      if (logins.naming.subject === undefined) this.authenticator?.forget();
+      else this.authenticator?.token.expire();
       this.drop({ reason: "user changed" });
     }
     this.identified();
@@ -2421,6 +2432,7 @@ class ChannelStore {
     this.ready = false; // the items were read
     this.discarded = false; // the messages that are being read are not wanted
     this.lastUser = (null); // stands in until the user is known, as after a start without a network
+    this.replaced = (null); // another tab has given the store a later user than this one
     this.cursor = (null);
     this.cursorUsed = false;
     this.loading = this.load();
@@ -2428,12 +2440,16 @@ class ChannelStore {
   }
 
   async load() {
-    const { owner, archive } = this;
-    const items = Promise.all([this.userItem.load(), archive.load(), this.cursorItem?.load()]);
+    const { owner, archive, userItem } = this;
+    const login = this.logins.current;
+    const wasLast = login.stores?.get(userItem.key) === userItem.store;
+    const items = Promise.all([userItem.load(), archive.load(), this.cursorItem?.load()]);
     // Messages that come too late stay in the store, like those of another tab.
-    const [user, messages = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
+    const [user, all = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
     this.lastUser = typeof user === "string" || user === null ? user : false;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
+    if (wasLast && login === this.logins.current && typeof user === "string" && user !== login.user) this.replaced = login;
+    const messages = all.filter((stored) => !this.replaced || stored.user !== user);
     if (this.discarded) messages.splice(0).forEach((slot) => archive.erase(slot));
     if (owner.ended) return;
     owner.outbox.prepend(messages.flatMap((stored) => this.restore(stored)));
@@ -2480,10 +2496,19 @@ class ChannelStore {
 
   identified() {
     if (!this.ready) return;
-    const user = this.nameOf(this.logins.current);
-    if (user !== this.lastUser) this.userItem.save(user);
-    this.lastUser = user;
+    if (this.logins.current !== this.replaced) this.saveUser(this.logins.current);
     this.archive.relabel();
+  }
+
+  saveUser(login) {
+    const { userItem } = this;
+    const { key, store } = userItem;
+    const user = this.nameOf(login);
+    if (user !== this.lastUser) userItem.save(user);
+    this.lastUser = user;
+    if (!login.named || login.stores?.has(key)) return;
+    // The write can fail, so only a read shows that the store has the user.
+    void userItem.load().then((last) => last === user && (login.stores ??= new Map()).set(key, store));
   }
 
   rewind() {
@@ -2699,12 +2724,12 @@ class Client {
     if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
     const name = user === null ? null : String(user);
     if (logins.active && name !== null && name !== logins.current.user) this.disconnect(); // a connection keeps its user, even a guest
-    if (!logins.active) logins.name = name;
+    if (!logins.active) [logins.name, logins.naming] = [name, { name }];
     void this.connection.connect();
   }
 
   disconnect() {
-    // A request that is under way can return the token of the next user, who would then own the unsent messages.
+    // Even if a connect follows at once, a request that is under way must not decide who owns the unsent messages.
     this.connection.logins.current.asking = undefined;
     this.connection.disconnect();
   }

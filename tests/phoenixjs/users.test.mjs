@@ -15,6 +15,14 @@ async function relogin(edge, change) {
   await edge.pass(3000);
   change();
   edge.socket.connect();
+  await settle();
+  await edge.join();
+}
+
+/** kick ends the connection as a backend does, and joins after the request for a new token. */
+async function kick(edge) {
+  edge.close(1001);
+  await edge.pass(10);
   await edge.join();
 }
 
@@ -91,6 +99,62 @@ for (const [version, phoenix] of Object.entries(versions)) {
         edge.expect(...(outcomes.length > 0 ? [] : ["key=a"]));
       });
     }
+
+    for (const source of ["a request from before the logout", "a refresh after the logout"]) {
+      test(`${source} does not give a message to the next user`, async (t) => {
+        const requests = [];
+        let tokens;
+        const edge = new Edge(t, phoenix, {}, (socket) => (tokens = authenticate(socket, () => new Promise((resolve) => requests.push(resolve)))));
+        const respond = () => settle().then(() => requests.at(-1)(sign({ sub: "bob" }))).then(settle);
+        edge.send("a");
+        edge.socket.disconnect();
+        await settle();
+        if (source.includes("refresh")) tokens.refresh();
+        await respond();
+        edge.socket.connect();
+        await respond();
+        await edge.join();
+        edge.expect();
+        await edge.settled("a user changed");
+      });
+    }
+
+    for (const [name, reconnect] of Object.entries({ "the backend": kick, "the page": (edge) => relogin(edge, () => {}) })) {
+      test(`after a disconnect by ${name}, another sub replaces an unchanged result of identify`, async (t) => {
+        let tokens = 0;
+        const edge = new Edge(t, phoenix, {}, (socket) => {
+          identify(socket, () => "ada");
+          authenticate(socket, () => sign({ sub: `account-${++tokens}` }));
+        });
+        await edge.join();
+        edge.send("a");
+        edge.expect("key=a");
+        await reconnect(edge);
+        edge.send("b");
+        edge.expect("key=b");
+        await edge.settled("a user changed");
+        assert.equal(tokens, 2);
+      });
+    }
+
+    test("a tab of the earlier user leaves the stored messages of the next one alone", async (t) => {
+      const [store, restored] = [new Storage(), []];
+      const open = (user) => new Edge(t, phoenix, {}, (socket, channel) => {
+        identify(socket, () => user);
+        persist(channel, store, { onRestore: ({ key }) => restored.push(`${key} for ${user}`) });
+      });
+      const old = await open("ada").join();
+      old.channel.leave();
+      open("bob").send("b");
+      for (let screens = 0; screens < 2; screens++) {
+        await settle();
+        persist(old.socket.channel("room:1"), store, { onRestore: ({ key }) => restored.push(`${key} for ada`) });
+      }
+      await settle();
+      open("bob");
+      await settle();
+      assert.deepEqual(restored, ["b for bob"]);
+    });
 
     test("a store that responds later gives its cursor to the first join, and its messages go first", async (t) => {
       const [store, restored] = [new Storage(), []];

@@ -101,7 +101,7 @@ export class Authenticator {
     const { owner } = this;
     const login = owner.logins.current;
     const request = {};
-    login.asking = request;
+    if (login.named || !owner.logins.over) login.asking = request; // after a logout, the token cannot tell who wrote the earlier messages
     try {
       const text = await requestToken(caller, getToken, owner.wire.timing.timeout);
       if (login.asking === request) owner.learn(login, text); // otherwise a later request knows better

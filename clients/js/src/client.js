@@ -60,13 +60,13 @@ class Client {
     if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
     const name = user === null ? null : String(user);
     if (logins.active && name !== null && name !== logins.current.user) this.disconnect(); // a connection keeps its user, even a guest
-    if (!logins.active) logins.name = name;
+    if (!logins.active) [logins.name, logins.naming] = [name, { name }];
     void this.connection.connect();
   }
 
   /** @returns {void} */
   disconnect() {
-    // A request that is under way can return the token of the next user, who would then own the unsent messages.
+    // Even if a connect follows at once, a request that is under way must not decide who owns the unsent messages.
     this.connection.logins.current.asking = undefined;
     this.connection.disconnect();
   }

@@ -177,7 +177,9 @@ export class Connection {
     if (!logins.learn(login, credentials)) return;
     // A connection keeps its user, so the new one needs another.
     if (logins.current !== before) {
-      this.authenticator?.forget();
+      // A token that has revealed the change replaces the old one. If each token has its own sub, further requests would never end.
+      if (logins.naming.subject === undefined) this.authenticator?.forget();
+      else this.authenticator?.token.expire();
       this.drop({ reason: "user changed" });
     }
     this.identified();

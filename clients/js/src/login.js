@@ -5,8 +5,16 @@ import { claimsOf } from "./token.js";
  * @typedef {object} Login
  * @property {string} [user] absent until it is known
  * @property {boolean} [named] the user is a name; otherwise it is a text that a new token can change
- * @property {string} [subject] the claim sub of its first token
  * @property {object} [asking] the latest request for a token, while it may still reveal the user
+ * @property {Map<string, object>} [stores] those that have had it as their last user, by the key of that item
+ */
+
+/**
+ * Naming is the time in which the application gives the same name.
+ * @typedef {object} Naming
+ * @property {string | null} name
+ * @property {string} [subject] the claim sub of its first token
+ * @property {boolean} [outdated] its latest token has another one, as after a login in another tab
  */
 
 /** Logins decides whether a message belongs to the current user of a socket. */
@@ -19,6 +27,7 @@ export class Logins {
     this.first = this.current; // only its user can be the last one of a store
     this.getUser = /** @type {(() => unknown) | null} */ (null); // with identify
     this.name = /** @type {string | null} */ (null); // the argument of connect
+    this.naming = /** @type {Naming} */ ({ name: null });
   }
 
   /** @returns {void} */
@@ -29,15 +38,17 @@ export class Logins {
 
   /** @returns {void} */
   end() {
+    const { current } = this;
     this.over ||= this.active;
     this.active = false;
+    // A request that is under way can return the token of the next user. A connect that follows at once, as in the strict mode of React, is no logout.
+    void Promise.resolve().then(() => this.over && (current.asking = undefined));
   }
 
   /** @type {(login: Login, credentials: string | null) => boolean} reports whether there is news about a user */
   learn(login, credentials) {
     const claimed = credentials === null ? null : userOf(credentials);
-    if (claimed?.named && login === this.current) this.checkSubject(claimed.user);
-    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    const name = this.validName(claimed?.named && login === this.current ? claimed.user : undefined);
     const found = name === null ? claimed : { user: name, named: true };
     if (!found || (found.user === login.user && found.named === login.named)) return false;
     if (!login.named) Object.assign(login, found);
@@ -45,10 +56,16 @@ export class Logins {
     return true;
   }
 
-  /** @type {(subject?: string) => void} drops a name that has outlasted its user, as after a login in another tab */
-  checkSubject(subject) {
-    this.current.subject ??= subject;
-    if (subject !== this.current.subject) this.name = null;
+  /** @type {(subject?: string) => string | null} returns the name that the application gives, unless it has outlasted its user */
+  validName(subject) {
+    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    if (name !== this.naming.name) {
+      this.naming = { name }; // the token may be older than the name
+    } else if (subject !== undefined) {
+      this.naming.subject ??= subject;
+      this.naming.outdated = subject !== this.naming.subject;
+    }
+    return this.naming.outdated ? null : name;
   }
 
   /** @type {(login: Login) => "same" | "other" | "undecided"} compares the user of a login with the current one */

@@ -43,6 +43,7 @@ export class ChannelStore {
     this.ready = false; // the items were read
     this.discarded = false; // the messages that are being read are not wanted
     this.lastUser = /** @type {StoredUser} */ (null); // stands in until the user is known, as after a start without a network
+    this.replaced = /** @type {Login | null} */ (null); // another tab has given the store a later user than this one
     this.cursor = /** @type {StoredCursor | null} */ (null);
     this.cursorUsed = false;
     this.loading = this.load();
@@ -51,12 +52,16 @@ export class ChannelStore {
 
   /** @returns {Promise<void>} */
   async load() {
-    const { owner, archive } = this;
-    const items = Promise.all([this.userItem.load(), archive.load(), this.cursorItem?.load()]);
+    const { owner, archive, userItem } = this;
+    const login = this.logins.current;
+    const wasLast = login.stores?.get(userItem.key) === userItem.store;
+    const items = Promise.all([userItem.load(), archive.load(), this.cursorItem?.load()]);
     // Messages that come too late stay in the store, like those of another tab.
-    const [user, messages = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
+    const [user, all = [], cursor] = (await within(owner.connection.wire.timing.timeout, "persist: the store", items).catch(this.report)) ?? [];
     this.lastUser = typeof user === "string" || user === null ? user : false;
     this.cursor = isStoredCursor(cursor) ? cursor : null;
+    if (wasLast && login === this.logins.current && typeof user === "string" && user !== login.user) this.replaced = login;
+    const messages = all.filter((stored) => !this.replaced || stored.user !== user);
     if (this.discarded) messages.splice(0).forEach((slot) => archive.erase(slot));
     if (owner.ended) return;
     owner.outbox.prepend(messages.flatMap((stored) => this.restore(stored)));
@@ -109,10 +114,20 @@ export class ChannelStore {
   /** @returns {void} */
   identified() {
     if (!this.ready) return;
-    const user = this.nameOf(this.logins.current);
-    if (user !== this.lastUser) this.userItem.save(user);
-    this.lastUser = user;
+    if (this.logins.current !== this.replaced) this.saveUser(this.logins.current);
     this.archive.relabel();
+  }
+
+  /** @type {(login: Login) => void} */
+  saveUser(login) {
+    const { userItem } = this;
+    const { key, store } = userItem;
+    const user = this.nameOf(login);
+    if (user !== this.lastUser) userItem.save(user);
+    this.lastUser = user;
+    if (!login.named || login.stores?.has(key)) return;
+    // The write can fail, so only a read shows that the store has the user.
+    void userItem.load().then((last) => last === user && (login.stores ??= new Map()).set(key, store));
   }
 
   /** @returns {void} lets the next join begin at the stored cursor again */
