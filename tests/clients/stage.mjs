@@ -14,6 +14,7 @@ const config = (handler) => `
 token_keys: [${keyFile}]
 token_leeway: 0s
 token_grace: 1s
+handler_min_calls: 1000 # scenarios share the handler, and one that holds a call must not delay the others
 max_frame_size: ${maxFrame}
 max_fragmented_message_size: ${maxFrame}
 mounts: [{path: /socket, connect: token}, {path: /open, connect: open}]

@@ -103,18 +103,23 @@ export default {
   async "a token that expires during the handshake does not make the client anonymous"(scene) {
     const chat = scene.topic("chat");
     const app = await scene.start(chat, { mount: "/open" });
-    // The token is new when the connection begins, so that it is valid then also on a slow machine.
-    const seconds = 8;
-    app.token = () => {
-      app.token = () => issue(app.user);
-      app.network.delay = sleep(1000 * seconds + grace + 200);
-      return issue(app.user, seconds);
-    };
-    app.disconnect();
-    app.connect();
-    app.send(chat, "a");
-    await app.succeeds("a");
-    neverAnonymous(scene, chat);
+    const { network } = app;
+    const [seconds, handshakeTimeout] = [4, 10_000];
+    // A slow round is repeated: its token may have expired before the handshake, or the client may have given that up.
+    for (const id of ["a", "b", "c", "d"]) {
+      const [start, earlier] = [performance.now(), network.handshakes.length];
+      app.token = () => {
+        app.token = () => issue(app.user);
+        network.delay = sleep(1000 * seconds + grace + 200);
+        return issue(app.user, seconds);
+      };
+      app.disconnect();
+      app.connect();
+      app.send(chat, id);
+      await app.succeeds(id);
+      neverAnonymous(scene, chat);
+      if (network.handshakes[earlier].at - start < 1000 * (seconds - 1) && performance.now() - start < handshakeTimeout) return;
+    }
   },
 
   async "a token that has expired before the app returns it does not make the client anonymous"(scene) {
