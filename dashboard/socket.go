@@ -105,7 +105,7 @@ func (s *socket) read(ctx context.Context) int {
 		maps.DeleteFunc(latest, func(_ phx.Term, turn context.Context) bool { return turn.Err() != nil })
 		earlier := latest[m.Topic]
 		turn, done := context.WithCancel(ctx)
-		latest[m.Topic] = turn
+		latest[m.Topic] = turn //nolint:fatcontext // each derives from ctx, and not from the earlier one
 		s.tasks.Go(func() {
 			defer room.Release(cost)
 			defer done()
