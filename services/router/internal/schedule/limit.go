@@ -45,8 +45,8 @@ type limit struct {
 	reduced  float64 // takes its place while checking or measuring
 	workers  float64 // according to the latest response
 
-	trend   trend     // of the present surge of live calls
-	overran time.Time // when the first of them could wait no longer
+	trend   trend     // since a surge of live calls has begun, or a queue was confirmed
+	overran time.Time // when the first call since then could wait no longer
 
 	now, entered, resumed time.Time // the latest event, change of the state, and end of stalled
 }
@@ -99,7 +99,7 @@ func (l *limit) advance(now time.Time) {
 		return
 	}
 	l.pass(l.state, elapsed)
-	if !l.lives.surge() {
+	if !l.lives.surge() && (!l.queues || l.live <= l.load) {
 		l.trend, l.overran = trend{}, time.Time{}
 		l.behind = 0
 	}

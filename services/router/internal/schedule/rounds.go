@@ -87,7 +87,8 @@ func (l *limit) measure() {
 		return
 	}
 	next := limited
-	if l.round.stretch() > faster && gain <= faster { // the work has become slower, and the limit has fallen for nothing
+	found := l.queues && l.settled == 0                         // by this first measurement; slower work can cause a queue
+	if l.round.stretch() > faster && gain <= faster && !found { // the work has become slower, and the limit has fallen for nothing
 		l.calls, l.queues = max(l.calls, l.settled), false
 		if l.round.took.value > rampTime && !l.surge() && !l.timedOut {
 			next = open

@@ -5,7 +5,7 @@
 //	limit.go      the states, and how many calls each of them allows
 //	rounds.go     what each state decides after a round of responses
 //	demand.go     whether there are more calls than usual
-//	surge.go      whether the backend cannot serve them, so that live calls are refused
+//	overload.go   whether the backend cannot serve them, so that live calls are refused
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
 //	report.go     what refused callers and operators are told

@@ -25,7 +25,7 @@ func TestATrendRisesOnlyBehindAQueue(t *testing.T) {
 
 func TestHardApplicationsLoseNoCall(t *testing.T) {
 	for name, seeds := range map[string][]uint64{
-		"a burst only just fits":         {1013, 2948, 12110, 14837, 201204, 201622, 201760},
+		"a burst only just fits":         {1013, 1320, 2948, 12110, 14837, 20698, 201204, 201622, 201760},
 		"a rare kind has a low baseline": {2091, 2206, 2242},
 	} {
 		for _, seed := range seeds {
@@ -45,6 +45,19 @@ func TestAFloodOfASlowBackendDoesNotBecomeItsBaseline(t *testing.T) {
 		took, failed := w.pushes(1, turns.Caller{Tenant: "globex", User: "bob"})
 		if w.run(time.Minute, nil); took.quantile(0.5) > time.Second || *failed > 0 {
 			t.Errorf("beside %d calls, a quiet push takes %s, and %d failed", calls, took.quantile(0.5), *failed)
+		}
+	}
+}
+
+func TestAPoolThatBecomesTooSlowIsNotFlooded(t *testing.T) {
+	for seed := range uint64(4) {
+		w := newWorld(seed, 1, 10, logNormal(20*ms, 0.1))
+		w.pushes(100, user(1))
+		w.run(10*time.Second, nil)
+		w.app.work = logNormal(200*ms, 0.1)
+		pages := w.app.pages(2)
+		if w.run(day, nil); w.late > 0 || pages.quantile(1) > 2*time.Second {
+			t.Errorf("%d pushes have timed out, and the slowest page took %s", w.late, pages.quantile(1))
 		}
 	}
 }

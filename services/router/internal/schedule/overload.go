@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// trend fits a line to the calls of a surge: their duration, by the load that they have met.
+// trend fits a line to the calls of an overload: their duration, by the load that they have met.
 // With free workers it is flat, however slow the work is. Behind a queue, twice the load takes twice as long.
 type trend struct {
 	load, took mean[float64]
@@ -41,13 +41,15 @@ func (t *trend) rate() float64 {
 
 // utmost returns the calls per second that the backend has shown to be its most, or infinity.
 func (l *limit) utmost(timeout time.Duration) float64 {
-	present := l.calls / l.typical.value.Seconds()
+	present, passing := l.calls/l.typical.value.Seconds(), l.now.Sub(l.overran)
 	switch {
 	case l.timedOut:
 		return present
-	case l.queues && l.now.Sub(l.overran) > timeout: // any burst that fits would be over
+	case l.queues && l.trend.rises() && passing > 2*l.typical.value && l.trend.rate() < l.lives.usual: // too slow for the usual calls
+		return l.trend.rate()
+	case l.lives.surge() && l.queues && passing > timeout: // any burst that fits would be over
 		return max(present, 2*l.lives.usual)
-	case l.trend.rises():
+	case l.lives.surge() && l.trend.rises():
 		return max(l.trend.rate(), 2*l.lives.usual)
 	default:
 		return math.Inf(1)
