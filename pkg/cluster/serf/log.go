@@ -21,6 +21,10 @@ func newLogger(sink *slog.Logger, refusals *refusal.Log) *log.Logger {
 // member failed.
 const routine = "serf: attempting reconnect"
 
+// unlabelled is the beginning of the line for a connection that ends without data, such as a
+// health check or a probe that has timed out. Another fleet would have sent its name.
+const unlabelled = `memberlist: discarding stream with unacceptable label ""`
+
 // lines converts each line to a log record.
 type lines struct {
 	to       *slog.Logger
@@ -30,13 +34,14 @@ type lines struct {
 // Write implements io.Writer.
 func (l lines) Write(line []byte) (int, error) {
 	level, text := splitLevel(line)
+	if strings.HasPrefix(text, routine) || strings.HasPrefix(text, unlabelled) {
+		l.to.Debug(text)
+		return len(line), nil
+	}
 	if reason, known := refused(text); known && l.refusals != nil {
 		text, peer, _ := strings.Cut(text, " from=")
 		l.refusals.Add(context.Background(), reason, peer, "gossip refused", "error", strings.TrimSuffix(text, ":")) //nolint:forbidigo // a log.Logger has no context
 		return len(line), nil
-	}
-	if strings.HasPrefix(text, routine) {
-		level = "DEBUG"
 	}
 	switch level {
 	case "ERR", "ERROR":

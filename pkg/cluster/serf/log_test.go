@@ -4,6 +4,10 @@ import (
 	"bytes"
 	"log/slog"
 	"testing"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
 func TestLinesBecomeRecords(t *testing.T) {
@@ -30,6 +34,25 @@ func TestLinesBecomeRecords(t *testing.T) {
 		})), nil).Print(line)
 		if out.String() != want {
 			t.Errorf("%q became %q, want %q", line, out.String(), want)
+		}
+	}
+}
+
+func TestEmptyConnectionIsNoOtherCluster(t *testing.T) {
+	for line, want := range map[string]int{
+		`[ERR] memberlist: discarding stream with unacceptable label "": from=10.0.0.1:4711`:      0,
+		`[ERR] memberlist: discarding stream with unacceptable label "other": from=10.0.0.1:4711`: 1,
+		`[ERR] memberlist: discarding packet with unacceptable label "": from=10.0.0.1:4711`:      1,
+	} {
+		var out bytes.Buffer
+		log := slog.New(slog.NewTextHandler(&out, nil))
+		refusals, err := refusal.New(log, noop.Meter{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		newLogger(log, refusals).Print(line)
+		if got := refusals.List(); len(got) != want || bytes.Count(out.Bytes(), []byte("\n")) != want {
+			t.Errorf("%s: refusals %v and log %q, want %d of each", line, got, out.String(), want)
 		}
 	}
 }
