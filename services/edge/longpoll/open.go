@@ -19,7 +19,7 @@ func (q request) open() {
 	s := q.server
 	if leaving := s.leaving(); leaving || s.opts.Full() {
 		if !leaving {
-			q.report("full", "the process is at its limit of connections or memory; raise it, or add servers")
+			q.report("full", "the edge is at its limit of connections or memory; add edges")
 		}
 		q.refuse(http.StatusServiceUnavailable)
 		return
