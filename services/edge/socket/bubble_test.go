@@ -81,8 +81,10 @@ func TestSlowLinkInVirtualTime(t *testing.T) {
 		return &echo{conn: c}
 	})}
 	inBubble(t, opts, func(t *testing.T, s *server, dial func() *client) {
-		slow, stuck := dial(), dial()
-		toSlow, toStuck := <-conns, <-conns
+		slow := dial()
+		toSlow := <-conns // the handler starts after the response, so a second one could come first
+		stuck := dial()
+		toStuck := <-conns
 		large := wsframe.New(wsframe.Text, make([]byte, 900<<10))
 		small := wsframe.New(wsframe.Text, []byte("small"))
 		toSlow.Send(large)
