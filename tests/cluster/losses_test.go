@@ -147,14 +147,7 @@ var losses = []struct {
 	}},
 	{"a router stops while it is cut off", oneSite, stopCutOff},
 	{"all routers restart while one is cut off", oneSite, func(w *world, here, _ *site) {
-		p := here.openPage("websocket", rooms...)
-		w.verify()
-		p.disconnect()
-		cutOff := here.owner(rooms[0])
-		other := here.routers[1-slices.Index(here.routers, cutOff)]
-		here.isolate(cutOff, true)
-		time.Sleep(10 * time.Second) // virtual time
-		here.through(other, func() { here.send(1) })
+		cutOff, other := continueWithoutOwner(w, here)
 		here.kill(other)
 		time.Sleep(10 * time.Second) // virtual time
 		next := here.addRouter(other.id)
@@ -163,6 +156,19 @@ var losses = []struct {
 		time.Sleep(10 * time.Second) // virtual time
 		here.isolate(cutOff, false)
 		here.converged(2)
+	}},
+	{"the other router restarts when one that was cut off returns", oneSite, func(w *world, here, _ *site) {
+		cutOff, other := continueWithoutOwner(w, here)
+		here.kill(other)
+		here.isolate(cutOff, false)
+		here.addRouter(other.id)
+		here.converged(2)
+		here.restart(cutOff) // it must not hand over what it has kept
+	}},
+	{"the other router is gone when one that was cut off returns", oneSite, func(w *world, here, _ *site) {
+		cutOff, other := continueWithoutOwner(w, here)
+		here.kill(other)
+		here.isolate(cutOff, false)
 	}},
 	{"a router with Redis stops while it is cut off", withRedis, stopCutOff},
 	{"a router with Redis keeps one edge while it is cut off", withRedis, func(w *world, here, _ *site) {
@@ -233,6 +239,19 @@ func overtakeOwner(w *world, here, there *site) {
 	w.network.cut(owner.host, firstRedis, false)
 }
 
+// continueWithoutOwner cuts off the owner of a topic, and publishes through the other router while the page is away.
+func continueWithoutOwner(w *world, here *site) (cutOff, other *routerNode) {
+	p := here.openPage("websocket", rooms...)
+	w.verify()
+	p.disconnect()
+	cutOff = here.owner(rooms[0])
+	other = here.routers[1-slices.Index(here.routers, cutOff)]
+	here.isolate(cutOff, true)
+	time.Sleep(10 * time.Second) // virtual time
+	here.through(other, func() { here.send(1) })
+	return cutOff, other
+}
+
 // stopCutOff publishes through a router from the moment at which it is cut off.
 func stopCutOff(w *world, here, _ *site) {
 	here.openPage("websocket", rooms...)
@@ -292,6 +311,30 @@ func TestNoLossIsSilent(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p.run(t, layout{size{edges: 1, routers: 2, history: 20, seed: *firstSeed}, c.stores}, func(w *world) {
 				c.run(w, w.sites[0], w.sites[len(w.sites)-1])
+			})
+		})
+	}
+}
+
+// A router that was cut off keeps the histories to which the other router has not published.
+func TestRouterThatReturnsKeepsItsHistories(t *testing.T) {
+	p := startPrograms(t)
+	for _, outage := range []time.Duration{2 * time.Second, 3 * time.Second, 5 * time.Second, time.Minute} {
+		t.Run(outage.String(), func(t *testing.T) {
+			p.run(t, layout{size{edges: 1, routers: 2, history: 20, ttl: time.Hour, seed: *firstSeed}, oneSite}, func(w *world) {
+				here := w.sites[0]
+				here.openReader(rooms[0])
+				w.verify()
+				here.send(1)
+				r := here.owner(rooms[0])
+				here.isolate(r, true)
+				time.Sleep(outage) // virtual time
+				here.isolate(r, false)
+				time.Sleep(15 * time.Second) // virtual time
+				w.verify()
+				if n := w.checker.Notices(); n != 0 {
+					w.t.Errorf("%d notices, want none", n)
+				}
 			})
 		})
 	}

@@ -125,6 +125,9 @@ func (x *Exchange) commit() (waits bool) {
 	now := x.opts.Now()
 	rejoining := x.members.Rejoin(x.audience.Edges.Attached(), now)
 	x.owners.Isolated = x.isolation.Update(x.audience.Edges.Connected(), x.owners.Isolated && x.members.Prepared(x.audience.Edges.Attached()), now)
+	if x.isolation.LostWitness(x.owners.Isolated, now) {
+		x.endLogs()
+	}
 	x.updateView(now)
 	x.release(now)
 	x.owners.Converge(now)

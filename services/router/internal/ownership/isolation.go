@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -34,10 +35,14 @@ type Isolation struct {
 	cut      time.Time // when it was last without edges in this isolation; zero if there is none
 	began    time.Time // since when it is without edges in this isolation; zero if it has one
 	wasCut   bool      // since it last reached all other routers
+
+	witnesses witnesses
 }
 
 // NewIsolation returns the state of a router that is not cut off.
-func NewIsolation(m *Members) *Isolation { return &Isolation{members: m} }
+func NewIsolation(m *Members) *Isolation {
+	return &Isolation{members: m, witnesses: witnesses{returned: map[ring.Member]bool{}}}
+}
 
 // Received records a message of an edge or a router. It needs no lock.
 func (i *Isolation) Received(now time.Time) { i.received.Store(now.UnixNano()) }
@@ -47,7 +52,7 @@ func (i *Isolation) Received(now time.Time) { i.received.Store(now.UnixNano()) }
 func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bool) {
 	m := i.members
 	reached, missing, edges := 1, len(m.lost), connected
-	unresponsive := i.received.Load() != 0 && now.Sub(time.Unix(0, i.received.Load())) >= silenceTime
+	unresponsive := i.silent(now)
 	for id, state := range m.Others() {
 		switch p := m.peers[id]; {
 		case p.Link != nil && p.Edges != nil && !unresponsive:
@@ -69,6 +74,23 @@ func (i *Isolation) Update(connected, prepared bool, now time.Time) (isolated bo
 		i.cut = time.Time{}
 	}
 	return !i.cut.IsZero()
+}
+
+func (i *Isolation) silent(now time.Time) bool {
+	return i.received.Load() != 0 && now.Sub(time.Unix(0, i.received.Load())) >= silenceTime
+}
+
+// LostWitness reports, once, that this router cannot learn which of its topics were used while it was
+// cut off. isolated is the result of Update.
+func (i *Isolation) LostWitness(isolated bool, now time.Time) bool {
+	if isolated {
+		i.witnesses.isolated = now
+	}
+	if isolated && i.silent(now) {
+		i.witnesses.expect(i.members.peers)
+		return false
+	}
+	return i.witnesses.giveUp(i.members.peers, now)
 }
 
 // Hopeless reports whether publishes should fail without a wait, because no edge has connected for a while.
