@@ -24,7 +24,7 @@ func Live(ctx context.Context, feed Feed, in io.Reader, out io.Writer) error {
 	var group errgroup.Group
 	group.Go(func() error {
 		err := feed(ctx, func(s Sample) { program.Send(s) })
-		program.Quit()
+		program.Send(tea.Quit()) // unlike program.Quit, it waits until the program has started
 		return err
 	})
 	_, err := program.Run()
