@@ -34,10 +34,11 @@ func (p *Planner) needed(f *fleet) bool {
 }
 
 // inherits reports whether a previous planner has started to move these connections. In
-// this case, edges with a surplus publish the minimum weight.
+// this case, edges with a surplus publish the minimum weight. That alone proves nothing,
+// because they also do so after a drain.
 func (p *Planner) inherits(f *fleet) bool {
 	return !p.decided && slices.ContainsFunc(f.serving(), func(n *node) bool {
-		return n.moves > 0 && n.GetWeight() == floor && n.share > 0
+		return n.moves > 0 && n.GetWeight() == floor && n.GetMoved() > 0 && n.share > 0
 	})
 }
 

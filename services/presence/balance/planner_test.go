@@ -203,6 +203,26 @@ func TestNewPlannerCompletesFewMoves(t *testing.T) {
 	}
 }
 
+func TestNewPlannerMovesNobodyForTheWeightsOfADrain(t *testing.T) {
+	w := newWorld(3, 40, 10, 5)
+	w.until(20)
+	w.edges[2].State = fleetv1.EdgeState_EDGE_STATE_DRAINING
+	for range 5 {
+		w.tick()
+	}
+	if weight := w.edges[0].GetWeight(); weight != floor {
+		t.Fatalf("the fullest edge has the weight %d during the drain", weight)
+	}
+	w.edges[2].State = fleetv1.EdgeState_EDGE_STATE_READY
+	w.replacePlanner("p0")
+	for range 120 {
+		w.tick()
+	}
+	if w.moves != 0 {
+		t.Errorf("%d moves, although the surplus is below min_moves", w.moves)
+	}
+}
+
 func TestIgnoredWeightsAreDetected(t *testing.T) {
 	w := newWorld(4, 1000, 1000, 1000)
 	w.ignore = true
