@@ -5,6 +5,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
 )
 
 // send publishes n messages to each topic. The checker decides what a failure means.
@@ -338,4 +340,25 @@ func TestRouterThatReturnsKeepsItsHistories(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A router that stops just after its return must not hand over a history that a lost router has continued.
+func TestRouterThatReturnsAndStops(t *testing.T) {
+	startPrograms(t).run(t, layout{size{edges: 1, routers: 3, history: 20, ttl: time.Hour}, oneSite}, func(w *world) {
+		here := w.sites[0]
+		here.openReader(rooms[0])
+		w.verify()
+		cutOff := here.owner(rooms[0])
+		here.isolate(cutOff, true)
+		time.Sleep(10 * time.Second) // virtual time
+		others := slices.DeleteFunc(slices.Clone(here.routers), func(r *routerNode) bool { return r == cutOff })
+		here.through(others[0], func() { here.send(1) })
+		next := ring.New(ring.Member{ID: others[0].id}, ring.Member{ID: others[1].id}).Owner(rooms[0])
+		here.kill(others[slices.IndexFunc(others, func(r *routerNode) bool { return r.id == next })])
+		time.Sleep(10 * time.Second) // virtual time
+		here.isolate(cutOff, false)
+		time.Sleep(1500 * time.Millisecond) // virtual time: it still waits for the lost router
+		cutOff.end(w.t)
+		here.forget(cutOff)
+	})
 }

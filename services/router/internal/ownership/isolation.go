@@ -90,7 +90,7 @@ func (i *Isolation) LostWitness(isolated bool, now time.Time) bool {
 		i.witnesses.expect(i.members.peers)
 		return false
 	}
-	return i.witnesses.giveUp(i.members.peers, now)
+	return i.witnesses.giveUp(i.members.peers, i.members.Self() == meshv1.State_STATE_LEAVING, now)
 }
 
 // Hopeless reports whether publishes should fail without a wait, because no edge has connected for a while.

@@ -24,10 +24,10 @@ func (w *witnesses) expect(peers publish.Peers) {
 	}
 }
 
-// giveUp reports, once, that a witness has not returned in time. The time ends early when another
-// process connects, because that one could take over a history.
-func (w *witnesses) giveUp(peers publish.Peers, now time.Time) bool {
-	overdue := now.Sub(w.isolated) >= RejoinTime
+// giveUp reports, once, that a witness has not returned in time. The time ends early when this router
+// is leaving or a new one connects, because histories then move.
+func (w *witnesses) giveUp(peers publish.Peers, leaving bool, now time.Time) bool {
+	overdue := leaving || now.Sub(w.isolated) >= RejoinTime
 	for id, p := range peers {
 		process := ring.Member{ID: id, Incarnation: p.Hello.GetIncarnation()}
 		if _, expected := w.returned[process]; !expected {
