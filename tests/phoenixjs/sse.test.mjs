@@ -173,8 +173,9 @@ test("a first request continues after an id or the cursor of a publish, and othe
   const { cursor } = await publish("feed:3", 1);
   const first = await open("/socket/sse?topic=feed:3");
   await first.sees("skein:joined");
+  const joined = first.id; // the next message changes it
   await publish("feed:3", 2);
-  for (const id of [cursor, first.id]) {
+  for (const id of [cursor, joined]) {
     const stream = await open(`/socket/sse?topic=feed:3&last_event_id=${id}`);
     assert.deepEqual(numbers(await stream.sees("entry")), [2]);
     assert.deepEqual(stream.named("skein:gap"), []);
