@@ -8,8 +8,8 @@ root=$PWD
 # The number of the next release.
 version=$(<pkg/version/VERSION)
 
-# Programs and data of these commits must keep working: 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
-releases=(5d8c853 b7450d6 694d36f1 4bffea57)
+# Programs and data of these commits must keep working: 0.1.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0.
+releases=(5d8c853 b7450d6 694d36f1 4bffea57 9ae30095)
 
 # Tools and the builds of the released versions, for all checkouts.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build

@@ -15,10 +15,10 @@ const v03 Level = "0.3"
 
 // Validate returns an error for an unknown level.
 func (l Level) Validate() error {
-	if slices.Contains([]Level{"", v03, "0.4", "0.5"}, l) {
+	if slices.Contains([]Level{"", v03, "0.4", "0.5", "0.6"}, l) {
 		return nil
 	}
-	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4 and 0.5; use 0.3 for earlier releases too", string(l))
+	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4, 0.5 and 0.6; use 0.3 for earlier releases too", string(l))
 }
 
 // Unanswered returns the HTTP status for a client whose handler was down, slow or overloaded.
