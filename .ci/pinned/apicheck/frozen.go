@@ -7,11 +7,46 @@ import (
 	"strings"
 )
 
-// frozenNames returns the exported names of the public packages outside the API, with their methods and
-// fields. The members of a type behind an alias belong to its internal package. Options are left out,
-// because users know each one as a flag or a YAML key, wherever its field is.
-func (m *module) frozenNames(api []string) []string {
-	var names []string
+// frozenName is an exported name of a public package outside the API, or a method or field of such a name.
+type frozenName struct {
+	owner   string // the folder of the package, and the type of a method or field
+	object  types.Object
+	aliased bool // a member of a type behind an alias, which belongs to its internal package
+}
+
+func (n frozenName) String() string { return n.owner + "." + n.object.Name() }
+
+// isDependency reports whether n is a field that points to a struct of an internal package. Other
+// modules cannot name that type, so the field stays nil in their programs.
+func (n frozenName) isDependency() bool {
+	field, ok := n.object.(*types.Var)
+	pointer, points := n.object.Type().(*types.Pointer)
+	if !ok || !field.IsField() || field.Embedded() || !points {
+		return false
+	}
+	target, named := pointer.Elem().(*types.Named)
+	_, isStruct := pointer.Elem().Underlying().(*types.Struct)
+	return named && isStruct && isInternal(target.Obj().Pkg().Path())
+}
+
+// forbidden returns the names that no release has, except for one dependency of each struct.
+func forbidden(names []frozenName, released map[string]bool) (added []string) {
+	grown := map[string]bool{}
+	for _, n := range names {
+		switch {
+		case n.aliased || released[n.String()]:
+		case n.isDependency() && !grown[n.owner]:
+			grown[n.owner] = true
+		default:
+			added = append(added, n.String())
+		}
+	}
+	return added
+}
+
+// frozenNames leaves out options, because users know each one as a flag or a YAML key, wherever its field is.
+func (m *module) frozenNames(api []string) []frozenName {
+	var names []frozenName
 	for _, p := range m.public {
 		folder := m.relative(p)
 		if slices.ContainsFunc(api, func(open string) bool { return strings.HasPrefix(folder+"/", open+"/") }) {
@@ -22,10 +57,10 @@ func (m *module) frozenNames(api []string) []string {
 			if !o.Exported() {
 				continue
 			}
-			names = append(names, folder+"."+name)
-			if t, ok := o.(*types.TypeName); ok && !t.IsAlias() {
-				for _, member := range members(t.Type()) {
-					names = append(names, folder+"."+name+"."+member)
+			names = append(names, frozenName{owner: folder, object: o})
+			if t, ok := o.(*types.TypeName); ok {
+				for _, member := range members(types.Unalias(t.Type())) {
+					names = append(names, frozenName{folder + "." + name, member, t.IsAlias()})
 				}
 			}
 		}
@@ -34,12 +69,11 @@ func (m *module) frozenNames(api []string) []string {
 }
 
 // members returns the exported methods and fields that a type declares, or gets from an unexported one.
-func members(t types.Type, embedding ...types.Type) []string {
+func members(t types.Type, embedding ...types.Type) []types.Object {
 	if slices.Contains(embedding, t) { // A type can embed a pointer to itself.
 		return nil
 	}
 	var all []types.Object
-	var names []string
 	if named, ok := t.(*types.Named); ok {
 		for method := range named.Methods() {
 			all = append(all, method)
@@ -56,16 +90,11 @@ func members(t types.Type, embedding ...types.Type) []string {
 				all = append(all, inner.Field(i))
 			}
 			if hidden := hiddenType(inner.Field(i)); hidden != nil {
-				names = append(names, members(hidden, append(embedding, t)...)...)
+				all = append(all, members(hidden, append(embedding, t)...)...)
 			}
 		}
 	}
-	for _, o := range all {
-		if o.Exported() {
-			names = append(names, o.Name())
-		}
-	}
-	return names
+	return slices.DeleteFunc(all, func(o types.Object) bool { return !o.Exported() })
 }
 
 // hiddenType returns the type of an embedded field if it has no exported name, and nil otherwise.

@@ -4,7 +4,7 @@
 //
 // It fails if a released name has changed, if a package outside the API has a new name, or if a
 // release's external tests or programs no longer compile. A type may move to an internal package
-// if an alias stays behind.
+// if an alias stays behind, and back. A struct may gain one field that points to an internal struct.
 package main
 
 import (
@@ -56,15 +56,10 @@ func check(out io.Writer, api []string, checkout string, releases []string) erro
 		report("these programs of "+release+" no longer compile:", failures)
 		fmt.Fprintf(out, "%s: compared %d packages, and compiled %d files of its tests and programs\n", release, len(old.public), files)
 		for _, name := range old.frozenNames(api) {
-			released[name] = true
+			released[name.String()] = true
 		}
 	}
-	var added []string
-	for _, name := range now.frozenNames(api) {
-		if !released[name] {
-			added = append(added, name)
-		}
-	}
-	report("these names are new, but their packages are frozen: move them to an internal package, and leave an alias for a released type", added)
+	report("these names are new, but their packages are frozen: see \"Where new code goes\" in CONTRIBUTING.md",
+		forbidden(now.frozenNames(api), released))
 	return errors.Join(problems...)
 }

@@ -56,6 +56,10 @@ func TestChanges(t *testing.T) {
 	withField := func(field string) map[string]string {
 		return map[string]string{"line/line.go": strings.Replace(release["line/line.go"], "}", "; "+field+" }", 1)}
 	}
+	withInternal := func(fields string) map[string]string {
+		line := strings.Replace(withField(fields)["line/line.go"], "\nimport", "\nimport \"m/internal/live\"\nimport", 1)
+		return map[string]string{"line/line.go": line, "internal/live/live.go": live + "type Deps struct{}\ntype Size int"}
+	}
 	old := write(t, release)
 	for name, c := range map[string]struct {
 		change map[string]string
@@ -77,6 +81,11 @@ func TestChanges(t *testing.T) {
 		"a new function":           {map[string]string{"geo/new.go": "package geo\nfunc New() {}"}, "geo.New"},
 		"a new method":             {map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}, "geo.Point.Len"},
 		"a new field":              {withField("To geo.Point"), "line.Line.To"},
+		"a new dependency":         {change: withInternal("Deps *live.Deps")},
+		"two dependencies":         {withInternal("A, B *live.Deps"), "line.Line.B"},
+		"an internal value":        {withInternal("Deps live.Deps"), "line.Line.Deps"},
+		"an internal number":       {withInternal("Size *live.Size"), "line.Line.Size"},
+		"a public pointer":         {withField("To *geo.Point"), "line.Line.To"},
 		"a promoted method":        {map[string]string{"line/line.go": withField("*more")["line/line.go"] + "type more struct{ *more }\nfunc (more) Len() {}"}, "line.Line.Len"},
 		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "clients.N"},
 	} {
@@ -87,5 +96,14 @@ func TestChanges(t *testing.T) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})
+	}
+}
+
+func TestATypeMayReturnFromItsInternalPackage(t *testing.T) {
+	old := write(t, release, map[string]string{
+		"geo/geo.go": moved, "internal/live/live.go": live + strings.ReplaceAll(point, "Point", "Place"),
+	})
+	if err := check(io.Discard, nil, write(t, release), []string{old}); err != nil {
+		t.Error(err)
 	}
 }
