@@ -30,7 +30,6 @@ import (
 
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/limits"
-	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
@@ -105,7 +104,7 @@ func Serve(ctx context.Context, server *grpc.Server, listener net.Listener) erro
 		return fmt.Errorf("gRPC on %s: %w", listener.Addr(), err)
 	case <-ctx.Done():
 	}
-	late := time.AfterFunc(solo.Patience(ctx, stopTime), server.Stop)
+	late := time.AfterFunc(stopTime, server.Stop)
 	server.GracefulStop()
 	late.Stop()
 	// If the server was stopped before it served, Serve returns ErrServerStopped.

@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/skein-mesh/skein/internal/forwarded"
-	"github.com/skein-mesh/skein/internal/solo"
 )
 
 // Admin serves /healthz, /readyz, /metrics and /debug/pprof to operators and monitoring
@@ -108,7 +107,7 @@ func (a *Admin) Run(ctx context.Context) error {
 		return fmt.Errorf("admin server: %w", err)
 	case <-ctx.Done():
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), solo.Patience(ctx, time.Second))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	if a.server.Shutdown(ctx) != nil {
 		_ = a.server.Close() // it only reports that the time has passed

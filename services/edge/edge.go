@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
@@ -69,6 +70,9 @@ type Deps struct {
 
 	// Seeds replaces Config.Routers in tests without a network.
 	Seeds seeds.Strategy
+
+	// Solo is nil unless all services are in this process.
+	Solo *solo.Process
 }
 
 // Edge is one edge. All methods may be called concurrently. Run must be called only once.
@@ -106,6 +110,8 @@ type Edge struct {
 	agent       *Agent // nil if the agent-check is off
 	startTime   time.Time
 	impatient   chan struct{} // closed when a stop no longer waits for clients
+	restart     chan struct{} // closed when the only edge is to close all connections
+	served      chan struct{} // closed after the work of the last client
 	address     string        // where load balancers reach the edge
 
 	settings  atomic.Pointer[settings]
@@ -124,7 +130,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(), impatient: make(chan struct{}),
 		addresses: new(socket.Addresses), refusals: admit.NewRefusals(cfg.RefusalThrottle),
 		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
-		memory: session.NewBudget(0),
+		memory: session.NewBudget(0), restart: make(chan struct{}), served: make(chan struct{}),
 	}
 	e.settings.Store(&settings{Config: cfg}) // This is a placeholder: deriving the full settings needs the parts.
 	e.review = &review{edge: e, wake: make(chan struct{}, 1)}
@@ -180,6 +186,10 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	}
 	e.use(derived)
 	e.followSettings()
+	if deps.Solo != nil {
+		deps.Solo.AwaitCalls = func() { e.drain.Prepare(deps.Solo) }
+		deps.Solo.Disconnect = e.disconnectAll
+	}
 	return e, e.observe(deps.Telemetry.Meter)
 }
 

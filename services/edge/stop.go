@@ -3,7 +3,7 @@ package edge
 import (
 	"context"
 
-	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 )
 
@@ -11,20 +11,31 @@ import (
 // the drain is the first. So all connections are closed, and their calls are complete,
 // before anything else stops.
 func (e *Edge) serve(ctx context.Context) error {
-	if stop := solo.From(ctx); stop != nil {
-		stop.Closing.Add(func() { e.clients.restarting.Store(true) })
-		defer stop.Closed.Run()
-	}
 	components := []lifecycle.Component{e.clients.sockets} // stops last, because it serves the requests of the other transports, too
 	for s := range e.clients.httpServers {
 		components = append(components, s)
 	}
-	err := lifecycle.Run(ctx, append(components, e.drain)...)
+	untilRestart := lifecycle.Func(func(ctx context.Context) error {
+		wait.For(ctx, e.restart)
+		return nil
+	})
+	err := lifecycle.Run(ctx, append(components, e.drain, untilRestart)...)
 	if e.drain.AwaitWork() > 0 {
 		e.deps.Telemetry.Log.Warn("stopping before all pushes and calls of handlers are complete; raise drain-calls",
 			"sessions", len(e.finishing()), "calls", e.callout.Pending())
 	}
+	close(e.served)
+	if e.clients.restarting.Load() {
+		<-ctx.Done() // the later steps of the stop need the rest of the edge
+	}
 	return err
+}
+
+// disconnectAll is [solo.Process.Disconnect].
+func (e *Edge) disconnectAll() {
+	e.clients.restarting.Store(true)
+	close(e.restart)
+	<-e.served
 }
 
 // awaited returns the number of connections for which a drain waits.

@@ -59,6 +59,7 @@ func (p *mountServer) newLongPoll(m Mount) httpTransport {
 		Slow:   e.slow.add,
 		Log:    e.deps.Telemetry.Log,
 		Meter:  e.deps.Telemetry.Meter,
+		Solo:   e.deps.Solo,
 
 		BinaryFrames: m.LongPollBinary,
 		Rejected: func(reason, remote, detail string) {

@@ -42,6 +42,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -66,6 +67,7 @@ type Deps struct {
 	Security   meshrpc.Security                               // for the gRPC services and the default of Dial
 	Register   func(grpc.ServiceRegistrar)                    // adds services about the process; may be nil
 	Telemetry  *telemetry.Telemetry
+	Solo       *solo.Process // nil unless all services are in this process
 
 	// Discovery sends the weights of the edges to load balancers. It is nil in programs
 	// without the xDS protocol.
@@ -124,6 +126,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		NewPlanner: func() rpc.Planner { return reloadingPlanner{balance.New(config.Load().Settings, self.ID), config} },
 		Node:       process,
 		Watchdog:   deps.Telemetry.Loops,
+		Solo:       deps.Solo,
 	})
 	if err != nil {
 		return nil, err
@@ -179,13 +182,13 @@ func (p *Presence) Ready() error {
 	return nil
 }
 
-// serve also accepts the other services of this process, if [Deps.Listener] has a second listener for them.
+// serve also accepts the other services of this process.
 func (p *Presence) serve(ctx context.Context) error {
 	on := func(l net.Listener) lifecycle.Func {
 		return func(ctx context.Context) error { return meshrpc.Serve(ctx, p.server, l) }
 	}
-	if port, ok := p.deps.Listener.(interface{ Inner() net.Listener }); ok {
-		return lifecycle.Run(ctx, on(port.Inner()), on(p.deps.Listener))
+	if p.deps.Solo != nil {
+		return lifecycle.Run(ctx, on(p.deps.Solo.Presence), on(p.deps.Listener))
 	}
 	return meshrpc.Serve(ctx, p.server, p.deps.Listener)
 }

@@ -9,7 +9,6 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -139,8 +138,6 @@ func (r *Router) leave(ctx context.Context) error {
 	switch {
 	case r.inner != nil: // closeAPI has given the backends their time
 		r.server.Stop()
-		r.handlers.Finish()
-	case solo.From(ctx) != nil: // the only edge has stopped
 		r.handlers.Finish()
 	case last: // no other router can order the broadcasts of handlers and backends
 		r.handlers.Finish()

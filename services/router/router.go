@@ -58,6 +58,7 @@ type Deps struct {
 	Histories  history.Store                                  // keeps the histories; nil keeps them in memory
 	Limiter    *descriptors.Limiter                           // counts the connections to HTTP handlers; nil for no limit
 	Telemetry  *telemetry.Telemetry
+	Solo       *solo.Process // nil unless all services are in this process
 	// DialRedis connects to the history store and the bridge; nil for TCP.
 	DialRedis func(ctx context.Context, address string) (net.Conn, error)
 
@@ -144,6 +145,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	common := slices.Concat(counting, deps.Security.Server(access()), further, []grpc.ServerOption{requests.Streams()})
 	if r.inner = newInnerServer(deps, common); r.inner != nil { // then the port has only backends
 		followed = append(followed, requests.SmallWindow())
+		deps.Solo.CloseAPI = r.closeAPI
 	}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
 	r.setReady(false)
@@ -166,7 +168,10 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.serveOutboxReaders(public, cfg)
 	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
-		services := httpapi.Services{Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests, LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility)}
+		services := httpapi.Services{
+			Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests,
+			LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility), Solo: deps.Solo,
+		}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(deps.Security.Gate(access()), further...)...); err != nil {
 			return nil, err
 		}
@@ -276,8 +281,7 @@ func (r *Router) Run(ctx context.Context) error {
 	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
 	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), lifecycle.Func(r.logIsolation), r.handlers, lifecycle.Func(r.serve)}
-	if stop := solo.From(ctx); stop != nil && r.inner != nil {
-		stop.Closing.Add(func() { r.closeAPI(ctx, stop.Patience) })
+	if r.inner != nil {
 		components = append(components, r.inner)
 	}
 	if r.deps.Histories != nil {

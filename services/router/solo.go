@@ -3,7 +3,6 @@ package router
 import (
 	"context"
 	"net"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
@@ -19,13 +18,12 @@ type innerServer struct {
 	health   *health.Server
 }
 
-// newInnerServer returns nil unless [Deps.Listener] has a second listener for these services.
+// newInnerServer returns nil in a fleet.
 func newInnerServer(deps Deps, options []grpc.ServerOption) *innerServer {
-	port, ok := deps.Listener.(interface{ Inner() net.Listener })
-	if !ok {
+	if deps.Solo == nil {
 		return nil
 	}
-	s := &innerServer{listener: port.Inner()}
+	s := &innerServer{listener: deps.Solo.Router}
 	s.server, s.health = rpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	return s
 }
@@ -46,8 +44,8 @@ func (s servers) RegisterService(service *grpc.ServiceDesc, implementation any) 
 
 // closeAPI refuses further publishes of backends, because the only edge is about to close its connections.
 // It returns when the edge has every publish that was acknowledged.
-func (r *Router) closeAPI(ctx context.Context, patience time.Duration) {
-	r.dismissCallers(ctx, 2*patience) // GOAWAY needs two round trips
+func (r *Router) closeAPI(ctx context.Context) {
+	r.dismissCallers(ctx, 2*r.deps.Solo.Patience) // GOAWAY needs two round trips
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 	r.awaitEdges(ctx)

@@ -51,7 +51,6 @@ var layers = []struct {
 	{"services/router/internal/handlers/", []string{"services/router/internal/jsonform/", "services/router/internal/schedule/", "pkg/", "proto/gen/"}},
 	{"services/router/internal/jsonform/", []string{"pkg/phx/", "proto/gen/skein/payload/"}},
 	{"services/router/internal/attach/", []string{"services/router/exchange/", "services/router/internal/fanout/", "pkg/", "proto/gen/"}},
-	{"services/router/internal/httpdeps/", []string{"proto/gen/"}},
 	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},
 	{"services/router/internal/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}}, // not the exchange
 	{"services/router/exchange/", []string{"services/router/internal/", "services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},

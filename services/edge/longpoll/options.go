@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -45,6 +46,7 @@ type Options struct {
 	Rejected  func(reason, remote, detail string) // reports a client that got no session, unless Admit rejected it; may be nil
 	Log       *slog.Logger
 	Meter     metric.Meter
+	Solo      *solo.Process // nil unless this is the only edge, whose stop waits for no further poll
 
 	BinaryFrames bool // clients can read a binary frame in a response
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/live"
-	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/phx"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -148,7 +147,7 @@ func (s *Server) Run(ctx context.Context) error {
 			s.sweep(now)
 		}
 	}
-	s.drain(ctx)
+	s.drain()
 	return nil
 }
 
@@ -164,14 +163,14 @@ func (s *Server) sweep(now time.Time) {
 
 // drain ends all sessions. Waiting polls return immediately, and other clients receive
 // the end with their next poll.
-func (s *Server) drain(ctx context.Context) {
+func (s *Server) drain() {
 	s.mu.Lock()
 	s.over = true
 	s.mu.Unlock()
 	close(s.draining)
 	for _, c := range s.snapshot() {
 		c.core.Close(phx.EndedRestart, "")
-		if solo.From(ctx) != nil { // the client has had its time to respond
+		if s.opts.Solo != nil { // the client has had its time to respond
 			c.announceEnd()
 			c.endPosts()
 		}

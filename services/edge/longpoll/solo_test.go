@@ -12,7 +12,8 @@ import (
 func TestTheOnlyEdgeStopsWithoutALastPoll(t *testing.T) {
 	inBubble(t, nil, func(t *testing.T, e *edge) {
 		e.end() // The harness runs an edge of a fleet.
-		ctx, stop := context.WithCancel(solo.With(t.Context(), &solo.Stop{}))
+		ctx, stop := context.WithCancel(t.Context())
+		e.opts.Solo = &solo.Process{}
 		e.Server = New(e.opts)
 		_, c := e.open()
 		c.conn.(transport.Suspender).SuspendOnMove([]string{"room:1"})

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -79,6 +80,7 @@ type Deps struct {
 	Watchdog   *watchdog.Loops                                // watches the store of online users; may be nil
 	Log        *slog.Logger
 	Meter      metric.Meter
+	Solo       *solo.Process // nil unless all services are in this process
 }
 
 // New returns the services of an instance.
@@ -102,8 +104,14 @@ func New(d Deps) (*Service, error) {
 		s.sites = newSites(d.Bridge, s.store)
 		s.store.store.Connect(s.sites)
 	}
-	if s.events, err = events.New(events.Deps{Self: d.Members.Self(), Members: d.Members.Members, Conn: s.peers.conn, Log: d.Log, Meter: d.Meter}); err != nil {
+	s.events, err = events.New(events.Deps{
+		Self: d.Members.Self(), Members: d.Members.Members, Conn: s.peers.conn, Log: d.Log, Meter: d.Meter, Alone: d.Solo != nil,
+	})
+	if err != nil {
 		return nil, err
+	}
+	if d.Solo != nil {
+		d.Solo.FlushEvents = s.events.Flush
 	}
 	d.Node.AddFindings(s.events.Findings)
 	d.Node.AddFindings(s.vanishedEdges)

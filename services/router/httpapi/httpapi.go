@@ -25,8 +25,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/skein-mesh/skein/internal/compat"
 	"github.com/skein-mesh/skein/internal/intake"
 	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -34,7 +36,6 @@ import (
 	routergateway "github.com/skein-mesh/skein/proto/gen/gateway/skein/router/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/internal/httpdeps"
 )
 
 // OpenAPI describes the API, in JSON.
@@ -88,7 +89,16 @@ type Server struct {
 }
 
 // Services are called by the API.
-type Services = httpdeps.Services
+type Services struct {
+	Router   routerv1.RouterServiceServer
+	Presence presencev1.PresenceServiceServer
+
+	Steps         *steps.Recent        // counts the requests that fail; may be nil
+	Requests      *intake.Budget       // shared with gRPC; nil for no limit
+	Compatibility *func() compat.Level // may be nil; a pointer keeps the type comparable
+	Solo          *solo.Process        // shortens the stop; nil in a fleet
+	LocalOnly     bool                 // without API keys, requests that a proxy has forwarded are refused
+}
 
 // New returns a server of the services on listener. Call Run to start it. options are those
 // of the public gRPC server, without its credentials. If no API keys are configured, the
@@ -176,7 +186,11 @@ func (s *Server) serve(ctx context.Context) error {
 	tasks.Go(func() error { return s.accept(s.listener) })
 	tasks.Go(func() error { return s.accept(s.lanes) })
 	<-ctx.Done()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), solo.Patience(ctx, stopTime))
+	patience := stopTime
+	if s.services.Solo != nil {
+		patience = s.services.Solo.Patience
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	tasks.Go(func() error {
 		s.lanes.stop(ctx)

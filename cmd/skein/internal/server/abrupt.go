@@ -3,20 +3,22 @@ package server
 import (
 	"context"
 	"net"
+	"time"
 )
 
-// abruptListener closes its connections with itself. A stopping gRPC server would otherwise wait for
+// abruptListener closes its connections soon after itself. A stopping server would otherwise wait for
 // every handshake, even for that of a caller that never sends a byte.
 type abruptListener struct {
 	net.Listener
 
-	open context.Context
-	end  context.CancelFunc
+	grace time.Duration
+	open  context.Context
+	end   context.CancelFunc
 }
 
-func newAbruptListener(ctx context.Context, l net.Listener) abruptListener {
+func newAbruptListener(ctx context.Context, l net.Listener, grace time.Duration) abruptListener {
 	open, end := context.WithCancel(context.WithoutCancel(ctx))
-	return abruptListener{l, open, end}
+	return abruptListener{l, grace, open, end}
 }
 
 // Accept implements [net.Listener].
@@ -31,7 +33,7 @@ func (l abruptListener) Accept() (net.Conn, error) {
 
 // Close implements [net.Listener].
 func (l abruptListener) Close() error {
-	l.end()
+	time.AfterFunc(l.grace, l.end)
 	return l.Listener.Close()
 }
 

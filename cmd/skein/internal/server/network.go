@@ -50,7 +50,10 @@ func (n *network) listen(ctx context.Context, p *plan) error {
 		n.opened = append(n.opened, *l.to)
 	}
 	if presencePort != nil { // presence stops last, when its callers have nothing left to learn
-		presencePort = newAbruptListener(ctx, presencePort)
+		presencePort = newAbruptListener(ctx, presencePort, 0)
+	}
+	if n.admin != nil {
+		n.admin = newAbruptListener(ctx, n.admin, p.process().Patience)
 	}
 	n.router, n.presence = newPort(p.id("router"), routerPort, p.production), newPort(p.id("presence"), presencePort, p.production)
 	return nil
@@ -110,7 +113,7 @@ func (a addresses) json() string {
 }
 
 // port is the listener of a router or presence instance. It accepts backends over TCP, and
-// [port.Inner] accepts the other services of the process in memory. Both mark their connections, so
+// [port.inner] accepts the other services of the process in memory. Both mark their connections, so
 // that the gate can tell them apart.
 type port struct {
 	net.Listener
@@ -138,8 +141,8 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 	return p
 }
 
-// Inner returns the listener for the other services. The router and presence look for this method.
-func (p *port) Inner() net.Listener { return markingListener{p.memory, meshcall.MarkOwn} }
+// inner returns the listener for the other services.
+func (p *port) inner() net.Listener { return markingListener{p.memory, meshcall.MarkOwn} }
 
 type markingListener struct {
 	net.Listener

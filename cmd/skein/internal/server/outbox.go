@@ -20,9 +20,8 @@ const outboxTimeout = 5 * time.Second
 // would miss them. phoenix.js tries to connect at least every 5 s, and then has to join.
 const returnTime = 6 * time.Second
 
-// addOutbox adds the reader of the table, if there is a database. It stops before the edge drains,
-// so that later rows wait for the next process. Its state does not count for /readyz, because clients
-// need no database; doctor reports it instead.
+// addOutbox adds the reader of the table, if there is a database. Its state does not count for /readyz,
+// because clients need no database; doctor reports it instead.
 func (s *server) addOutbox(ctx context.Context) error {
 	if s.plan.Database == "" {
 		return nil
@@ -57,9 +56,15 @@ func (s *server) addOutbox(ctx context.Context) error {
 		return reader.Claim(ctx)
 	})
 	s.components = slices.Insert(s.components, slices.Index(s.components, lifecycle.Component(s.router))+1, claim)
-	s.components = append(s.components, lifecycle.Func(func(ctx context.Context) error {
-		s.awaitEdge(ctx) // an earlier row would reach no client
-		return reader.Run(ctx)
-	}))
 	return nil
+}
+
+// readOutbox publishes rows until ctx ends.
+func (s *server) readOutbox(ctx context.Context) error {
+	if s.outbox == nil {
+		<-ctx.Done()
+		return nil
+	}
+	s.awaitEdge(ctx) // an earlier row would reach no client
+	return s.outbox.Run(ctx)
 }

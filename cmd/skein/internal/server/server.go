@@ -31,23 +31,6 @@ import (
 	"github.com/skein-mesh/skein/services/router"
 )
 
-// How long a stop waits for a peer that does not respond.
-const (
-	servePatience = 500 * time.Millisecond // a round trip in a mobile network
-	devPatience   = 200 * time.Millisecond // tests often leave a socket open that nobody reads
-)
-
-// stop returns the times of a stop. The default of drain-wait is meant for an edge whose clients have another one.
-func (p *plan) stop() *solo.Stop {
-	switch {
-	case !p.production:
-		return &solo.Stop{Patience: devPatience, CloseWait: devPatience}
-	case p.edge.Wait == edge.Default().Wait:
-		return &solo.Stop{Patience: servePatience, CloseWait: servePatience}
-	}
-	return &solo.Stop{Patience: servePatience, CloseWait: max(p.edge.Wait, devPatience)}
-}
-
 // Run serves until ctx ends. It writes the banner to out when all services are ready.
 func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 	p := cfg.plan()
@@ -65,6 +48,7 @@ type server struct {
 	tel      *telemetry.Telemetry
 	security rpc.Security
 	network  *network
+	process  *solo.Process
 
 	presence   *presence.Presence
 	router     *router.Router
@@ -80,7 +64,7 @@ func newServer(ctx context.Context, current func() *plan, stderr io.Writer) (*se
 	if err != nil {
 		return nil, err
 	}
-	s := &server{plan: p, current: current, tel: tel}
+	s := &server{plan: p, current: current, tel: tel, process: p.process()}
 	// Gates recognize the connections of [network.dial]. With a key of its own, presence also calls
 	// the router if backends need keys.
 	s.security, err = rpc.Secure(rpc.SecuritySettings{TLS: p.router.TLS, Keys: p.router.List, OwnKey: rand.Text()}, tel)
@@ -111,12 +95,17 @@ func (s *server) assemble() error {
 		})
 	}
 	routers, presences := member(cluster.RoleRouter, n.router), member(cluster.RolePresence, n.presence)
+	s.process.Router, s.process.Presence = n.router.inner(), n.presence.inner()
 	var err error
-	s.presence, err = presence.New(p.presence, presence.Deps{Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.security, Telemetry: s.tel})
+	s.presence, err = presence.New(p.presence, presence.Deps{
+		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.security, Telemetry: s.tel, Solo: s.process,
+	})
 	if err != nil {
 		return err
 	}
-	s.router, err = router.New(p.router, router.Deps{Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.security, Telemetry: s.tel})
+	s.router, err = router.New(p.router, router.Deps{
+		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.security, Telemetry: s.tel, Solo: s.process,
+	})
 	if err != nil {
 		return err
 	}
@@ -130,7 +119,7 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
-	s.components = []lifecycle.Component{s.tel, presences, routers, s.presence, s.router, s.edge}
+	s.components = []lifecycle.Component{s.tel, presences, routers, s.presence, s.router, s.edge, lifecycle.Func(s.stopInOrder)}
 	return s.addDashboard(pages, presences)
 }
 
@@ -142,7 +131,7 @@ func (s *server) edgeDeps() (edge.Deps, error) {
 	n := s.network
 	deps := edge.Deps{
 		Clients: n.clients, Admin: n.admin, Dial: n.dial, Seeds: seeds.Static{n.router.address}, Usage: usage,
-		Budget: descriptors.Available, Telemetry: s.tel,
+		Budget: descriptors.Available, Telemetry: s.tel, Solo: s.process,
 	}
 	if s.plan.production {
 		deps.Memory, deps.CPUs = resources.MemoryLimit(), resources.CPUs()
@@ -166,7 +155,6 @@ func (s *server) run(ctx context.Context, out io.Writer, further ...lifecycle.Co
 		return nil
 	})
 	components := slices.Concat(s.components, []lifecycle.Component{greet}, further)
-	ctx = solo.With(ctx, s.plan.stop())
 	if s.plan.production {
 		resources.LimitHeap(resources.MemoryLimit())
 		return lifecycle.Run(ctx, slices.Insert(components, 0, lifecycle.Component(lifecycle.Func(proc.ReclaimMemory)))...)

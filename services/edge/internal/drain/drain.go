@@ -92,7 +92,7 @@ type Deps struct {
 	Work          func() int                                            // returns the number of calls and closed sessions that are not complete; may be nil
 	MoveTarget    func(now time.Time) (movedUntil uint64, rate float64) // returns how many connections hints want to move in total, and the rate; rate 0 stops moves
 	Admit         func(Conn) (handler string, ok bool)                  // reports whether the handlers have room for a client, or else names one that has none; may be nil
-	Abandon       func()                                                // ends the wait for closing connections; only a [solo.Stop] needs it
+	Abandon       func()                                                // ends the wait for closing connections; only [Drain.Prepare] needs it
 	Changed       func()                                                // called after a drain has started or was cancelled
 	Log           *slog.Logger
 	Meter         metric.Meter
@@ -131,6 +131,8 @@ type Drain struct {
 	drains uint64        // number of drains
 	ended  chan struct{} // closed when the current drain is complete or cancelled
 
+	prepared *solo.Process // set by [Drain.Prepare]
+
 	// Owned by Run.
 	moves    *line
 	recycles *line
@@ -142,7 +144,10 @@ type Drain struct {
 	empty    bool      // the drain is complete
 	closed   bool      // the listener is closed
 	noted    time.Time // last time when the progress was logged
-	solo     soloStop
+
+	stopped bool          // the context has ended
+	solo    *solo.Process // the value of prepared at that time
+	limited bool          // the time for the responses of clients has begun
 }
 
 // New returns the drain of a serving edge. cfg must be valid.
@@ -224,14 +229,16 @@ func (d *Drain) Run(ctx context.Context) error {
 		select {
 		case <-stop:
 			d.Set(Stop, true)
-			stop, d.solo.Stop = nil, solo.From(ctx)
+			d.mu.Lock()
+			stop, d.stopped, d.solo = nil, true, d.prepared
+			d.mu.Unlock()
 			if d.empty {
 				d.emptied = time.Time{} // the time of an earlier drain does not count
 			}
 		case <-d.wake:
 		case <-next.C:
 		}
-		wait := d.step(d.prepareSolo())
+		wait := d.step(time.Now())
 		d.limitCloseWait()
 		if stop == nil && d.empty {
 			return nil
@@ -247,7 +254,11 @@ func (d *Drain) step(now time.Time) time.Duration {
 	since := d.since
 	drain := d.drains
 	stops := d.causes[Stop]
+	held := d.prepared != nil && !d.stopped
 	d.mu.Unlock()
+	if held {
+		return forever
+	}
 	if d.sweep != nil && (!draining || d.drain != drain) { // the drain was cancelled
 		d.sweep, d.empty, d.emptied = nil, false, time.Time{}
 		d.deps.Refuse(false)
@@ -270,7 +281,7 @@ func (d *Drain) stepMoves(now time.Time) time.Duration {
 }
 
 func (d *Drain) admit(c Conn) (handler string, ok bool) {
-	if d.deps.Admit == nil || d.solo.prepared { // no client returns to this process
+	if d.deps.Admit == nil || d.solo != nil { // no client returns to this process
 		return "", true
 	}
 	return d.deps.Admit(c)
@@ -367,7 +378,7 @@ func (d *Drain) sweepAll(now time.Time, cfg Config) *sweep {
 		all = append(all, c)
 	}
 	s := newSweep(all, cfg, now)
-	if d.solo.prepared && !cfg.Even {
+	if d.solo != nil && !cfg.Even {
 		s.first, s.eager = 0, true
 	}
 	return s

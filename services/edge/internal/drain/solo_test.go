@@ -2,13 +2,28 @@ package drain
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
+
+// restart stops the only edge. It returns the time that the preparation took, in which no connection may close.
+func restart(t *testing.T, e *edge, process *solo.Process) (time.Duration, error) {
+	ctx, cancel := context.WithCancel(t.Context())
+	done, began, open := make(chan error), time.Now(), e.open()
+	go func() { done <- e.Run(ctx) }()
+	e.Prepare(process)
+	prepared := time.Since(began)
+	synctest.Wait()
+	if e.open() != open {
+		t.Errorf("%d of %d connections are open after the preparation", e.open(), open)
+	}
+	cancel()
+	return prepared, <-done
+}
 
 func TestTheOnlyEdgeWaitsOnlyForRequests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -22,24 +37,14 @@ func TestTheOnlyEdgeWaitsOnlyForRequests(t *testing.T) {
 			time.AfterFunc(delay+request, func() { c.set(func(c *conn) { c.busy = false }) })
 		}
 		e.deps.Abandon = func() { conns[0].set(func(c *conn) { c.unresponsive = false }) }
-		stop := &solo.Stop{CloseWait: closeWait}
-		var prepared atomic.Int32
-		stop.Closing.Add(func() {
-			prepared.Add(1)
-			if time.Since(began) != delay || e.open() != len(conns) {
-				t.Errorf("prepared after %s, with %d connections", time.Since(began), e.open())
-			}
-		})
 		time.AfterFunc(delay+tick, func() {
 			if e.open() != 1000 {
 				t.Errorf("%d connections are open, want only the busy ones", e.open())
 			}
 		})
-		stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
-		cancel()
-		err := e.Run(stopped)
-		if late := time.Since(began) - delay - request - closeWait; err != nil || late < 0 || late > 2*tick || prepared.Load() != 1 {
-			t.Errorf("returned %v after %s and %d preparations", err, time.Since(began), prepared.Load())
+		prepared, err := restart(t, e, &solo.Process{CloseWait: closeWait})
+		if late := time.Since(began) - delay - request - closeWait; err != nil || late < 0 || late > 2*tick || prepared != delay {
+			t.Errorf("prepared after %s, and returned %v after %s", prepared, err, time.Since(began))
 		}
 	})
 }
@@ -50,11 +55,7 @@ func TestTheOnlyEdgeLetsShortCallsPublishBeforeItCloses(t *testing.T) {
 			e, began := newEdge(t, Config{}), time.Now()
 			e.deps.Abandon = func() {}
 			e.deps.Work = func() int { return int(max(call-time.Since(began), 0) / tick) }
-			stop, got := &solo.Stop{Patience: time.Second}, time.Duration(-1)
-			stop.Closing.Add(func() { got = time.Since(began) })
-			stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
-			cancel()
-			if err := e.Run(stopped); err != nil || got != want {
+			if got, err := restart(t, e, &solo.Process{Patience: time.Second}); err != nil || got != want {
 				t.Errorf("a call of %s: began to close after %s, want %s: %v", call, got, want, err)
 			}
 		})
@@ -71,7 +72,7 @@ func TestTheOnlyEdgeServesAllClientsDuringASlowRequest(t *testing.T) {
 	} {
 		request, want := c.request, c.want
 		bubble.Test(t, func(t *testing.T) {
-			e, began := newEdge(t, Config{Spread: time.Minute, Timeout: c.timeout}), time.Now()
+			e := newEdge(t, Config{Spread: time.Minute, Timeout: c.timeout})
 			e.deps.Abandon = func() {}
 			e.deps.Work = func() int { return 1 }
 			conns := e.add(2)
@@ -79,11 +80,7 @@ func TestTheOnlyEdgeServesAllClientsDuringASlowRequest(t *testing.T) {
 			slow.busy = true
 			defer time.AfterFunc(request, func() { slow.set(func(c *conn) { c.busy = false }) }).Stop()
 			time.AfterFunc(time.Second, func() { later.set(func(c *conn) { c.busy = true }) })
-			stop, got := &solo.Stop{Patience: time.Second}, time.Duration(-1)
-			stop.Closing.Add(func() { got = time.Since(began) })
-			stopped, cancel := context.WithCancel(solo.With(t.Context(), stop))
-			cancel()
-			if err := e.Run(stopped); err != nil || got != want {
+			if got, err := restart(t, e, &solo.Process{Patience: time.Second}); err != nil || got != want {
 				t.Errorf("a request of %s: began to close after %s, want %s: %v", request, got, want, err)
 			}
 		})

@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -46,6 +45,7 @@ type Deps struct {
 	Conn    func(router cluster.Member) (*grpc.ClientConn, error) // returns a shared connection
 	Log     *slog.Logger
 	Meter   metric.Meter
+	Alone   bool // no other instance takes over, so the caller ends with [Sender.Flush]
 }
 
 // Sender runs a census, and sends its events. All methods may be called concurrently.
@@ -83,16 +83,15 @@ func (s *Sender) Do(f func(c *census.Census, now time.Time)) {
 // Run creates and sends events until ctx ends.
 func (s *Sender) Run(ctx context.Context) error {
 	defer s.Do(func(c *census.Census, _ time.Time) { c.Adopt(ring.Ring{}) })
-	if stop := solo.From(ctx); stop != nil {
-		stop.Closed.Add(func() { s.flush(ctx) })
+	if s.deps.Alone {
 		return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send))
 	}
 	return lifecycle.Run(ctx, lifecycle.Func(s.decide), lifecycle.Func(s.send), lifecycle.Func(s.linger))
 }
 
-// flush sends the events that no other process would. Clients are waiting for the next process, so a
+// Flush sends the events that no other process would. Clients are waiting for the next process, so a
 // backend that fails gets less time than a slow one.
-func (s *Sender) flush(ctx context.Context) {
+func (s *Sender) Flush(ctx context.Context) {
 	for began := time.Now(); wait.Sleep(ctx, flushInterval); wait.Wake(s.ticked) {
 		var done bool
 		s.Do(func(c *census.Census, now time.Time) { done = c.Conclude(now) })

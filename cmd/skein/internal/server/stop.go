@@ -1,0 +1,38 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/services/edge"
+)
+
+// How long a stop waits for a peer that does not respond.
+const (
+	servePatience = 500 * time.Millisecond // a round trip in a mobile network
+	devPatience   = 200 * time.Millisecond // tests often leave a socket open that nobody reads
+)
+
+// process returns the times of a stop. The default of drain-wait is meant for an edge whose clients have another one.
+func (p *plan) process() *solo.Process {
+	switch {
+	case !p.production:
+		return &solo.Process{Patience: devPatience, CloseWait: devPatience}
+	case p.edge.Wait == edge.Default().Wait:
+		return &solo.Process{Patience: servePatience, CloseWait: servePatience}
+	}
+	return &solo.Process{Patience: servePatience, CloseWait: max(p.edge.Wait, devPatience)}
+}
+
+// stopInOrder waits until ctx ends, and then takes the steps of docs/reference/restart.md. All services
+// run until it returns, and have no work left then.
+func (s *server) stopInOrder(ctx context.Context) error {
+	err := s.readOutbox(ctx) // later rows wait for the next process
+	ctx = context.WithoutCancel(ctx)
+	s.process.AwaitCalls()
+	s.process.CloseAPI(ctx)
+	s.process.Disconnect()
+	s.process.FlushEvents(ctx)
+	return err
+}
