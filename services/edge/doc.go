@@ -25,8 +25,9 @@
 //
 // A socket is closed with 1013 if its outbox exceeds Sockets.OutboxBytes and the client
 // does not keep reading. If too many joins and pushes of a client are pending, the edge
-// stops reading its socket. A push fails with "overloaded" if the queue to the router is
-// full, and with "unavailable" if the topic has had no owner for five seconds.
+// stops reading its socket for some seconds. A push fails with "overloaded" if that backlog
+// lasts or the queue to the router is full, and with "unavailable" if the topic has had no
+// owner for five seconds.
 //
 // The process reserves some descriptors and memory for itself. When clients have used the
 // rest, the edge is full: new clients get status 503 immediately, and load balancers are

@@ -57,16 +57,17 @@ type Client struct {
 	pending int32 // messages that wait, and pushes without a result
 	bytes   int32 // This is the size of the waiting messages, the joins in progress and the pushes at handlers.
 
-	version   phx.Version
-	deflate   bool
-	throttled bool // too much is pending
-	moving    bool // the client reconnects to another edge
-	broken    bool // it has sent an invalid message, so that later ones are ignored
-	banned    bool
-	closed    bool
-	finished  bool
+	version  phx.Version
+	deflate  bool
+	intake   intake
+	moving   bool // the client reconnects to another edge
+	broken   bool // it has sent an invalid message, so that later ones are ignored
+	banned   bool
+	closed   bool
+	finished bool
 }
 
+// identity is the state that an idle client without a login does not need.
 type identity struct {
 	user    string // as the handler's Connect returned it; empty leaves it to the token
 	assigns []byte
@@ -76,6 +77,8 @@ type identity struct {
 
 	admitted  *rights.Token // The right to be connected rests on this token; see [Connect].
 	unchecked string        // see [Hello]
+
+	spent time.Duration // since Settings.Start: when maxThrottle is used up; while flowing, when it is regained
 }
 
 // Hello is what the edge knows about a new connection.
@@ -170,7 +173,9 @@ func (c *Client) Backlog() (bytes int) {
 	return bytes
 }
 
-func (c *Client) paused() bool { return !c.closed && (c.throttled || c.until != 0) }
+func (c *Client) paused() bool {
+	return !c.closed && (c.intake == throttled || c.intake == blocked || c.until != 0)
+}
 
 // gone reports whether the client receives nothing any more.
 func (c *Client) gone() bool { return c.closed || c.banned }

@@ -86,6 +86,7 @@ func startJoin(s *step, old *Channel, waited message) *Channel {
 	if waited.shed {
 		s.traceRefusal(attempt{name: JoinSpan, topic: name}, nil, JoinFailed, channel.ErrOverloaded)
 		s.do(JoinFailed)
+		s.do(JoinUnserved{name, s.User(), Reason(errShed())})
 		s.report(refusalOf(s.version, m.JoinRef, m.Ref, m.Topic, errShed()), errShed())
 		return old
 	}

@@ -9,8 +9,8 @@ import (
 // Limits are the limits of one connection.
 type Limits struct {
 	Channels     int           // maximum number of joined channels
-	Unanswered   int           // maximum number of messages that wait or have no reply; above it, the client is not read
-	Waiting      int           // maximum size of the joins in progress, the pushes at handlers, and the messages behind them, in bytes; above it, the client is not read
+	Unanswered   int           // maximum number of messages that wait or have no reply; above it, the client is paused
+	Waiting      int           // maximum size of the joins in progress, the pushes at handlers, and the messages behind them, in bytes; above it, the client is paused
 	AllWaiting   int           // the same for all connections of the edge; above it, large messages are refused. 0 means no limit
 	Rate         int           // maximum number of frames per second, including messages, with bursts of twice that number; faster clients are read more slowly. 0 means no limit
 	RefusalDelay time.Duration // delay of the error after a token or a handler rejected a join; other messages of the client wait, too
@@ -33,17 +33,49 @@ func (l Limits) Validate() error {
 // FinishTime is the time for which the messages of a closed socket are still handled.
 const FinishTime = 30 * time.Second
 
-// throttle pauses a client with too many pending messages, until half of them are done.
+// intake says how the edge reads a client.
+type intake uint8
+
+const (
+	flowing   intake = iota // little is pending
+	throttled               // much is pending, so further messages wait in the client
+	shedding                // that has lasted for maxThrottle, so they are read, and refused if they do not fit
+	blocked                 // even the refusals that wait for their turn do not fit, so the client is not read
+)
+
+// maxThrottle is how long heartbeats and other channels can wait behind a backlog. It is less than
+// half of the time for which phoenix.js waits for a reply.
+const maxThrottle = 4 * time.Second
+
+// throttle pauses a client with too many pending messages, until half of them are done. Many short
+// pauses delay a heartbeat as much as a long one, so they share maxThrottle. The client regains that
+// time while little is pending.
 func (s *step) throttle() {
-	pending, bytes := int(s.pending), int(s.bytes)
-	if s.throttled {
-		s.throttled = pending > s.Limits.Unanswered/2 || bytes > s.Limits.Waiting/2
-	} else {
-		s.throttled = pending >= s.Limits.Unanswered || bytes >= s.Limits.Waiting
+	much := s.full()
+	if s.intake != flowing {
+		much = int(s.pending) > s.Limits.Unanswered/2 || int(s.bytes) > s.Limits.Waiting/2
 	}
-	if s.Crowded && s.Waiting() > crowdedBytes/2 && pending > 1 { // small messages wait in the client instead of being refused
-		s.throttled = true
+	if s.Crowded && s.Waiting() > crowdedBytes/2 && s.pending > 1 { // small messages wait in the client instead of being refused
+		much = true
 	}
+	if much == (s.intake == flowing) {
+		if s.identity == nil {
+			s.identity = new(identity)
+		}
+		now := s.Now.Sub(s.Start)
+		s.identity.spent = now + maxThrottle - max(s.identity.spent-now, 0)
+		s.intake = flowing
+		if much {
+			s.intake = throttled
+		}
+	}
+	if s.intake == throttled && !s.closed && s.reached(s.Start.Add(s.identity.spent)) {
+		s.intake = shedding
+	}
+}
+
+func (s *step) full() bool {
+	return int(s.pending) >= s.Limits.Unanswered || int(s.bytes) >= s.Limits.Waiting
 }
 
 // burst limits how many messages a client may send without a pause, as the time that

@@ -20,6 +20,10 @@ const (
 	crowdedBytes = 16 << 10
 	// crowdedWait is the time after which a client should repeat a message that found no room.
 	crowdedWait = 2 * time.Second
+	// burstFactor times [Limits.Waiting] may wait after a pause has ended, so that a burst is not refused.
+	burstFactor = 8
+	// staleBacklog is the wait from which a backlog is no burst. phoenix.js has given up its pushes by then.
+	staleBacklog = 10 * time.Second
 	// staleJoin is the age from which a join that its client has given up gets no call. A younger
 	// one gets it as in Phoenix, because clients may send a join and its leave together.
 	staleJoin = time.Second
@@ -33,11 +37,45 @@ func (c *Client) Waiting() int {
 	return int(c.bytes) + int(c.pending)*messageOverhead
 }
 
-// shed drops the payload of a message that would have to wait while the edge has no room for it.
+// ceiling returns the memory that a client can get, also for refusals that wait for their turn.
+func (s *step) ceiling() int {
+	if s.Crowded {
+		return 2 * crowdedBytes
+	}
+	return 2 * burstFactor * s.Limits.Waiting
+}
+
+// fits reports whether a message may wait in c, which may be nil. Half of the ceiling is reserved for
+// the channels without a backlog.
+func (s *step) fits(c *Channel, m message) bool {
+	queue := c.waiting()
+	switch {
+	case s.Crowded:
+		return s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes
+	case s.intake < shedding:
+		return true
+	case len(queue) > 0 && m.arrived-queue[0].arrived > staleBacklog && s.full():
+		return false
+	case exceeds(queue, crowdedBytes):
+		return s.Waiting() < s.ceiling()/2
+	default:
+		return s.Waiting() < s.ceiling()
+	}
+}
+
+// exceeds reports whether messages need more memory than a limit, without reading all of a long queue.
+func exceeds(queue []message, bytes int) bool {
+	for i := 0; i < len(queue) && bytes >= 0; i++ {
+		bytes -= messageOverhead + int(sizeOf(queue[i].Message))
+	}
+	return bytes < 0
+}
+
+// shed drops the payload of a message that would have to wait while there is no room for it.
 // The rest keeps its place, so that no later push overtakes its refusal. c may be nil. shed reports
 // false if it has closed the socket instead.
 func (s *step) shed(c *Channel, topic string, m *message) bool {
-	if !s.Crowded || s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes {
+	if s.fits(c, *m) {
 		return true
 	}
 	ns := s.Namespaces.Of(topic)
@@ -50,6 +88,9 @@ func (s *step) shed(c *Channel, topic string, m *message) bool {
 		key = pushkey.Only(m.Payload)
 	}
 	m.Payload, m.shed = key, eventOf(m.Message) != channel.EventLeave
+	if s.intake == shedding && s.Waiting() >= s.ceiling() && len(c.waiting()) > 0 && !c.refusesAtOnce(*m) {
+		s.intake = blocked
+	}
 	if sizeOf(m.Message) > crowdedBytes { // even its reply would need too much
 		s.broken = true
 		s.do(Close{wsframe.CodePolicy, channel.ErrOverloaded.Error()})

@@ -104,6 +104,8 @@ func (p *Push) decide(s *step, r PushRequest, m phx.Message, a attempt) bool {
 		p.deny(s, a, pushDenied, err)
 	case handled && c.relays > 0: // Pushes that were relayed before a reload are still in flight.
 		return false
+	case int(c.relays) >= s.Limits.Unanswered: // The queue to the router belongs to all clients.
+		return false
 	case handled:
 		p.callHandler(s, b, a.key, change)
 	case r.Kind != Broadcasts:
