@@ -27,6 +27,8 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{allSteps, "token_missing|token required", true, "Let the client send its token in the parameter that token_param names. With connect: open, an invalid token of a socket counts as none."},
 	{allSteps, "token_invalid|token invalid", false, "Sign tokens with a key of token_keys, and with the audience and the issuer that Skein expects."},
 	{allSteps, "token_expired|token expired|authorization expired", true, "Give clients a new token before the old one expires. The claim exp is in seconds since 1970; also check the clocks."},
+	{allSteps, "user_unexpected|another user|login required", true,
+		"Give the client its user exactly as the connect handler or the token names it. If tokens do not use the claim sub, set token_user_claim."},
 	{allSteps, "token_unavailable", false, "Check that Skein can load the keys for tokens. Its log has the error."},
 	{allSteps, "not allowed by token|private channel", true, "Add the topic to the claim topics, and for pushes to the claim push."},
 	{allSteps, "handler_overloaded|overloaded|the client has stopped", false, "Check why the handler is slow, or give it more workers."},
@@ -43,7 +45,8 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{Connect, "", false, "Correct the client, the proxy or the option that the cause names. docs/runbook.md#clients-cannot-connect explains each reason."},
 
 	{Join, "unmatched topic", false, `Correct the topic in the client, or add a namespace for it. A namespace for many topics ends with a star, as in "room:*".`},
-	{Join, "not allowed for this user", true, "The namespace binds the topic to a claim. Let the token or the connect reply have this claim, with the value that is in the topic."},
+	{Join, "not allowed for this user", true, "The namespace binds the topic to a claim. Let the token or the connect reply have this claim, with the value that is in the topic. " +
+		"If tokens name the user in another claim than sub, set token_user_claim."},
 	{Join, "refused by the handler", true, "Check the join route of the application: the user and the topic that it receives, and its handler_secret."},
 
 	{Push, "push not allowed", false, "Set push to relay or handler in the namespace of the topic. If the client has the claim push, that must include the topic."},

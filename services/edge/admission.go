@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -50,7 +51,7 @@ func (e *Edge) costOf(r *handshake.Request) int {
 // authorize decides about a request, within its trace. A request above the memory of the lobby is
 // refused at once.
 func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
-	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param)
+	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
 	r.Params.Del(backoff.Param)
 	ctx = e.within(ctx, r)
 	level := e.current().Compatibility
@@ -75,8 +76,8 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 	}
 	// The other clients wait by themselves: EventSource follows its field retry, and nothing repeats a broadcast over HTTP.
 	reconnects := r.Transport == handshake.WebSocket || r.Transport == handshake.LongPoll
-	if refusal.Status == 0 && (reconnects || r.Transport == handshake.SSE) && !e.users.MakeRoom(ctx, userOf(client)) {
-		p.recordTooMany(ctx, userOf(client))
+	if refusal.Status == 0 && (reconnects || r.Transport == handshake.SSE) && !e.users.MakeRoom(ctx, client.SocketUser()) {
+		p.recordTooMany(ctx, client.SocketUser())
 		refusal = handshake.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
 	}
 	if refusal.RetryAfter == 0 {
@@ -87,14 +88,6 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 	}
 	refusal.Follows = follows
 	return session.Client{}, refusal
-}
-
-// userOf returns the user from the connect handler, or else from the token.
-func userOf(c session.Client) string {
-	if c.User == "" && c.Grant != nil {
-		return c.Grant.User
-	}
-	return c.User
 }
 
 // recordTooMany shows operators that a user has reached max-connections-per-user.

@@ -120,8 +120,8 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 	if p.closeIfDisconnected(c, client, mark) {
 		return transport.NoHandler{}
 	}
-	if !p.edge.users.Enter(userOf(client), c) { // another handshake has taken the last place
-		p.recordTooMany(context.Background(), userOf(client)) //nolint:forbidigo // the request has ended
+	if !p.edge.users.Enter(client.SocketUser(), c) { // another handshake has taken the last place
+		p.recordTooMany(context.Background(), client.SocketUser()) //nolint:forbidigo // the request has ended
 		c.Close(wsframe.CodePolicy, userlimit.ReasonTooMany)
 		return transport.NoHandler{}
 	}

@@ -89,14 +89,20 @@ type judge struct {
 }
 
 func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
+	identifies := r.Params.Has(rights.IdentifyParam)
+	expected := rights.TakeExpectation(r.Params)
 	client, v := g.decide(ctx, r)
+	client.Expected = expected
+	if v.outcome == admitted {
+		v = g.checkUser(client)
+	}
 	g.counts.add(v.outcome)
 	switch {
 	case v.outcome == admitted:
 		client.Admission = g.admission(r)
 		g.deps.Refusals.admitted(r.Remote.Addr())
 		if g.deps.Log.Enabled(ctx, slog.LevelDebug) {
-			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", userOf(client)))
+			g.deps.Log.DebugContext(ctx, "socket admitted", "request", g.logged(r), "user", fmt.Sprintf("%.100q", client.SocketUser()))
 		}
 		return client, handshake.Refusal{}
 	case ctx.Err() == nil && v.refusal.RetryAfter == 0: // a busy handler is not the fault of this address
@@ -108,6 +114,9 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 	g.logRefusal(ctx, r, v)
 	g.countRefusal(r, v)
 	g.recordRefusal(client, v)
+	if identifies && v.outcome.isDecision() {
+		return session.Client{}, backoff.Explained(v.refusal)
+	}
 	if r.Transport == handshake.SSE { // has no socket to explain with, but always a reason
 		if v.outcome == originRefused {
 			v.refusal.Body = handshake.ReasonOrigin
@@ -119,14 +128,6 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 		return session.Client{Version: r.Version, Rejected: cmp.Or(v.refusal.Body, "rejected")}, handshake.Refusal{}
 	}
 	return session.Client{}, v.refusal
-}
-
-// userOf returns the user from the handler, or else from the token.
-func userOf(c session.Client) string {
-	if c.User == "" && c.Grant != nil {
-		return c.Grant.User
-	}
-	return c.User
 }
 
 // decision is the decision about a request.
@@ -188,6 +189,18 @@ func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client
 		client.Unchecked = sent.token
 	}
 	return client, decision{outcome: admitted}
+}
+
+// checkUser rejects a client that expects another user. Unless a connect handler has decided, a
+// socket without a user connects, because its joins can still name one.
+func (g judge) checkUser(client session.Client) decision {
+	user := client.SocketUser()
+	err := client.Expected.Check(user)
+	if err == nil || user == "" && g.config.Connect != ConnectHandler {
+		return decision{outcome: admitted}
+	}
+	detail := fmt.Errorf("the client expects the user %.100q, but its login names %.100q", client.Expected.User, user)
+	return forbid(userUnexpected, detail).because(err)
 }
 
 // mayOmit reports whether a client can connect without the grant that err denies

@@ -145,7 +145,7 @@ func TestAdmit(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			g := gate(t, c.config, c.backend, slog.New(slog.DiscardHandler))
 			client, refusal := g.Admit(t.Context(), c.request)
-			if refusal.Status != c.status || userOf(client) != c.user || c.status == 0 && client.Version != phx.V2 || refusal.After != 0 {
+			if refusal.Status != c.status || client.SocketUser() != c.user || c.status == 0 && client.Version != phx.V2 || refusal.After != 0 {
 				t.Errorf("%+v, %+v", client, refusal)
 			}
 			if c.backend != nil && c.backend.calls > 0 {

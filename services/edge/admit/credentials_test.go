@@ -37,8 +37,8 @@ func TestCredentials(t *testing.T) {
 		r := request("")
 		r.Params, _ = url.ParseQuery(c.query)
 		r.AllHeaders = http.Header{c.header: {c.value}}
-		if client, refusal := g.Admit(t.Context(), r); userOf(client) != c.user || refusal.Body != c.refusal || (refusal.Status == 0) != (c.refusal == "") {
-			t.Errorf("%+v: user %q, %+v", c, userOf(client), refusal)
+		if client, refusal := g.Admit(t.Context(), r); client.SocketUser() != c.user || refusal.Body != c.refusal || (refusal.Status == 0) != (c.refusal == "") {
+			t.Errorf("%+v: user %q, %+v", c, client.SocketUser(), refusal)
 		}
 	}
 }

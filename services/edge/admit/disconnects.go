@@ -74,7 +74,7 @@ func (d *Disconnects) Since(m Mark, client session.Client, connection uint64) (r
 	case d.count-m > keptDisconnects:
 		return "", true
 	}
-	for user := d.hash(userOf(client)); m < d.count; m++ {
+	for user := d.hash(client.SocketUser()); m < d.count; m++ {
 		if e := d.ring[m%keptDisconnects]; (e.user == 0 || e.user == user) && (e.connection == 0 || e.connection == connection) {
 			return e.reason, true
 		}

@@ -11,7 +11,7 @@ import (
 // names one, so that nobody can write into the list of another user.
 func (g *Authorizer) recordRefusal(client session.Client, v decision) {
 	if g.deps.Endings != nil {
-		g.deps.Endings.Add(cmp.Or(userOf(client), grant.UserOf(v.detail)), session.Ending{
+		g.deps.Endings.Add(cmp.Or(client.SocketUser(), grant.UserOf(v.detail)), session.Ending{
 			Kind: session.ConnectionRejected, Reason: v.outcome.String(), Detail: v.refusal.Body,
 		})
 	}

@@ -23,6 +23,7 @@ const (
 	handlerUnavailable         // the handler did not respond
 	keyInvalid                 // the API key of a Supabase client is not listed
 	handlerOverloaded          // the handler had no room for the call
+	userUnexpected             // the client expects another user
 	outcomes                   // number of outcomes
 )
 
@@ -30,14 +31,15 @@ const (
 func (o outcome) String() string {
 	return [outcomes]string{
 		"admitted", "origin_refused", "token_missing", "token_invalid", "token_expired", "token_unavailable",
-		"handler_refused", "handler_unavailable", "api_key_invalid", "handler_overloaded",
+		"handler_refused", "handler_unavailable", "api_key_invalid", "handler_overloaded", "user_unexpected",
 	}[o]
 }
 
 // isDecision reports whether the token or the handler was the reason of a rejection.
 // Other origins are not included, because their web pages must never get a socket.
 func (o outcome) isDecision() bool {
-	return o == tokenMissing || o == tokenInvalid || o == tokenExpired || o == handlerRefused || o == keyInvalid
+	return o == tokenMissing || o == tokenInvalid || o == tokenExpired || o == handlerRefused || o == keyInvalid ||
+		o == userUnexpected
 }
 
 // counts are the metrics of one mount.

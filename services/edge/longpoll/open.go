@@ -37,6 +37,9 @@ func (q request) open() {
 			q.postpone(refusal)
 		case refusal.Status >= http.StatusInternalServerError:
 			q.refuse(refusal.Status)
+		case refusal.Follows:
+			q.count(outcomeRefused)
+			q.write(phx.WithMember(backoff.Reason(refusal.Body, 0), "status", []byte("403")))
 		default:
 			q.forbid()
 		}

@@ -70,6 +70,9 @@ func New(conn Conn, shared *Shared, client Client) *Session {
 	if shared.Occupants != nil {
 		shared.Occupants.Enter(s, s.client.User(), "")
 	}
+	if client.Expected != nil {
+		s.post(protocol.Greet{})
+	}
 	if !client.Login.Ends().IsZero() {
 		s.post(protocol.Tick{})
 	}

@@ -34,6 +34,7 @@ type upgrade struct {
 	stream  *sse.Request // nil for a WebSocket
 
 	farewell wsframe.Frame // the only frame for a refused client; zero for an admitted one
+	delay    time.Duration // of this frame; a late handshake would delay the other tabs of a browser
 }
 
 // init sets up the connection of an upgrade.
@@ -73,11 +74,12 @@ func (s *Server) screen(m *mount) fiber.Handler {
 		up, protocol, no := s.checkUpgrade(c, m)
 		if no != nil {
 			s.recordRequest(no.why, c, no.detail)
-			s.delay(no.After)
 			if !no.Follows {
+				s.delay(no.After)
 				return no.respond(c)
 			}
-			up.farewell, acceptedConnOf(c).upgrade = backoff.Close(no.Refusal), up
+			up.farewell, up.delay = backoff.Close(no.Refusal), no.After
+			acceptedConnOf(c).upgrade = up
 		}
 		up.normalise(c, protocol)
 		return c.Next()

@@ -117,6 +117,7 @@ func (s *Server) upgrader() fiber.Handler {
 // dismiss closes the socket of a refused client, which gets neither an engine nor a session.
 func (s *Server) dismiss(g *acceptedConn) {
 	g.lingers = true // the client sends its joins as soon as the socket opens
+	s.delay(g.upgrade.delay)
 	if g.SetWriteDeadline(time.Now().Add(s.opts.Limits.CloseWait)) == nil {
 		_, _ = g.Write(g.upgrade.farewell.Wire()) // the client may have disconnected
 	}

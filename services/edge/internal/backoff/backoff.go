@@ -5,9 +5,11 @@
 package backoff
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -18,8 +20,11 @@ import (
 // Param is the parameter of a connection whose client reads [Close] and waits by itself.
 const Param = "_skein_wait"
 
-// CodeRefused closes the socket of a client with [Param]. It stands for the HTTP status 429.
-const CodeRefused wsframe.Code = 4429
+// Codes that close the socket of a client that follows its [Refusal]. They stand for HTTP statuses.
+const (
+	CodeRefused  wsframe.Code = 4429 // the client should wait
+	CodeRejected wsframe.Code = 4403 // the client needs another login
+)
 
 const (
 	// Patience is the time after the start of a handshake or a join until which its refusal may
@@ -42,7 +47,23 @@ type Refusal struct {
 	After  time.Duration // delay of the response
 
 	RetryAfter time.Duration // the client should try again after this time; 0 if it is not known
-	Follows    bool          // the client has sent [Param]
+	Follows    bool          // the client reads the refusal from a close frame, and waits by itself
+}
+
+// Temporary reports whether the same request can succeed later.
+func Temporary(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests ||
+		status == http.StatusRequestTimeout
+}
+
+// Explained returns the rejection of a login for a client that has asked for its reason. A temporary
+// status of a connect handler must not look like a logout.
+func Explained(r Refusal) Refusal {
+	r.Follows, r.Body = true, cmp.Or(r.Body, "rejected")
+	if Temporary(r.Status) {
+		r.RetryAfter = Soon()
+	}
+	return r
 }
 
 // Soon returns a time for a refusal whose cause names none. It varies, so that clients that were
@@ -75,7 +96,17 @@ func Seconds(wait time.Duration) string {
 // Close returns the frame that refuses a WebSocket whose client follows it. Browsers hide the
 // response to a failed handshake from the page, but not the reason of a close.
 func Close(r Refusal) wsframe.Frame {
-	return wsframe.NewClose(CodeRefused, string(Reason(r.Body, r.RetryAfter)))
+	const room = wsframe.MaxControl - 2 // beside the code
+	code, status := CodeRefused, []byte(nil)
+	if r.RetryAfter == 0 {
+		code, status = CodeRejected, strconv.AppendInt(nil, int64(r.Status), 10)
+	}
+	for runes := room; ; runes-- { // The reason is cut, so that the object stays complete.
+		object := phx.WithMember(Reason(fmt.Sprintf("%.*s", runes, r.Body), r.RetryAfter), "status", status)
+		if len(object) <= room {
+			return wsframe.NewClose(code, string(object))
+		}
+	}
 }
 
 func roundUp(d, unit time.Duration) int64 { return int64((d + unit - 1) / unit) }

@@ -137,7 +137,7 @@ func (c *Channel) caller(s *step) Caller {
 	who, token := s.who(), c.trustedToken(s)
 	caller := Caller{
 		Connection: s.Connection.ID, Topic: c.Name(), Private: c.extra.options.Private, JoinRef: plain(c.joinRef()),
-		User: cmp.Or(c.extra.user, who.user, token.User()), Claims: token.Claims(), Assigns: c.extra.assigns,
+		User: c.trustedUser(s), Claims: token.Claims(), Assigns: c.extra.assigns,
 	}
 	if caller.Assigns == nil {
 		caller.Assigns = who.assigns

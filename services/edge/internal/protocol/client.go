@@ -79,6 +79,8 @@ type identity struct {
 	unchecked string        // see [Hello]
 
 	spent time.Duration // since Settings.Start: when maxThrottle is used up; while flowing, when it is regained
+
+	expected *rights.Expectation
 }
 
 // Hello is what the edge knows about a new connection.
@@ -95,6 +97,8 @@ type Hello struct {
 	Unchecked string // the token it connected with, if the edge has no keys for it yet
 
 	Login *rights.Login // from the handler's Connect; if it has an end, the client needs a first [Tick]
+
+	Expected *rights.Expectation // of the client; if it has one, it needs a first [Greet]
 }
 
 // NewClient returns the state of a new connection.
@@ -103,9 +107,9 @@ func NewClient(h Hello) Client {
 	if !worthKeeping(h.Unchecked) {
 		h.Unchecked = ""
 	}
-	if h.User != "" || h.Grant != nil || h.Login != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" {
+	if h.User != "" || h.Grant != nil || h.Login != nil || h.Assigns != nil || h.Trace != nil || h.Unchecked != "" || h.Expected != nil {
 		c.identity = &identity{user: h.User, assigns: h.Assigns, trace: h.Trace, login: h.Login, unchecked: strings.Clone(h.Unchecked)}
-		c.identity.admitted = h.Login.Over(h.Grant)
+		c.identity.admitted, c.identity.expected = h.Login.Over(h.Grant), h.Expected
 		c.identity.token = cmp.Or(c.identity.admitted, h.Login.Token())
 	}
 	return c
@@ -134,9 +138,6 @@ func (c *Client) Closed() bool { return c.closed }
 
 // Moving reports whether the latest [Move] was not undone.
 func (c *Client) Moving() bool { return c.moving }
-
-// User returns the user of the socket; empty if it is unknown.
-func (c *Client) User() string { return c.userOf(nil) }
 
 // TokenExpires returns the end of the socket's token; zero for never.
 func (c *Client) TokenExpires() time.Time { return c.who().token.Expires() }
@@ -185,15 +186,6 @@ func (c *Client) who() identity {
 		return identity{}
 	}
 	return *c.identity
-}
-
-// userOf returns the user of a channel, or of the socket for nil; empty if it is unknown.
-func (c *Client) userOf(ch *Channel) string {
-	who := c.who()
-	if ch == nil || ch.extra == nil {
-		return cmp.Or(who.user, who.token.User())
-	}
-	return cmp.Or(ch.extra.user, who.user, ch.extra.token.User(), who.token.User())
 }
 
 // step is a client during one event.

@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -269,7 +270,11 @@ func (j *join) authorize(s *step) bool {
 	if c.extra.token == nil {
 		c.extra.token = s.who().token
 	}
-	if err := c.rules(s).MayJoin(c.extra.token, j.invalid, s.Now); err != nil {
+	err := cmp.Or(s.checkToken(c.extra.token), c.rules(s).MayJoin(c.extra.token, j.invalid, s.Now))
+	if err == nil && c.ns.Join != namespace.JoinHandler { // a handler can still name the user
+		err = c.checkUser(s)
+	}
+	if err != nil {
 		j.refuse(s, JoinUnauthorized, err)
 		return false
 	}
@@ -380,7 +385,9 @@ func (e JoinReplied) apply(s *step) {
 	before := s.userOf(c)
 	j.response, c.extra.user, c.extra.assigns = r, r.User, r.Assigns
 	c.extra.admitted = e.Err == nil && !r.Refused
-	switch {
+	switch unexpected := c.checkUser(s); {
+	case c.extra.admitted && unexpected != nil && !j.abandoned(s):
+		j.refuse(s, JoinUnauthorized, unexpected)
 	case c.extra.admitted:
 		j.identified(s, before)
 		j.next(s)

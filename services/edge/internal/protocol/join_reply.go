@@ -3,6 +3,7 @@ package protocol
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -62,9 +63,13 @@ func (j *join) encode(s *step, start channel.Position) ([]wsframe.Frame, error) 
 	err := errors.Join(err1, err2, rights.ValidatePresence(j.response.Presence), rights.CheckPresenceKey(j.Options.Key))
 	j.entry = j.response.Presence
 	if p := &c.ns.Presence; err == nil && p.Enabled() && p.Key != namespace.KeyHandler {
-		j.entry, err = rights.PresenceOf(p, j.params.json(), c.rules(s).Listed(c.trustedToken(s)), s.Now)
+		j.entry, err = rights.PresenceOf(p, j.params.json(), c.rules(s).Listed(c.trustedToken(s), c.trustedUser(s)), s.Now)
 	}
-	return append(j.withOldClose(reply), pushes...), err
+	frames := append(j.withOldClose(reply), pushes...)
+	if user := s.userOf(c); s.who().expected != nil && user != s.User() {
+		frames = slices.Insert(frames, 0, c.Notice(rights.EventUser, named(user)))
+	}
+	return frames, err
 }
 
 // encodeReply adds the cursor start to the response of a client that resumes, unless it is zero.

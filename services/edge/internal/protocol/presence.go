@@ -88,7 +88,7 @@ func tracked(s *step, c *Channel, r PushRequest) (presenceChange, error) {
 	case !rights.IsObject(r.Meta):
 		return presenceChange{}, ErrNoFields
 	}
-	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, c.rules(s).Listed(c.token()))}
+	entry := &Presence{Key: c.extra.options.Key, Meta: rights.WithClaims(bytes.Clone(r.Meta), p.Meta, c.rules(s).Listed(c.token(), s.userOf(c)))}
 	switch {
 	case c.extra.entry != nil:
 		entry.Key = c.extra.entry.Key

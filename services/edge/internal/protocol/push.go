@@ -198,7 +198,7 @@ func withSender(s *step, c *Channel, m phx.Message) ([]byte, error) {
 		return nil, grant.ErrExpired
 	}
 	sender := phx.Null
-	if user := c.caller(s).User; user != "" {
+	if user := c.trustedUser(s); user != "" {
 		sender = phx.Text(user)
 	}
 	return s.dialect(c.ns).WithField(m, c.ns.Sender, sender)

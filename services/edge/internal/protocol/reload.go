@@ -72,10 +72,13 @@ func (e Checked) apply(s *step) {
 	if s.Unchecked() == "" {
 		return
 	}
-	before := s.User()
-	s.identity.unchecked, s.identity.token = "", cmp.Or(s.identity.token, rights.NewToken(e.Grant))
-	if s.User() != before && !s.closed {
-		s.do(Identify{nil, s.User()})
+	before, t := s.User(), rights.NewToken(e.Grant)
+	s.identity.unchecked = ""
+	if s.checkToken(t) == nil {
+		s.identity.token = cmp.Or(s.identity.token, t)
+	}
+	if !s.closed {
+		s.identify(nil, before)
 	}
 }
 
@@ -144,6 +147,9 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && !sameAccess(ns, c.ns))
 	if gainsToken {
 		token, invalid = c.spareToken(s, e)
+		if err := s.checkToken(token); err != nil {
+			return err
+		}
 	}
 	if !sameAccess(ns, c.ns) {
 		// An expired token has its grace time, as under the old rules.
@@ -156,6 +162,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 		return rights.ErrRulesChanged
 	case !NeedsJoin(ns, c.ns):
 		c.adopt(s, ns, token, gainsToken)
+		return c.checkUser(s)
 	case c.phase != joined:
 	case e.Rejoin:
 		return rights.ErrRulesChanged
@@ -188,9 +195,7 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 			c.extra = new(extra)
 		}
 		c.extra.token, c.extra.spare, c.extra.warned = token, "", false
-		if s.userOf(c) != before {
-			s.do(Identify{c, s.userOf(c)})
-		}
+		s.identify(c, before)
 	}
 	was := c.ns
 	c.ns = ns

@@ -45,12 +45,6 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return nil
 }
 
-// lostUser reports whether only a token that is no longer trusted has named the user. A push would
-// then look like that of an anonymous client, so it has to wait for a new token.
-func (c *Channel) lostUser(s *step) bool {
-	return c.token().User() != "" && c.trustedToken(s) == nil && c.extra.user == "" && s.who().user == ""
-}
-
 // overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) overdue(s *step) error {
@@ -175,7 +169,7 @@ func (n *renewal) verified(s *step, t *rights.Token, err error) {
 func (n *renewal) adopt(s *step, t *rights.Token) error {
 	socket := s.who().token
 	replaced := cmp.Or(n.c.token(), socket)
-	if user := replaced.User(); user != "" && user != t.User() {
+	if user := replaced.User(); user != "" && user != t.User() || s.checkToken(t) != nil {
 		return rights.ErrUserChanged
 	}
 	if err := s.readmit(replaced, t); err != nil {
@@ -189,9 +183,7 @@ func (n *renewal) adopt(s *step, t *rights.Token) error {
 			s.identity = new(identity)
 		}
 		s.identity.token = t
-		if s.User() != before {
-			s.do(Identify{nil, s.User()})
-		}
+		s.identify(nil, before)
 	}
 	for _, c := range s.channels {
 		if c.extra == nil || c.phase == ended || !cmp.Or(c.extra.token, socket).Equal(replaced) {
@@ -220,11 +212,14 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 	if err := c.rules(s).MayStay(c.extra.token, t); err != nil {
 		return err
 	}
-	before := s.userOf(c)
-	c.extra.token, c.extra.warned = t, false
-	if user := s.userOf(c); user != before {
-		s.do(Identify{c, user})
+	before, old := s.userOf(c), c.extra.token
+	c.extra.token = t
+	if s.checkToken(t) != nil || s.userOf(c) != before && c.checkUser(s) != nil {
+		c.extra.token = old
+		return rights.ErrUserChanged
 	}
+	c.extra.warned = false
+	s.identify(c, before)
 	c.watchRights(s)
 	return nil
 }

@@ -93,11 +93,11 @@ func merge(first, second []byte) []byte {
 	return append(bytes.TrimSuffix(merged, []byte(",")), '}')
 }
 
-// Listed returns the claims for the entry of a client in a presence list. A user without any has the
-// claim sub there, as in topics, although the user alone does not count as a token.
-func (r Rules) Listed(t *Token) *Token {
-	if t != nil || r.User == "" || !r.Namespace.Presence.UsesClaims() {
+// Listed returns the claims for the entry of a client in a presence list. If they lack sub, the user
+// takes its place, as in topics, whichever claim or handler has named the user.
+func (r Rules) Listed(t *Token, user string) *Token {
+	if user == "" || !r.Namespace.Presence.UsesClaims() || t.Claim(grant.UserClaim) != nil {
 		return t
 	}
-	return &Token{grant: &grant.Grant{User: r.User, Claims: withUser(nil, r.User)}}
+	return &Token{grant: &grant.Grant{User: user, Claims: withUser(t.Claims(), user)}}
 }

@@ -152,7 +152,7 @@ func (s *Stream) rejected(t *topic, reason string, wait time.Duration) {
 	switch status := o.statusOf(reason, wait); {
 	case reason == channel.ErrOverloaded.Error():
 		s.postpone(t, cmp.Or(wait, backoff.Soon()))
-	case t.optional && !isTemporary(status) && s.topics.open() > 1:
+	case t.optional && !backoff.Temporary(status) && s.topics.open() > 1:
 		s.closeTopic(t, reason)
 		s.settled()
 	default:

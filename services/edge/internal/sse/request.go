@@ -15,6 +15,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 )
 
 // MaxTopics limits the topics of a stream, so that its id fits into the 8 KiB that many proxies
@@ -32,8 +33,9 @@ const mediaType = "text/event-stream"
 
 // Minimum times until EventSource connects again. It has no backoff.
 const (
-	retryAfterMove = 250 * time.Millisecond
-	retryOtherwise = time.Second
+	retryAfterMove    = 250 * time.Millisecond
+	retryOtherwise    = time.Second
+	retryAfterRefusal = 10 * time.Second
 )
 
 // Request is a request for a stream, until it has a response.
@@ -44,6 +46,8 @@ type Request struct {
 	id      []byte // of a client that reconnects, as from [topics.appendID]; nil for none
 	headers http.Header
 	framing framing
+
+	identifies bool // the client wants the reason of a rejection, which EventSource hides
 }
 
 // NewRequest returns a request that can only be refused until [Request.Parse] accepts it.
@@ -82,7 +86,7 @@ func (r *Request) Parse(method string, hello *handshake.Request) handshake.Refus
 	if r.topics.open() == 0 {
 		return handshake.Refusal{Status: http.StatusNoContent} // stops EventSource
 	}
-	r.params = hello.Params
+	r.params, r.identifies = hello.Params, hello.Params.Has(rights.IdentifyParam)
 	return handshake.Refusal{}
 }
 
@@ -164,13 +168,15 @@ func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 		return response(status, h, nil)
 	case status == http.StatusMethodNotAllowed:
 		h.Set("Allow", "GET, OPTIONS")
-	case isTemporary(status):
+	case backoff.Temporary(status):
 		reason = cmp.Or(reason, channel.ErrUnavailable.Error())
 		if acceptsStream(r.headers) {
-			return r.shortStream(name, reason, no.RetryAfter)
+			return r.shortStream(notice(name, eventDisconnected, backoff.Reason(reason, no.RetryAfter)), no.RetryAfter)
 		}
 		h.Set("Retry-After", backoff.Seconds(no.RetryAfter))
 		h.Set("Access-Control-Expose-Headers", "Retry-After")
+	case r.identifies && acceptsStream(r.headers) && (no.Follows || status == http.StatusForbidden && name != phx.Null):
+		return r.shortStream(notice(name, eventRefused, because(cmp.Or(reason, "rejected"))), retryAfterRefusal)
 	}
 	body := fmt.Appendf(nil, `{"topic":%s,%s`+"\n", name, backoff.Reason(cmp.Or(reason, "rejected"), no.RetryAfter)[1:])
 	h.Set("Content-Type", "application/json")
@@ -178,19 +184,14 @@ func (r *Request) refuse(no handshake.Refusal, name phx.Term) []byte {
 	return response(status, h, body)
 }
 
-// isTemporary reports whether the same request can succeed later.
-func isTemporary(status int) bool {
-	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
-}
-
 // shortStream returns a complete response that makes EventSource try again. wait is the time until
 // the next request, or 0 for the usual one.
-func (r *Request) shortStream(name phx.Term, reason string, wait time.Duration) []byte {
+func (r *Request) shortStream(event []byte, wait time.Duration) []byte {
 	body := retry(retryOtherwise)
 	if wait > 0 {
 		body = fmt.Appendf(nil, "retry: %d\n", wait.Milliseconds())
 	}
-	body = append(body, notice(name, eventDisconnected, backoff.Reason(reason, wait))...)
+	body = append(body, event...)
 	if r.id != nil { // some clients forget their id after a stream without one
 		body = append(body[:len(body)-1], r.id...)
 	}

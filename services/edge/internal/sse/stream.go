@@ -19,6 +19,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -30,6 +31,7 @@ const (
 	eventClosed       = "skein:closed"        // the topic has ended
 	eventTokenExpired = "skein:token_expired" //nolint:gosec // a name
 	eventDisconnected = "skein:disconnected"  // the stream ends, and EventSource connects again
+	eventRefused      = "skein:refused"       // the same after a rejection
 )
 
 const (
@@ -104,6 +106,9 @@ func (s *Stream) Send(f wsframe.Frame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.topics.find(e.Topic)
+	if t == nil && string(e.Event) == `"`+rights.EventUser+`"` { // of the connection
+		s.write(notice(phx.Null, rights.EventUser, e.Payload()))
+	}
 	if s.ended || t == nil || t.closed {
 		return
 	}

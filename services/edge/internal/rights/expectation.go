@@ -1,0 +1,51 @@
+package rights
+
+import (
+	"net/url"
+	"strings"
+)
+
+// Parameters of a handshake.
+const (
+	UserParam     = "_skein_user"     // the user that the client expects; empty for a guest
+	IdentifyParam = "_skein_identify" // the client wants its user, or else the reason of its rejection
+)
+
+// EventUser tells such a client the user of its socket or of a channel, with the payload {"user": NAME}.
+const EventUser = "skein:user"
+
+// Reasons for a client that expects another user. They never name the actual one.
+const (
+	ErrOtherUser Error = "another user"
+	ErrNoUser    Error = "login required"
+)
+
+// Expectation belongs to a client that is told its user. It can only reject, and so grants nothing.
+// It is immutable, and nil is a client that has sent neither parameter.
+type Expectation struct {
+	User   string
+	Stated bool // otherwise every user is right
+}
+
+// TakeExpectation removes the parameters, so that no handler mistakes them for a login.
+func TakeExpectation(params url.Values) *Expectation {
+	if !params.Has(UserParam) && !params.Has(IdentifyParam) {
+		return nil
+	}
+	// The copy releases the memory of the URL.
+	e := &Expectation{User: strings.Clone(params.Get(UserParam)), Stated: params.Has(UserParam)}
+	params.Del(UserParam)
+	params.Del(IdentifyParam)
+	return e
+}
+
+// Check returns the reason if the client does not expect a user, which is empty for a guest.
+func (e *Expectation) Check(user string) error {
+	switch {
+	case e == nil || !e.Stated || e.User == user:
+		return nil
+	case user == "":
+		return ErrNoUser
+	}
+	return ErrOtherUser
+}
