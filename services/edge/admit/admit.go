@@ -13,6 +13,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/url"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
@@ -90,7 +92,7 @@ type judge struct {
 
 func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
 	identifies := r.Params.Has(rights.IdentifyParam)
-	expected := rights.TakeExpectation(r.Params)
+	expected := takeExpectation(r.Params)
 	client, v := g.decide(ctx, r)
 	client.Expected = expected
 	if v.outcome == admitted {
@@ -189,6 +191,18 @@ func (g judge) decide(ctx context.Context, r *handshake.Request) (session.Client
 		client.Unchecked = sent.token
 	}
 	return client, decision{outcome: admitted}
+}
+
+// takeExpectation removes the parameters, so that no handler mistakes them for a login.
+func takeExpectation(params url.Values) *rights.Expectation {
+	if !params.Has(rights.UserParam) && !params.Has(rights.IdentifyParam) {
+		return nil
+	}
+	// The copy releases the memory of the URL.
+	e := &rights.Expectation{User: strings.Clone(params.Get(rights.UserParam)), Stated: params.Has(rights.UserParam)}
+	params.Del(rights.UserParam)
+	params.Del(rights.IdentifyParam)
+	return e
 }
 
 // checkUser rejects a client that expects another user. Unless a connect handler has decided, a

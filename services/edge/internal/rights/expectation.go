@@ -1,10 +1,5 @@
 package rights
 
-import (
-	"net/url"
-	"strings"
-)
-
 // Parameters of a handshake.
 const (
 	UserParam     = "_skein_user"     // the user that the client expects; empty for a guest
@@ -25,18 +20,6 @@ const (
 type Expectation struct {
 	User   string
 	Stated bool // otherwise every user is right
-}
-
-// TakeExpectation removes the parameters, so that no handler mistakes them for a login.
-func TakeExpectation(params url.Values) *Expectation {
-	if !params.Has(UserParam) && !params.Has(IdentifyParam) {
-		return nil
-	}
-	// The copy releases the memory of the URL.
-	e := &Expectation{User: strings.Clone(params.Get(UserParam)), Stated: params.Has(UserParam)}
-	params.Del(UserParam)
-	params.Del(IdentifyParam)
-	return e
 }
 
 // Check returns the reason if the client does not expect a user, which is empty for a guest.
