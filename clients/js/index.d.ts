@@ -8,13 +8,18 @@ export type ConnectionState = "closed" | "connecting" | "open" | "waiting";
 export type ChannelStatus = "waiting" | "joining" | "joined" | "closed";
 
 export interface ClientOptions {
+  /**
+   * The user who is logged in, as the server names it. The edge refuses everybody else, so the client never
+   * sends, shows or deletes anything of another user. Create a new client for each login; omit it for a guest.
+   */
+  expectedUser?: string | number;
   /** Requests a token from your backend. It is called again when the token expires or is refused, and after a failure. */
   getToken?: () => string | Promise<string>;
   /** Keeps unsent messages and cursors across a reload, such as `localStorage`. */
   store?: Store;
   /** The parameters of the URL, for your connect handler. */
   params?: Params;
-  /** Receives the errors of your functions and of the store, rejected joins, and gaps without `onLoad`. The default prints them. */
+  /** Receives the errors of your functions and of the store, refused connections and joins, and gaps without `onLoad`. The default prints them. */
   onError?: (error: unknown) => void;
   /** The URL parameter for the token. By default, the token is in a header. */
   param?: string;
@@ -31,9 +36,11 @@ export class SkeinClient {
   /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. For long-poll, pass a Socket of phoenix.js instead. */
   constructor(url: string | { channel(topic: string, params?: object): unknown }, options?: ClientOptions);
   readonly state: ConnectionState;
+  /** Why the edge has refused the latest attempt: `another user`, or any other text for a user who is logged out. Otherwise null. */
+  readonly refusal: string | null;
   /** Calls the listener after each change of `state`. The result removes it. */
   onState(listener: (state: ConnectionState) => void): () => void;
-  /** Stays connected until `disconnect`. Messages and cursors belong to the user, whose default is the claim `sub` of the token. */
+  /** Stays connected until `disconnect`. The argument names the user of a client without `expectedUser`, or of its stored messages. */
   connect(user?: string | number | null): void;
   /** Ends the connection, and drops its token. Channels and unsent messages continue after the next `connect` of the same user. */
   disconnect(): void;
@@ -240,8 +247,8 @@ export interface Authentication {
 export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): Authentication;
 
 /**
- * Names the user who is logged in, so that unsent messages never go out under another one. It is
- * needed if the user is not the claim `sub` of a JWT, for example with cookies.
+ * Names the user who is logged in, so that unsent messages never go out under another one. Only
+ * `expectedUser` of a SkeinClient also protects messages from before the first connection.
  */
 export function identify(socket: AuthenticatedSocket, getUser: () => string | number | null | undefined): void;
 
@@ -260,6 +267,8 @@ export interface StreamEvent<Payload = any> {
 }
 
 export interface FollowOptions {
+  /** The user who is logged in, as the server names it. The edge rejects the stream of anybody else. */
+  expectedUser?: string | number;
   /** The `cursor` of an earlier `follow`, or the id of an event. For a single topic, it can be the cursor of a publish. */
   since?: string | null;
   /**

@@ -25,6 +25,7 @@ export interface Closing {
 
 export interface PollResponse {
   status?: number;
+  reason?: string;
   retry_after_ms?: unknown;
 }
 
@@ -96,9 +97,9 @@ export interface Socket extends Timing {
   makeRef(): string;
   push(frame: Frame): void;
   encode(frame: Frame, callback: (data: string | ArrayBuffer) => unknown): unknown;
+  decode(data: unknown, callback: (frame: Frame) => unknown): unknown;
   defaultEncoder<T>(frame: Frame, callback: (data: ArrayBuffer) => T): T;
   onConnOpen(): void;
-  onConnMessage(message: unknown): void;
   onConnClose(event?: Closing): void;
   onOpen(callback: Listener): string;
   onClose(callback: Listener): string;

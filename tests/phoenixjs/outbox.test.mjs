@@ -93,7 +93,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
       const edge = new Edge(t, phoenix, { longPollFallbackMs: 2500 }, (socket) => authenticate(socket, () => `token-${++requests}`));
       await edge.pass(0);
       const { conn } = edge;
-      assert.match(conn.url, /&_skein_wait=1$/);
+      assert.match(conn.url, /&_skein_wait=1&_skein_identify=1$/);
       edge.open();
       edge.close(4429, JSON.stringify({ reason: "overloaded", retry_after_ms: 8000 }));
       await edge.pass(7999);

@@ -159,7 +159,7 @@ test("cancel and a signal without a reason reject with an AbortError", async (t)
 
 test("a handshake without a response is repeated with more time, unless the network changes", async (t) => {
   const app = new App(t, { params: { a: { b: "c d" } } });
-  assert.equal(app.conns[0].url, "ws://edge/socket/websocket?a%5Bb%5D=c%20d&vsn=2.0.0&_skein_wait=1");
+  assert.equal(app.conns[0].url, "ws://edge/socket/websocket?a%5Bb%5D=c%20d&vsn=2.0.0&_skein_wait=1&_skein_identify=1");
   for (const [time, state] of [[10_000, "waiting"], [1000, "connecting"], [18_000, "connecting"], [2000, "waiting"], [2000, "connecting"]]) {
     await app.pass(time);
     assert.equal(app.client.state, state);

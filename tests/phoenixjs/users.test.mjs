@@ -83,22 +83,18 @@ for (const [version, phoenix] of Object.entries(versions)) {
       edge.expect("key=b");
     });
 
-    for (const [earlier, outcomes] of [["ada", []], ["bob", ["a user changed"]], [null, ["a user changed"]]]) {
-      test(`a message from before the first token waits for that token: ${earlier}`, async (t) => {
-        const requests = [];
-        const edge = new Edge(t, phoenix, {}, (socket) => authenticate(socket, () => new Promise((resolve) => requests.push(resolve)), { onError() {} }));
-        edge.send("a");
-        edge.socket.disconnect(); // as the strict mode of React does
-        edge.socket.connect();
-        requests[1](sign({ sub: "ada" }));
-        await settle();
-        await edge.join();
-        edge.expect();
-        requests[0](earlier && sign({ sub: earlier }));
-        await edge.settled(...outcomes);
-        edge.expect(...(outcomes.length > 0 ? [] : ["key=a"]));
-      });
-    }
+    test("a token that arrives after a disconnect and a connect gives no earlier message to its user", async (t) => {
+      const requests = [];
+      const edge = new Edge(t, phoenix, {}, (socket) => authenticate(socket, () => new Promise((resolve) => requests.push(resolve))));
+      edge.send("a");
+      edge.socket.disconnect();
+      edge.socket.connect();
+      for (const respond of requests) respond(sign({ sub: "bob" }));
+      await settle();
+      await edge.join();
+      edge.expect();
+      await edge.settled("a user changed");
+    });
 
     for (const source of ["a request from before the logout", "a refresh after the logout"]) {
       test(`${source} does not give a message to the next user`, async (t) => {

@@ -2,11 +2,11 @@ import { toBase64 } from "./base64.js";
 import { reportIfSlow } from "./callback.js";
 
 /** @import { Outgoing } from "./message.js" */
-/** @import { ChannelStore, StoredUser } from "./store.js" */
+/** @import { Author, ChannelStore, StoredUser } from "./store.js" */
 
 /**
- * @typedef {{ user: StoredUser, key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
- * @typedef {{ page: number, key: string, user: StoredUser, formerUser?: StoredUser, removed?: boolean }} Slot what the store should say about a message that it has
+ * @typedef {Author & { key: string, event: string, payload?: unknown, bytes?: string }} StoredMessage
+ * @typedef {Author & { page: number, key: string, formerUser?: StoredUser, removed?: boolean }} Slot what the store should say about a message that it has
  * @typedef {{ first: number, end: number }} PageRange
  */
 
@@ -22,14 +22,19 @@ const maxPages = 100_000; // a longer range is damaged
  *     skein:pages:TOPIC      the range of the further pages, if there are any
  *     skein:page:N:TOPIC     one of these; a missing page is empty
  *
- * Other tabs change the same pages, so each write follows a read, and no message ever moves.
+ * With an expected user, the keys begin with skein:@USER. Other tabs change the same pages, so each
+ * write follows a read, and no message ever moves.
  */
 export class Archive {
-  /** @param {ChannelStore} owner */
-  constructor(owner) {
+  /**
+   * @param {ChannelStore} owner
+   * @param {(name: string) => import("./item.js").Item} itemOf
+   */
+  constructor(owner, itemOf) {
     this.owner = owner;
-    this.head = owner.item("unsent"); // all work waits for its turn at this item
-    this.range = owner.item("pages");
+    this.itemOf = itemOf;
+    this.head = itemOf("unsent"); // all work waits for its turn at this item
+    this.range = itemOf("pages");
     this.added = /** @type {Set<Outgoing>} */ (new Set()); // not written yet
     this.refused = /** @type {Set<Outgoing>} */ (new Set()); // their write has failed, and no later message is stored
     this.slots = /** @type {Map<Outgoing, Slot>} */ (new Map());
@@ -40,7 +45,7 @@ export class Archive {
 
   /** @type {(page: number) => import("./item.js").Item} */
   item(page) {
-    return page === 0 ? this.head : this.owner.item(`page:${page}`);
+    return page === 0 ? this.head : this.itemOf(`page:${page}`);
   }
 
   /** @type {(page: number) => Promise<StoredMessage[]>} */
@@ -99,10 +104,10 @@ export class Archive {
 
   /** @type {(message: Outgoing, slot: Slot) => void} */
   label(message, slot) {
-    const user = this.owner.nameOf(message.login);
-    if (user === slot.user) return;
+    const { user, known } = this.owner.authorOf(message.login);
+    if (user === slot.user && known === slot.known) return;
     if (!this.changes.has(slot)) slot.formerUser = slot.user;
-    slot.user = user;
+    [slot.user, slot.known] = [user, known];
     this.changes.add(slot);
   }
 
@@ -124,7 +129,14 @@ export class Archive {
   async flush() {
     const { report } = this.owner;
     await this.writeChanges().catch(report); // first, because a full store needs the room
+    await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     await this.writeAdded();
+  }
+
+  /** @returns {Promise<boolean>} whether no tab has a message in the store */
+  async isEmpty() {
+    const { first, end } = await this.readRange();
+    return first === end && (await this.readPage(0)).length === 0;
   }
 
   /** @returns {Promise<void>} */
@@ -135,9 +147,9 @@ export class Archive {
       const list = await this.readPage(page);
       const slots = changes.filter((slot) => slot.page === page);
       for (const slot of slots) {
-        const i = list.findIndex(({ key, user }) => key === slot.key && (slot.removed || user === slot.formerUser));
+        const i = list.findIndex((stored) => this.isEntryOf(slot, stored));
         if (i >= 0 && slot.removed) list.splice(i, 1);
-        else if (i >= 0) list[i].user = slot.user;
+        else if (i >= 0) Object.assign(list[i], { user: slot.user, known: slot.known });
         this.changes.delete(slot); // before the write, during which it can change again
       }
       await this.item(page).write(list.length > 0 ? list : null).catch((error) => {
@@ -147,6 +159,12 @@ export class Archive {
       emptied ||= page > 0 && list.length === 0;
     }
     if (emptied) await this.trimRange();
+  }
+
+  /** @type {(slot: Slot, stored: StoredMessage) => boolean} Two users can choose the same key. */
+  isEntryOf(slot, stored) {
+    if (stored.key !== slot.key) return false;
+    return slot.removed ? this.owner.mayTake(stored) : stored.user === slot.formerUser;
   }
 
   /** @returns {Promise<void>} */
@@ -192,7 +210,7 @@ export class Archive {
     const entries = messages.map((message) => this.entryOf(message));
     await this.item(page).write([...list, ...entries]);
     for (const [i, message] of messages.entries()) {
-      const slot = { page, key: message.key, user: entries[i].user };
+      const slot = { page, key: message.key, user: entries[i].user, known: entries[i].known };
       // During the write, the message can get its reply or its user.
       if (source.delete(message)) this.slots.set(message, slot);
       else this.erase(slot);
@@ -204,7 +222,7 @@ export class Archive {
 
   /** @type {(message: Outgoing) => StoredMessage} */
   entryOf({ login, key, event, payload }) {
-    return { user: this.owner.nameOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }) };
+    return { ...this.owner.authorOf(login), key, event, ...(payload instanceof ArrayBuffer ? { bytes: toBase64(new Uint8Array(payload)) } : { payload }) };
   }
 }
 

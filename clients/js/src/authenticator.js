@@ -1,4 +1,6 @@
 import { backoff } from "./backoff.js";
+import { guarded } from "./callback.js";
+import { now } from "./clock.js";
 import { Token, requestToken } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
@@ -12,8 +14,11 @@ export class Authenticator {
    */
   constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    this.report = report;
-    this.token = new Token(() => this.request(caller, getToken));
+    const request = () => requestToken(caller, getToken, owner.wire.timing.timeout).catch((error) => {
+      report(error);
+      return "";
+    });
+    this.token = new Token(request, (text) => guarded(report, () => owner.admission.obtained(text)));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
@@ -32,6 +37,7 @@ export class Authenticator {
   dialed() {
     const { token } = this;
     [this.inherited, this.validAtDial] = [token.text, !token.expired];
+    this.owner.admission.credentials = token.text;
     token.doubt(); // until the socket opens, because browsers do not reveal why a handshake has failed
   }
 
@@ -53,7 +59,7 @@ export class Authenticator {
   /** @type {(expired: boolean) => Promise<boolean>} gets a new token for a channel, and gives up only with the connection */
   async obtain(expired) {
     const { token } = this;
-    if (Date.now() - this.obtained < sharedFor && !token.renewal && !token.expired) return true;
+    if (now() - this.obtained < sharedFor && !token.renewal && !token.expired) return true;
     if (expired) token.expire();
     this.obtaining ??= this.persevere().finally(() => (this.obtaining = null));
     return this.obtaining;
@@ -65,7 +71,7 @@ export class Authenticator {
     const old = token.text;
     for (let tries = 1; owner.isOpen; tries++) {
       if ((token.text !== old && !token.expired) || (await token.renew())) {
-        this.obtained = Date.now();
+        this.obtained = now();
         return true;
       }
       if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));
@@ -90,28 +96,5 @@ export class Authenticator {
     if (!(await this.token.renew())) return false;
     await Promise.all(Array.from(this.owner.channels, ({ renewal }) => renewal.refresh()));
     return true;
-  }
-
-  /**
-   * @param {string} caller
-   * @param {() => string | Promise<string>} getToken
-   * @returns {Promise<string>} a new token, or an empty string after an error
-   */
-  async request(caller, getToken) {
-    const { owner } = this;
-    const login = owner.logins.current;
-    const request = {};
-    if (login.named || !owner.logins.over) login.asking = request; // after a logout, the token cannot tell who wrote the earlier messages
-    try {
-      const text = await requestToken(caller, getToken, owner.wire.timing.timeout);
-      if (login.asking === request) owner.learn(login, text); // otherwise a later request knows better
-      return text;
-    } catch (error) {
-      this.report(error);
-      return "";
-    } finally {
-      if (login.asking === request) login.asking = undefined;
-      owner.identified();
-    }
   }
 }

@@ -1,5 +1,7 @@
 // The times between attempts.
 
+import { now } from "./clock.js";
+
 export const longestPause = 10_000;
 const maxRetryTime = 60_000;
 
@@ -40,7 +42,7 @@ export class Hold {
   /** @type {(refusal: { retry_after_ms?: unknown } | null | undefined) => void} */
   refused(refusal) {
     const time = retryTime(refusal);
-    this.until = time > 0 ? Date.now() + time : 0;
+    this.until = time > 0 ? now() + time : 0;
   }
 
   /** @returns {void} */
@@ -48,9 +50,9 @@ export class Hold {
     this.until = 0;
   }
 
-  /** @type {(pause: number) => number} The limit is for a clock that was set back. */
+  /** @type {(pause: number) => number} */
   extend(pause) {
-    return Math.max(pause, Math.min(this.until - Date.now(), 2 * maxRetryTime));
+    return Math.max(pause, this.until - now());
   }
 }
 
@@ -63,10 +65,10 @@ export class TokenPace {
 
   /** @returns {boolean} whether a request may begin now */
   take() {
-    const now = Date.now();
-    if (now < this.notBefore) return false;
-    this.tries = now - this.notBefore > 60_000 ? 1 : this.tries + 1;
-    this.notBefore = now + Math.min(1000 * 2 ** this.tries, 30_000);
+    const time = now();
+    if (time < this.notBefore) return false;
+    this.tries = time - this.notBefore > 60_000 ? 1 : this.tries + 1;
+    this.notBefore = time + Math.min(1000 * 2 ** this.tries, 30_000);
     return true;
   }
 }

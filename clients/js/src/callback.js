@@ -31,7 +31,7 @@ export function callListener(report, listener) {
   if (isPromise(result)) result.then(null, report);
 }
 
-/** @type {(error: unknown) => void} A gap is routine in a topic without a history. */
+/** @type {(error: unknown) => void} A gap is no fault of the page. */
 const logError = (error) => console[Object(error).name === "GapError" ? "warn" : "error"](error);
 
 /**

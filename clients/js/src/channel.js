@@ -1,6 +1,9 @@
+import { anotherUser, userEvent } from "./admission.js";
 import { Hold } from "./backoff.js";
 import { guarded } from "./callback.js";
 import { positionOf } from "./cursor.js";
+import { labelOf } from "./guess.js";
+import { isBlank } from "./login.js";
 import { Outbox } from "./outbox.js";
 import { Renewal } from "./renewal.js";
 
@@ -10,6 +13,9 @@ import { Renewal } from "./renewal.js";
 
 /** @type {(frame: Frame) => boolean} is false for the events of the protocol, and for those that phoenix.js makes of replies */
 export const isMessage = (frame) => positionOf(frame) !== undefined || !/^(phx|chan_reply)_/.test(frame.event);
+
+/** @type {(frame: Frame) => boolean} A broadcast with the same event has no join_ref. */
+export const namesUser = (frame) => frame.event === userEvent && Boolean(frame.join_ref);
 
 /** ChannelState owns all that the package knows about a channel. The order in which its parts learn of an event is decided here. */
 export class ChannelState {
@@ -23,6 +29,7 @@ export class ChannelState {
     this.wire = wire;
     /** @type {import("./login.js").Login} */
     this.login = logins.over ? {} : logins.current; // whose messages the readers have
+    this.user = /** @type {string | null} */ (null); // if the edge has named another one than the socket's
     this.outbox = new Outbox(this);
     this.renewal = new Renewal(this);
     this.readers = /** @type {Set<Reader>} */ (new Set());
@@ -92,7 +99,7 @@ export class ChannelState {
   joined(reply) {
     const { cursor } = this;
     clearTimeout(this.timer);
-    this.login = this.connection.logins.connected;
+    this.login = this.connection.logins.current;
     [this.failures, this.response, this.error] = [0, reply, null];
     this.hold.release();
     this.renewal.joined();
@@ -116,7 +123,8 @@ export class ChannelState {
   /** @type {(frame: Frame) => boolean} reports whether the application may get the frame */
   receive(frame) {
     const { event, payload, ref } = frame;
-    if (this.cursor?.accepts(frame) === false) return false;
+    if (namesUser(frame)) this.connection.admission.channelNamed(this, String(Object(payload).user));
+    if (namesUser(frame) || this.cursor?.accepts(frame) === false) return false;
     if (event === "phx_reply") this.replied(Object(payload), ref);
     if (event === "phx_error") this.failed(Object(payload).reason);
     if (event === "skein:token_expired") this.renewal.expired();
@@ -136,6 +144,8 @@ export class ChannelState {
       this.hold.refused(reply.response);
       this.renewal.joinRejected(reply.response?.reason);
     }
+    const reason = reply.status === "error" && reply.response?.reason;
+    if (reason === anotherUser || reason === "token of another user") this.connection.admission.doubtToken();
   }
 
   /** @type {(reason: unknown) => void} */
@@ -155,26 +165,26 @@ export class ChannelState {
   /** @returns {void} follows the store's reading of an earlier page */
   restored() {
     this.identified();
-    if (this.deferred) this.joinNow();
+    this.onChange();
   }
 
   /** @returns {void} follows news about the user of the connection */
   identified() {
     const { logins } = this.connection;
-    if (this.login.user !== undefined && logins.compare(this.login) === "other") this.forgetUser();
+    if (!isBlank(this.login) && logins.compare(this.login) === "other") this.forgetUser();
     this.outbox.identified();
     this.store?.identified();
     for (const reader of this.readers) if (reader.waiting.length > 0) reader.proceed();
+    if (this.deferred) this.joinNow();
   }
 
   /** @returns {void} */
   forgetUser() {
     const { current } = this.connection.logins;
     // Credentials without a name also differ for the same user, who must not lose the missed messages.
-    const certain = Boolean(this.login.named || current.named);
+    const certain = this.login.replaced || [this.login, current].some((login) => login.known || labelOf(login) !== undefined);
     this.cursor?.forget({ position: certain });
-    this.login = current;
-    this.response = null;
+    [this.login, this.user, this.response] = [current, null, null];
     this.presence?.clear();
     for (const reader of this.readers) {
       if (certain) reader.forget();

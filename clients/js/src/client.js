@@ -1,11 +1,14 @@
+import { checkedUser } from "./admission.js";
 import { Authenticator } from "./authenticator.js";
 import { callListener, checkFunctions, patience, reporter, within } from "./callback.js";
+import { labelOf } from "./guess.js";
 import { checkStore, writesOf } from "./item.js";
 import { checkJSON } from "./message.js";
 import { adoptSocket } from "./phoenix-socket.js";
 import { Screen, handleOf, subscribe } from "./screen.js";
 import { ChannelStore } from "./store.js";
 import { SharedTopic } from "./topic.js";
+import { UnsentTopics, prefixOfUser } from "./unsent-topics.js";
 import { WebSocketWire } from "./websocket.js";
 
 /** @import * as api from "../index.js" */
@@ -23,10 +26,11 @@ export class SkeinClient {
     const { connection } = client;
     const { connector } = connection;
     Object.defineProperty(this, "state", { enumerable: true, get: () => connector.state });
+    Object.defineProperty(this, "refusal", { enumerable: true, get: () => connection.admission.refusal });
     /** @type {api.SkeinClient["onState"]} */
     this.onState = (listener) => subscribe(connector.listeners, (state) => callListener(connection.report, () => listener(state)));
     this.connect = client.connect.bind(client);
-    this.disconnect = client.disconnect.bind(client);
+    this.disconnect = () => connection.disconnect();
     this.networkAvailable = () => connector.wake(true);
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
@@ -41,7 +45,7 @@ class Client {
    * @param {api.ClientOptions} options
    */
   constructor(url, options) {
-    const { getToken, onError, param, prefix, store, transport } = options;
+    const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
     checkFunctions("SkeinClient", { getToken, onError, transport });
     if (store) checkStore("SkeinClient", store);
     this.connection = wireFor(url, options).connection;
@@ -51,6 +55,27 @@ class Client {
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
     if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+    // An undefined value is refused too, because it would silently turn the check off.
+    if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
+  }
+
+  /** @type {(user: string) => void} */
+  expect(user) {
+    const { connection, prefix, store } = this;
+    connection.admission.expect(user);
+    if (!store) return;
+    const unsent = new UnsentTopics(store, prefixOfUser(prefix, user), connection.report);
+    connection.onOpen = () => {
+      for (const channel of connection.channels) channel.store?.reload();
+      void unsent.item.inTurn(async () => this.sendStored(await unsent.read()));
+    };
+  }
+
+  /** @type {(topics: Map<string, import("../phoenix.js").Params>) => void} A topic stays open until its messages have replies. */
+  sendStored(topics) {
+    for (const [name, params] of topics) {
+      if (!this.closed && !this.topics.has(name)) this.join(name, { params }).leave();
+    }
   }
 
   /** @type {(user?: string | number | null) => void} */
@@ -59,16 +84,11 @@ class Client {
     if (this.closed) throw new Error("connect: the client is closed; create a new one");
     if (user !== null && typeof user !== "string" && typeof user !== "number") throw new TypeError("connect: the user must be a string or a number, such as the id of the account");
     const name = user === null ? null : String(user);
-    if (logins.active && name !== null && name !== logins.current.user) this.disconnect(); // a connection keeps its user, even a guest
-    if (!logins.active) [logins.name, logins.naming] = [name, { name }];
+    const isOther = name !== null && name !== labelOf(logins.current) && logins.expected === null;
+    if (logins.active && isOther) this.connection.disconnect(); // a connection keeps its user, even a guest
+    if (!logins.active) logins.name = name;
+    this.connection.whileHidden = true;
     void this.connection.connect();
-  }
-
-  /** @returns {void} */
-  disconnect() {
-    // Even if a connect follows at once, a request that is under way must not decide who owns the unsent messages.
-    this.connection.logins.current.asking = undefined;
-    this.connection.disconnect();
   }
 
   /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */

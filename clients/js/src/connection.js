@@ -1,6 +1,9 @@
+import { Admission } from "./admission.js";
 import { backoff } from "./backoff.js";
 import { guarded, patience, reporter } from "./callback.js";
+import { now } from "./clock.js";
 import { Connector } from "./connector.js";
+import { labelOf } from "./guess.js";
 import { Logins } from "./login.js";
 import { SizeGuard } from "./size.js";
 
@@ -14,6 +17,7 @@ export const closeSessionGone = 3410; // long-poll, which does not say whether a
 const closeKicked = 1001;
 const closePolicy = 1008;
 const closeTooLarge = 1009;
+export const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const longestHandshake = 80_000;
 
@@ -25,9 +29,12 @@ export class Connection {
     this.connector = new Connector(this);
     this.channels = /** @type {Set<ChannelState>} */ (new Set());
     this.logins = new Logins();
+    this.admission = new Admission(this);
     this.sizes = new SizeGuard(this.channels);
     this.authenticator = /** @type {Authenticator | null} */ (null); // with getToken
     this.report = reporter(undefined);
+    this.onOpen = () => {}; // precedes the joins of each connection
+    this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
     this.handshakeTime = patience; // it doubles after each timeout, so that a slow connect handler still succeeds
     this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
   }
@@ -42,6 +49,7 @@ export class Connection {
     if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
     this.logins.begin();
     guarded(this.report, () => this.author());
+    this.identified();
     return this.connector.start();
   }
 
@@ -49,16 +57,20 @@ export class Connection {
   disconnect(closing) {
     this.connector.stop();
     this.logins.end();
+    this.admission.refusal = this.admission.reported = null;
     this.authenticator?.forget(); // the next connect may be that of another user
     this.wire.hangUp(closing);
   }
 
   /** @returns {true | Promise<boolean>} */
   prepare() {
-    const { authenticator } = this;
+    const { admission, authenticator } = this;
     this.replyDue = Infinity;
-    this.learn(this.logins.current, authenticator ? null : this.wire.credentials());
-    return authenticator?.token.prepare() ?? true;
+    admission.askApp();
+    if (authenticator) return authenticator.token.prepare();
+    admission.credentials = this.wire.credentials();
+    admission.obtained(admission.credentials);
+    return true;
   }
 
   /** @returns {void} */
@@ -79,8 +91,8 @@ export class Connection {
 
   /** @returns {void} begins the time of a handshake */
   expectOpen() {
-    this.logins.connected = this.logins.current;
     this.authenticator?.dialed();
+    this.admission.greeted = false;
     this.connector.enter("connecting");
     this.replyDue = Infinity;
     this.expectReply(Math.max(this.handshakeTime, this.wire.timing.timeout));
@@ -88,8 +100,8 @@ export class Connection {
 
   /** @type {(limit: number) => void} drops the connection unless the edge responds within the limit; an earlier limit stays */
   expectReply(limit) {
-    this.replyDue = Math.min(this.replyDue, Date.now() + limit);
-    this.connector.after(Math.max(this.replyDue - Date.now(), 0), () => {
+    this.replyDue = Math.min(this.replyDue, now() + limit);
+    this.connector.after(Math.max(this.replyDue - now(), 0), () => {
       if (!this.isOpen) this.handshakeTime = Math.min(2 * this.handshakeTime, longestHandshake);
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
@@ -103,16 +115,20 @@ export class Connection {
     this.planHeartbeat();
     this.sizes.reset();
     this.authenticator?.token.trust();
+    this.onOpen();
     announce?.();
     for (const channel of this.channels) channel.opened();
   }
 
-  /** @returns {void} follows each frame */
-  heard() {
-    if (!this.isOpen) return;
+  /** @type {(frame: import("./wire.js").Frame) => boolean} reports whether the wire may pass a frame on */
+  heard(frame) {
+    if (!this.isOpen) return true;
+    this.admission.receive(frame);
+    if (!this.isOpen) return false;
     this.connector.failures = 0; // not earlier, because a refused connection opens too
     this.connector.hold.release();
     if (this.replyDue < Infinity) this.planHeartbeat();
+    return true;
   }
 
   /** @returns {void} */
@@ -138,8 +154,9 @@ export class Connection {
 
   /** @returns {void} */
   suspend() {
-    // The user may log out on another page. If tokens name nobody, only the old one is sure to be that of the same user.
-    if (this.logins.current.named) this.authenticator?.forget();
+    // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
+    const { current } = this.logins;
+    if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
     this.wire.hangUp();
   }
 
@@ -155,7 +172,9 @@ export class Connection {
     if (code === closePolicy) this.authenticator?.token.doubt();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
+    if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
   }
 
   /** @type {(refusal: { retry_after_ms?: unknown } | null) => void} */
@@ -166,23 +185,8 @@ export class Connection {
 
   /** @returns {Login} the login to which a new message belongs */
   author() {
-    this.learn(this.logins.current, null);
+    this.admission.askApp();
     return this.logins.current;
-  }
-
-  /** @type {(login: Login, credentials: string | null) => void} applies what the credentials of a login say about its user */
-  learn(login, credentials) {
-    const { logins } = this;
-    const before = logins.current;
-    if (!logins.learn(login, credentials)) return;
-    // A connection keeps its user, so the new one needs another.
-    if (logins.current !== before) {
-      // A token that has revealed the change replaces the old one. If each token has its own sub, further requests would never end.
-      if (logins.naming.subject === undefined) this.authenticator?.forget();
-      else this.authenticator?.token.expire();
-      this.drop({ reason: "user changed" });
-    }
-    this.identified();
   }
 
   /** @returns {void} */
@@ -191,7 +195,7 @@ export class Connection {
   }
 }
 
-/** @type {(reason: string) => { retry_after_ms?: unknown } | null} */
+/** @type {(reason: string) => { reason?: unknown, retry_after_ms?: unknown } | null} */
 function parseRefusal(reason) {
   try {
     return JSON.parse(reason);

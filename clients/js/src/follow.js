@@ -1,9 +1,12 @@
+import { anotherUser, checkedUser, userEvent } from "./admission.js";
 import { TokenPace, backoff, retryTime } from "./backoff.js";
 import { callListener, patience, reporter } from "./callback.js";
+import { now } from "./clock.js";
 import { Connector } from "./connector.js";
+import { OwnCheck, hintsOf } from "./guess.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
 import { readStream, streamHeartbeat } from "./stream.js";
-import { Token, claimsOf, requestToken } from "./token.js";
+import { Token, requestToken } from "./token.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Ending } from "./stream.js" */
@@ -51,6 +54,8 @@ class Follower {
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
     this.pace = new TokenPace();
     this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
+    this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
+    if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
     this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
     this.heard = 0; // when the stream last had data
@@ -84,7 +89,7 @@ class Follower {
 
   /** @returns {Promise<void>} */
   async dial() {
-    const user = claimsOf(this.token?.text ?? "")?.sub;
+    const user = this.ownCheck ? undefined : hintsOf(this.token?.text ?? "").subject;
     if (this.user !== undefined && user !== this.user) for (const topic of this.topics) topic.forget();
     this.user = user;
     const connection = new AbortController();
@@ -105,7 +110,7 @@ class Follower {
 
   /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
   probe(networkChanged) {
-    if (networkChanged || Date.now() - this.heard > streamHeartbeat + patience) this.connection.abort();
+    if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
   }
 
   /** @returns {void} */
@@ -120,15 +125,19 @@ class Follower {
     const topics = this.topics.filter(({ rejection }) => !rejection);
     const { connector, token } = this;
     const [used, wasValid] = [token?.text, !token?.expired];
-    let [open, renewing] = [false, false];
+    let [open, renewing, foreign] = [false, false, false];
     const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
+      const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
+      foreign = !open && !told && !this.allows(used ?? "");
+      if (foreign) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
       const expired = event?.event === "skein:token_expired" || (!open && wasValid && Boolean(token?.expired));
       if (!open) this.opened(connection);
       if (expired && !renewing) void this.renew(connection, used);
       [open, renewing] = [true, renewing || expired];
-      this.receive(topics, event, fields);
-    }, () => (this.heard = Date.now()));
+      if (!told) this.receive(topics, event, fields);
+    }, () => (this.heard = now()));
+    if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") return this.rejected(topics, ending);
@@ -137,6 +146,12 @@ class Follower {
     connector.hold.refused(ending.payload);
     this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
     return backoff.reconnectAfterMs(++connector.failures);
+  }
+
+  /** @type {(token: string) => boolean} judges the token of a stream whose edge has not named its user */
+  allows(token) {
+    this.ownCheck?.warn(this.report);
+    return this.ownCheck?.allows(token) ?? true;
   }
 
   /** @type {(reason: unknown) => void} asks for a new token before the next request */

@@ -1,33 +1,31 @@
-import { claimsOf } from "./token.js";
+import { labelOf, seemSame } from "./guess.js";
 
 /**
  * Login is the time from a connect of the application to its disconnect, or to a change of the user.
- * @typedef {object} Login
- * @property {string} [user] absent until it is known
- * @property {boolean} [named] the user is a name; otherwise it is a text that a new token can change
- * @property {object} [asking] the latest request for a token, while it may still reveal the user
+ * @typedef {import("./guess.js").Hints & LoginFields} Login
+ *
+ * @typedef {object} LoginFields
+ * @property {string} [known] the user as the edge names it; empty for a guest
+ * @property {string} [name] the user as the application names it
+ * @property {string} [offered] the application's latest name, which can have outlasted its user
+ * @property {boolean} [heard] an edge has said all that it knows
+ * @property {boolean} [replaced] another user has followed
  * @property {Map<string, object>} [stores] those that have had it as their last user, by the key of that item
  */
 
-/**
- * Naming is the time in which the application gives the same name.
- * @typedef {object} Naming
- * @property {string | null} name
- * @property {string} [subject] the claim sub of its first token
- * @property {boolean} [outdated] its latest token has another one, as after a login in another tab
- */
+/** @type {(login: Login) => boolean} reports whether nothing at all is known about its user */
+export const isBlank = (login) => (labelOf(login) ?? login.mark ?? login.known) === undefined;
 
-/** Logins decides whether a message belongs to the current user of a socket. */
+/** Logins decides whether a message belongs to the current user. With an expected user, there is only one login. */
 export class Logins {
   constructor() {
+    this.expected = /** @type {string | null} */ (null);
     this.current = /** @type {Login} */ ({});
-    this.connected = this.current; // of the latest connection
     this.active = false; // between connect and disconnect
     this.over = false; // the next connect begins a new login
     this.first = this.current; // only its user can be the last one of a store
     this.getUser = /** @type {(() => unknown) | null} */ (null); // with identify
     this.name = /** @type {string | null} */ (null); // the argument of connect
-    this.naming = /** @type {Naming} */ ({ name: null });
   }
 
   /** @returns {void} */
@@ -38,52 +36,44 @@ export class Logins {
 
   /** @returns {void} */
   end() {
-    const { current } = this;
-    this.over ||= this.active;
+    this.over ||= this.active && this.expected === null;
     this.active = false;
-    // A request that is under way can return the token of the next user. A connect that follows at once, as in the strict mode of React, is no logout.
-    void Promise.resolve().then(() => this.over && (current.asking = undefined));
   }
 
-  /** @type {(login: Login, credentials: string | null) => boolean} reports whether there is news about a user */
-  learn(login, credentials) {
-    const claimed = credentials === null ? null : userOf(credentials);
-    const name = this.validName(claimed?.named && login === this.current ? claimed.user : undefined);
-    const found = name === null ? claimed : { user: name, named: true };
-    if (!found || (found.user === login.user && found.named === login.named)) return false;
-    if (!login.named) Object.assign(login, found);
-    else if (found.named && login === this.current) this.current = found;
-    return true;
-  }
-
-  /** @type {(subject?: string) => string | null} returns the name that the application gives, unless it has outlasted its user */
-  validName(subject) {
+  /** @returns {Login | null} the name that the application gives, if it is a new one */
+  newName() {
     const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
-    if (name !== this.naming.name) {
-      this.naming = { name }; // the token may be older than the name
-    } else if (subject !== undefined) {
-      this.naming.subject ??= subject;
-      this.naming.outdated = subject !== this.naming.subject;
-    }
-    return this.naming.outdated ? null : name;
+    return name === null || name === this.current.offered || this.expected !== null ? null : { name, offered: name };
+  }
+
+  /** @type {(facts: Login) => boolean} adds to the current login, and reports whether another one had to begin */
+  learn(facts) {
+    const { current } = this;
+    /** @type {(mine?: string, theirs?: string) => boolean} */
+    const differ = (mine, theirs) => mine !== undefined && theirs !== undefined && mine !== theirs;
+    const guessed = !(current.known && facts.known) && differ(current.subject, facts.subject);
+    const changed = guessed || differ(current.known, facts.known) || differ(labelOf(current), facts.name);
+    if (changed) this.replace();
+    Object.assign(this.current, facts);
+    return changed;
+  }
+
+  /** @returns {void} */
+  replace() {
+    this.current.replaced = true;
+    this.current = { offered: this.current.offered };
   }
 
   /** @type {(login: Login) => "same" | "other" | "undecided"} compares the user of a login with the current one */
   compare(login) {
-    const { user } = this.current;
-    if (login === this.current) return "same";
-    if (user === undefined || (login.user === undefined && login.asking)) return "undecided";
-    return login.user === user ? "same" : "other";
+    const { current } = this;
+    if (login === current) return "same";
+    if (login.replaced || (login.name ?? current.name) !== (current.name ?? login.name)) return "other";
+    if (login.known !== undefined && current.known !== undefined && (login.known || current.known)) {
+      return login.known === current.known ? "same" : "other";
+    }
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    return login.known && !current.heard ? "undecided" : "other";
   }
-}
-
-/** @type {(params: import("../phoenix.js").Params) => string} */
-export const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
-
-/** @type {(credentials: string) => Login} */
-function userOf(credentials) {
-  const claims = claimsOf(credentials);
-  if (claims?.sub !== undefined) return { user: String(claims.sub), named: true };
-  const lasting = claims && JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 });
-  return { user: lasting ?? credentials, named: false };
 }

@@ -44,8 +44,7 @@ export class Outbox {
 
   /** @returns {Outgoing | undefined} the oldest message, unless the channel has to wait anyway */
   get next() {
-    const { logins } = this.owner.connection;
-    const ready = this.owner.isJoined && this.pause === undefined && logins.compare(logins.connected) === "same";
+    const ready = this.owner.isJoined && this.pause === undefined;
     return ready ? this.queue.values().next().value : undefined;
   }
 
@@ -65,7 +64,7 @@ export class Outbox {
     message.unlisten = () => signal?.removeEventListener("abort", abort);
     this.queue.add(message);
     this.size += message.size;
-    this.owner.store?.archive.add(message);
+    this.owner.store?.add(message);
     this.flush();
   }
 
@@ -118,7 +117,7 @@ export class Outbox {
     this.size -= message.size;
     if (this.queue.size === 0) this.endPause();
     this.owner.connection.sizes.passed(message);
-    this.owner.store?.archive.remove(message, replied);
+    this.owner.store?.remove(message, replied);
   }
 
   /** @type {(message: Outgoing, error: unknown) => void} */
@@ -141,8 +140,11 @@ export class Outbox {
 
   /** @returns {void} follows news about the user */
   identified() {
+    const { logins } = this.owner.connection;
     for (const message of this.queue) {
-      if (this.owner.connection.logins.compare(message.login) === "other") this.giveUp(message, "user changed");
+      const verdict = logins.compare(message.login);
+      if (verdict === "other") this.giveUp(message, "user changed");
+      if (verdict === "same" && logins.current.heard) message.login = logins.current; // which may know the user better
     }
     void Promise.resolve().then(() => this.announce()); // the caller may be connect, right after join
     this.flushSoon();

@@ -1,10 +1,10 @@
 import { guarded } from "./callback.js";
-import { Connection, closeNormal, closeSessionGone } from "./connection.js";
+import { Connection, closeForbidden, closeNormal, closeSessionGone } from "./connection.js";
 import { pageIsHiding } from "./device.js";
 import { utf8 } from "./frame.js";
-import { credentialsIn } from "./login.js";
+import { credentialsIn } from "./guess.js";
 import { PhoenixChannel } from "./phoenix-channel.js";
-import { closeQuietly } from "./websocket.js";
+import { closeQuietly, queryOf } from "./websocket.js";
 
 /** @import { Channel, Closing, Listener, Params, PollResponse, Socket, Transport } from "../phoenix.js" */
 /** @import { Frame } from "./wire.js" */
@@ -73,7 +73,8 @@ class PhoenixSocket {
     this.watchPolls(socket.conn);
     if (used) {
       logins.begin();
-      logins.learn(logins.current, this.credentials());
+      connection.admission.credentials = this.credentials();
+      connection.admission.obtained(connection.admission.credentials);
     }
     if (socket.connectClock > 1 && !socket.closeWasClean) {
       connection.expectOpen();
@@ -115,8 +116,7 @@ class PhoenixSocket {
       socket.channels = others; // the first versions of 1.7 also remove every channel that waits for its join
     };
     socket.push = socket.push.bind(socket); // a channel behind a Proxy would wrap the transport too
-    // Browsers hide the response to a handshake. With this parameter, a refusal is a close frame instead.
-    socket.endPointURL = () => `${endPointURL.call(socket)}&_skein_wait=1`;
+    socket.endPointURL = () => [endPointURL.call(socket), ...queryOf(connection.admission.params())].join("&");
     socket.reconnectTimer.scheduleTimeout = () => {};
     socket.resetHeartbeat = () => {};
   }
@@ -124,7 +124,7 @@ class PhoenixSocket {
   /** @returns {void} */
   hookEvents() {
     const { socket, connection } = this;
-    const { encode, onConnMessage, onConnOpen, transportConnect } = socket;
+    const { decode, encode, onConnOpen, transportConnect } = socket;
     socket.transportConnect = () => {
       if (connection.connector.state === "closed") return; // a fallback to long-poll has outlasted a disconnect
       connection.expectOpen();
@@ -132,11 +132,10 @@ class PhoenixSocket {
       this.watchPolls(socket.conn);
     };
     socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.onConnMessage = (message) => {
-      connection.heard();
-      onConnMessage.call(socket, message);
-    };
+    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame) && callback(frame));
     socket.onConnClose = (event) => {
+      // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
+      if (event?.code === closeForbidden) for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
       this.announced = socket.conn;
       socket.closeWasClean = true; // otherwise phoenix.js connects when its page is shown, even within a retry time
       clearTimeout(socket.fallbackTimer); // after a refusal, long-poll would only add to the load
@@ -204,7 +203,7 @@ class PhoenixSocket {
   redial() {
     const { socket } = this;
     this.hangUp();
-    if (!socket.pageHidden || socket.reconnectWhenHidden) socket.connect();
+    if (!socket.pageHidden || this.connection.whileHidden || socket.reconnectWhenHidden) socket.connect();
   }
 
   /** @type {(closing?: Closing) => void} */
@@ -243,7 +242,10 @@ class PhoenixSocket {
       };
       ajax.call(conn, method, headers, body, timedOut, (response) => {
         if (current()) this.polled(method, response);
-        if (current()) callback(response);
+        if (!current()) return;
+        callback(response);
+        // phoenix.js has closed the connection, and keeps the reason to itself.
+        if (response?.status === 403 && response.reason) this.connection.admission.refused(response.reason);
       });
     };
   }

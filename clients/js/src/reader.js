@@ -53,7 +53,7 @@ export class Reader {
     this.started = this.received !== null; // false until there are messages that can be missed
     this.placed = false; // it knows where the messages of the channel begin
     this.doubted = false; // its state may be that of another user, so the next join calls onLoad
-    this.stuck = false; // a listener has failed, and no load can make up for that
+    this.stuck = false; // a listener has failed, and no load has begun since
     this.finished = false; // no further load begins
   }
 
@@ -83,21 +83,22 @@ export class Reader {
     if (this.finished) return;
     const { doubted } = this;
     [this.placed, this.doubted] = [true, false];
-    if (continued === null || continued !== this.received) return this.skipTo(position);
+    const hasHistory = position !== null || this.received !== null;
+    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
     if (doubted && this.onLoad.exists) this.reload(this.onLoad);
     this.receive({ position });
   }
 
-  /** @type {(position: string | null) => void} lets the application load all that is before a position */
-  skipTo(position) {
+  /** @type {(position: string | null, options?: { routine: boolean }) => void} lets the application load all before a position */
+  skipTo(position, { routine } = { routine: false }) {
     const gap = this.started;
     const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
     this.started = true;
     if (loaders.length === 0) {
-      if (gap && this.listens()) this.report(gapError(this.topic));
+      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
       return this.receive({ position });
     }
-    this.complete = this.cursor;
+    [this.complete, this.stuck] = [this.cursor, false];
     this.received = this.handled = position;
     this.waiting = []; // the load is newer
     if (this.current) this.current.position = undefined;
@@ -165,8 +166,7 @@ export class Reader {
   /** @type {(before: string | null) => void} keeps the cursor before a message that was not handled, until a load has succeeded */
   failed(before) {
     if (!this.incomplete) this.complete = before;
-    const loader = this.loaders.filter(({ exists }) => exists).pop();
-    if (loader) loader.request();
+    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
     else this.stuck = true;
     this.onProgress();
   }

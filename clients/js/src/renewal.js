@@ -1,5 +1,7 @@
+import { anotherUser } from "./admission.js";
 import { TokenPace } from "./backoff.js";
 import { guarded } from "./callback.js";
+import { now } from "./clock.js";
 import { isTemporary } from "./outbox.js";
 
 /** @import { Authenticator } from "./authenticator.js" */
@@ -7,7 +9,10 @@ import { isTemporary } from "./outbox.js";
 const tokenExpired = "token expired";
 const unauthorized = "unauthorized"; // the default reason of handlers
 // Another token can help after these errors of a join.
-const tokenReasons = [tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized];
+const tokenReasons = [
+  tokenExpired, "token invalid", "token required", "not allowed by token", "not allowed for this user", unauthorized,
+  "login required", anotherUser,
+];
 
 /** Renewal gives the latest token of a socket to one channel, and asks for a new one when the channel needs it. */
 export class Renewal {
@@ -83,7 +88,7 @@ export class Renewal {
   /** @type {(reason: unknown) => void} is for a joined channel, whose need the edge may not report again */
   renewWhenDue(reason) {
     if (!this.authenticator || this.waiting || !this.owner.isJoined) return;
-    const wait = this.pace.notBefore - Date.now();
+    const wait = this.pace.notBefore - now();
     clearTimeout(this.timer);
     if (wait > 0) this.timer = setTimeout(() => this.renewWhenDue(reason), wait);
     else this.renewIfDue(reason);

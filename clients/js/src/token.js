@@ -1,5 +1,6 @@
 import { fromBase64 } from "./base64.js";
 import { within } from "./callback.js";
+import { now } from "./clock.js";
 import { textOf } from "./frame.js";
 
 /** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
@@ -24,18 +25,22 @@ export async function requestToken(caller, getToken, timeout) {
 
 /** Token is the latest token of a socket or a stream. */
 export class Token {
-  /** @param {() => Promise<string>} request returns an empty string after an error */
-  constructor(request) {
+  /**
+   * @param {() => Promise<string>} request returns an empty string after an error
+   * @param {(text: string) => void} [onNew] can forget the token again
+   */
+  constructor(request, onNew) {
     this.request = request;
+    this.onNew = onNew;
     this.text = "";
-    this.expires = 0; // by the clock of this device
+    this.expires = 0; // a time of now
     this.doubted = false; // the next connection asks for a new token, and uses this one only if that fails
     this.renewal = /** @type {Promise<boolean> | null} */ (null);
   }
 
   /** @returns {boolean} whether there is no token, or one that has expired */
   get expired() {
-    return this.expires <= Date.now();
+    return this.expires <= now();
   }
 
   /** @returns {void} notes that the edge, whose clock counts, has called the token expired */
@@ -70,8 +75,10 @@ export class Token {
     const renewal = (this.renewal ??= this.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
-      if (text !== "") [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
-      return text !== "";
+      if (text === "") return false;
+      [this.text, this.expires, this.doubted] = [text, expiryOf(text), false];
+      this.onNew?.(text);
+      return this.text === text;
     }));
     return renewal;
   }
@@ -84,5 +91,5 @@ export class Token {
  */
 function expiryOf(token) {
   const { exp = Infinity, iat = -Infinity } = claimsOf(token) ?? {};
-  return Math.min(1000 * Number(exp), Date.now() + 1000 * (Number(exp) - Number(iat)));
+  return now() + Math.min(1000 * Number(exp) - Date.now(), 1000 * (Number(exp) - Number(iat)));
 }

@@ -15,6 +15,7 @@ export class SharedTopic {
     this.screens = /** @type {Set<Screen>} */ (new Set());
     this.sources = /** @type {Screen[]} */ ([]); // of the parameters: the first screen, and the hooks
     this.fresh = true; // a join with the cursor and parameters of a first screen is due
+    this.rejection = /** @type {unknown} */ (undefined); // the latest reason for a rejected join
     this.planned = false; // a call of reconcile
     this.channel = wire.channel(name, () => this.params());
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
@@ -53,7 +54,16 @@ export class SharedTopic {
   changed() {
     if (this.channel.ended) this.onClosed();
     if (this.screens.size === 0) this.reconcileSoon();
+    if (this.screens.size === 0) this.reportRejection();
     for (const screen of [...this.screens]) screen.notify();
+  }
+
+  /** @returns {void} tells the application why the messages of a topic without a screen wait */
+  reportRejection() {
+    const { connection, error, outbox, wire } = this.channel;
+    if (!error || error.reason === this.rejection || error.retry_after_ms !== undefined || outbox.queue.size === 0) return;
+    this.rejection = error.reason;
+    if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
 
   /**
@@ -71,7 +81,7 @@ export class SharedTopic {
     const { channel, cursor, screens } = this;
     this.planned = false;
     if (channel.ended) return;
-    if (channel.outbox.queue.size === 0) {
+    if (channel.outbox.queue.size === 0 && !channel.store?.mayAdd) {
       if (screens.size === 0) return channel.wire.leave();
       this.sources = this.sources.filter((screen) => !screen.hook || screens.has(screen));
     }
@@ -96,7 +106,7 @@ export class SharedTopic {
   /** @returns {void} leaves the unsent messages in the store */
   close() {
     const { channel } = this;
-    channel.store?.archive.close();
+    channel.store?.close();
     channel.outbox.clear("client closed");
     for (const screen of this.screens) screen.reader.close();
     channel.wire.leave();

@@ -1,10 +1,10 @@
 import { backoff } from "./backoff.js";
 import { toBase64 } from "./base64.js";
 import { guarded, patience } from "./callback.js";
-import { ChannelState } from "./channel.js";
+import { ChannelState, namesUser } from "./channel.js";
 import { Connection, closeNormal } from "./connection.js";
 import { bytesOf, decodeFrame, encodeFrame } from "./frame.js";
-import { credentialsIn } from "./login.js";
+import { credentialsIn } from "./guess.js";
 
 /** @import { Params, Transport } from "../phoenix.js" */
 /** @import { Frame } from "./wire.js" */
@@ -57,7 +57,7 @@ export class WebSocketWire {
     const { connection, url, transport = globalThis.WebSocket } = this;
     if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
     const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
-    const query = queryOf({ ...this.params(), vsn: "2.0.0", _skein_wait: 1 }).join("&");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.admission.params() }).join("&");
     const conn = /** @type {Transport} */ (new transport(`${mount}/websocket?${query}`, this.protocols()));
     this.conn = conn;
     conn.binaryType = "arraybuffer";
@@ -65,9 +65,8 @@ export class WebSocketWire {
     conn.onclose = (event) => connection.drop(event);
     conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
     conn.onmessage = ({ data }) => {
-      connection.heard();
       const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame) this.channels.get(frame.topic)?.receive(frame);
+      if (frame && connection.heard(frame)) this.channels.get(frame.topic)?.receive(frame);
     };
   }
 
@@ -105,7 +104,7 @@ export class WebSocketWire {
 }
 
 /** @type {(params: object, parent?: string) => string[]} writes nested values as Phoenix reads them: a[b]=c */
-function queryOf(params, parent) {
+export function queryOf(params, parent) {
   return Object.entries(params).flatMap(([key, value]) => {
     const name = parent ? `${parent}[${key}]` : key;
     if (value === undefined || value === null) return [];
@@ -150,7 +149,7 @@ class WebSocketChannel {
     if (join_ref && join_ref !== this.joinRef) return;
     const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
     if (event === "phx_close") return this.close(payload);
-    if (this.status !== "joined" && !reply && event !== "phx_error") return;
+    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
     state.receive(frame);
     if (reply?.status === "ok") {
       this.status = "joined";

@@ -1,0 +1,136 @@
+import { OwnCheck, hintsOf } from "./guess.js";
+
+/** @import { ChannelState } from "./channel.js" */
+/** @import { Frame } from "./wire.js" */
+
+export const userEvent = "skein:user";
+export const anotherUser = "another user";
+
+/** @type {(caller: string, user: unknown) => string} */
+export function checkedUser(caller, user) {
+  if ((typeof user === "string" && user !== "") || Number.isSafeInteger(user)) return String(user);
+  throw new TypeError(`${caller}: expectedUser must be the name or the id of the user, as the server has it`);
+}
+
+/** Admission follows what the edges say about the user of a socket: they name it, or they refuse it. */
+export class Admission {
+  /** @param {import("./connection.js").Connection} owner */
+  constructor(owner) {
+    this.owner = owner;
+    this.logins = owner.logins;
+    this.ownCheck = /** @type {OwnCheck | null} */ (null); // with an expected user
+    this.credentials = ""; // of the latest connection, except for cookies
+    this.greeted = false; // the first frame of this connection has arrived
+    this.checked = /** @type {boolean | null} */ (null); // whether the latest edge knows the event for users
+    this.admitted = ""; // the credentials of that connection, until they are refused
+    this.refusal = /** @type {string | null} */ (null); // the reason for which the latest attempt has failed
+    this.reported = /** @type {string | null} */ (null); // the latest reason since a connection has worked
+  }
+
+  /** @type {(user: string) => void} */
+  expect(user) {
+    const { logins, owner } = this;
+    if (logins.active || logins.over || logins.expected !== null || [...owner.channels].some(({ store }) => store)) {
+      throw new Error("SkeinClient: the Socket is in use already; with expectedUser, pass a new one");
+    }
+    logins.expected = user;
+    logins.learn({ name: user, known: user });
+    this.ownCheck = new OwnCheck(user);
+  }
+
+  /** @returns {Record<string, string>} Browsers hide the response to a handshake, so these also ask for close frames. */
+  params() {
+    const { expected } = this.logins;
+    return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
+  }
+
+  /** @returns {void} asks the application for its user */
+  askApp() {
+    const { logins, owner } = this;
+    const facts = logins.newName();
+    if (!facts) return;
+    if (logins.learn(facts)) {
+      owner.authenticator?.forget();
+      this.reconnect();
+    }
+    owner.identified();
+  }
+
+  /** @type {(credentials: string) => void} follows a new token, or the parameters of an attempt */
+  obtained(credentials) {
+    const { logins, ownCheck } = this;
+    const before = logins.current;
+    this.askApp();
+    if (logins.current !== before) return; // the token may be older than the name
+    if (ownCheck) {
+      if (this.checked === false && !ownCheck.allows(credentials)) this.refuse();
+      return;
+    }
+    // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
+    if (logins.over || (this.checked && logins.current.known)) return;
+    if (logins.learn(hintsOf(credentials))) this.reconnect();
+    this.owner.identified();
+  }
+
+  /** @type {(frame: Frame) => void} precedes the handling of each frame, and can end the connection */
+  receive({ topic, event, payload }) {
+    const { owner, ownCheck, credentials } = this;
+    const told = topic === "phoenix" && event === userEvent;
+    if (this.greeted && !told) return;
+    [this.greeted, this.checked] = [true, told];
+    if (ownCheck && !told) {
+      const tokens = [credentials, owner.authenticator?.token.text ?? ""];
+      ownCheck.warn(owner.report);
+      if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
+    }
+    [this.admitted, this.refusal, this.reported] = [credentials, null, null];
+    if (ownCheck) return;
+    const { user } = Object(payload);
+    const named = told && (user || !owner.authenticator); // an open mount takes an expired token for none
+    this.logins.learn({ ...hintsOf(credentials), ...(named && { known: String(user) }), heard: true });
+    owner.identified();
+  }
+
+  /** @type {(channel: ChannelState, user: string) => void} follows a join whose user is not that of the socket */
+  channelNamed(channel, user) {
+    const { logins } = this;
+    const earlier = channel.user ?? user;
+    channel.user = user;
+    if (earlier === user || logins.current.known) return this.doubtToken();
+    logins.replace();
+    this.reconnect();
+    this.owner.identified();
+  }
+
+  /** @returns {void} lets a handshake show whose the latest token is, unless it has only renewed that of the connection */
+  doubtToken() {
+    const token = this.owner.authenticator?.token.text;
+    if (this.checked && token && hintsOf(token).mark !== hintsOf(this.credentials).mark) this.reconnect();
+  }
+
+  /** @returns {void} A connection keeps its user, so the next user needs another one. */
+  reconnect() {
+    this.owner.drop({ reason: "user changed" });
+  }
+
+  /** @returns {void} does what an older edge should have done */
+  refuse() {
+    this.reconnect();
+    this.admitted = "";
+    this.refused(anotherUser);
+  }
+
+  /** @type {(reason: string) => void} follows the end of a connection that the edge has refused */
+  refused(reason) {
+    const { authenticator, report } = this.owner;
+    const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
+    this.admitted = "";
+    if (reason === anotherUser) authenticator?.forget();
+    else authenticator?.token.doubt();
+    if (outdated) return;
+    this.refusal = reason;
+    if (reason === this.reported) return;
+    this.reported = reason;
+    report(Object.assign(new Error(`the connection was refused: ${reason}`), { name: "RefusedError", reason }));
+  }
+}

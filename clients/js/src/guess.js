@@ -1,0 +1,58 @@
+// What credentials suggest about their user. That counts only where no edge names the user: before the
+// first connection, on an edge older than 0.6.0, and for a guest.
+
+import { claimsOf } from "./token.js";
+
+/**
+ * @typedef {object} Hints
+ * @property {string} [subject] the claim sub
+ * @property {string} [mark] the part of the credentials that a renewal keeps
+ */
+
+/** @type {(params: import("../phoenix.js").Params) => string} */
+export const credentialsIn = (params) => String(params.token || params.access_token || JSON.stringify(params));
+
+/** @type {(credentials: string) => Hints} */
+export function hintsOf(credentials) {
+  const claims = claimsOf(credentials);
+  const mark = claims ? JSON.stringify({ ...claims, exp: 0, iat: 0, nbf: 0, jti: 0 }) : credentials;
+  return claims?.sub === undefined ? { mark } : { mark, subject: String(claims.sub) };
+}
+
+/** @type {(login: import("./login.js").Login) => string | undefined} never returns credentials */
+export const labelOf = (login) => login.name ?? login.subject;
+
+/** @type {(a: import("./login.js").Login, b: import("./login.js").Login) => boolean} */
+export function seemSame(a, b) {
+  if (a.subject !== undefined && b.subject !== undefined) return a.subject === b.subject;
+  return labelOf(a) === labelOf(b) && (labelOf(a) !== undefined || a.mark === b.mark);
+}
+
+/** OwnCheck stands in for an edge that does not check the expected user. */
+export class OwnCheck {
+  /** @param {string} expected */
+  constructor(expected) {
+    this.expected = expected;
+    this.reported = false;
+    this.named = false; // a token has had the name in a claim, so each token of the user has
+    this.first = /** @type {Hints | null} */ (null);
+  }
+
+  /** @type {(report: (error: unknown) => void) => void} tells the application once that the edge checks nothing */
+  warn(report) {
+    if (this.reported) return;
+    this.reported = true;
+    const text = "the edge does not check expectedUser, so a changed cookie goes unnoticed; upgrade it to 0.6.0";
+    report(Object.assign(new Error(text), { name: "UncheckedError" }));
+  }
+
+  /** @type {(credentials: string) => boolean} A connect handler may translate the names, so a token need not have one. */
+  allows(credentials) {
+    const claims = claimsOf(credentials);
+    if (!claims) return true;
+    const hasName = Object.values(claims).some((value) => String(value) === this.expected);
+    this.named ||= hasName;
+    this.first ??= hintsOf(credentials);
+    return this.named ? hasName : hintsOf(credentials).subject === this.first.subject;
+  }
+}
