@@ -22,9 +22,16 @@ export class App {
   load = () => null;
   write = () => null; // only with ask_store
 
-  /** With named, the app gives the client the name of its user. Further options are fields of the command create. */
-  constructor(scene, network, { driver = scene.driver, user = "ada", named = false, mount = "/socket", transport = "websocket", heartbeat = 30_000, store = null, ...fields }) {
+  /**
+   * With named, the app gives the name of its user to connect, and with expects to create. With cookies, it has
+   * no tokens. Further options are fields of the command create.
+   */
+  constructor(scene, network, options) {
+    const { driver = scene.driver, user = "ada", named = false, expects = false, cookies = false, ...others } = options;
+    const { mount = cookies ? "/cookie" : "/socket", transport = "websocket", heartbeat = 30_000, store = null, ...fields } = others;
     Object.assign(this, { scene, network, driver, user, named, store, name: `c${++clients}` });
+    Object.assign(fields, expects && { expected_user: user }, cookies && { tokens: false });
+    if (cookies) network.cookie = () => this.user;
     driver.listen(this.name, (event) => this.#note(event));
     this.do("create", { url: network.url + mount, transport, heartbeat_ms: heartbeat, store, shared: scene.shared, ...fields });
   }
@@ -137,6 +144,14 @@ export class App {
 
   complains(text) {
     return this.scene.until(`onError must receive "${text}"`, () => this.all("error").some((error) => error.text.includes(text)));
+  }
+
+  refusals() {
+    return this.all("error").map(({ refusal }) => refusal).filter(Boolean);
+  }
+
+  isRefused(reason) {
+    return this.scene.until(`onError must receive the refusal "${reason}"`, () => this.refusals().includes(reason));
   }
 
   /** rejoins runs an interruption, and waits for the next join. */

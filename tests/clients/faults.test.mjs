@@ -35,8 +35,12 @@ const faults = {
     scenario: "after the grace time", complaint: /must receive a new message/,
   },
   "unsent messages go out under another user": {
-    replace: ['login.user === user ? "same" : "other"', '"same"'],
+    replace: ['if (login === current) return "same";', 'return "same";'],
     scenario: "under the next user", complaint: /"old" must fail with "user changed", but it succeeded/,
+  },
+  "the client does not state its expected user": {
+    replace: ["{ _skein_user: expected }", "{}"],
+    scenario: "cookie of another user is refused", complaint: /must receive the refusal/,
   },
   "the stored cursor passes a gap": {
     replace: ["return this.incomplete ?", "return false ?"],

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { acceptance, closeFrame, encode, opcodes, reader } from "./websocket.mjs";
 
 export class Network {
-  /** The frames that the client has written, and those that were passed to it. Those of a WebSocket have its token. */
+  /** The frames that the client has written, and those that were passed to it. Those of a WebSocket have its token and its user. */
   written = [];
   received = [];
   /** The attempts to connect, each with its time and its token. */
@@ -27,6 +27,10 @@ export class Network {
   refusal = 0;
   /** The handshakes of WebSockets reach the edge after this promise. */
   delay = null;
+  /** cookie returns the user whose session the device has now, if it has one. */
+  cookie = () => null;
+  /** Handshakes lose the parameters about users, so that the edge acts like one of 0.5.0. */
+  older = false;
   /** tamper returns the frames that a WebSocket client gets instead of this one. */
   tamper = null;
 
@@ -86,9 +90,9 @@ export class Network {
     return this.written.filter(({ event, payload }) => event === "message" && payload.id === id);
   }
 
-  #record(list, text, token) {
+  #record(list, text, { token, user } = {}) {
     this.#log(`${list === this.written ? "client ──▶" : "client ◀──"} ${text}`);
-    list.push({ ...decode(text), token, at: performance.now() });
+    list.push({ ...decode(text), token, user, at: performance.now() });
   }
 
   #handshake({ url, headers }) {
@@ -99,6 +103,15 @@ export class Network {
     return this.handshakes.at(-1);
   }
 
+  #headersOf({ headers }) {
+    const user = this.cookie();
+    return user ? { ...headers, cookie: `session=${user}` } : headers;
+  }
+
+  #pathOf({ url }) {
+    return this.older ? url.replace(/_skein_(identify|user)=/g, "ignored_$1=") : url;
+  }
+
   async #upgrade(request, near) {
     const handshake = this.#handshake(request);
     if (this.offline) return void near.destroy();
@@ -107,14 +120,15 @@ export class Network {
     if (near.destroyed) return;
 
     const [host, port] = this.#pick().split(":");
+    handshake.user = this.cookie() ?? subjectOf(handshake.token);
     const far = net.connect(port, host).setNoDelay();
-    const headers = Object.entries(request.headers).filter(([name]) => name !== "sec-websocket-extensions"); // frames stay readable
-    far.write(`GET ${request.url} HTTP/1.1\r\n${headers.map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`);
+    const headers = Object.entries(this.#headersOf(request)).filter(([name]) => name !== "sec-websocket-extensions"); // frames stay readable
+    far.write(`GET ${this.#pathOf(request)} HTTP/1.1\r\n${headers.map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`);
     const [up, down] = [this.#link(near), this.#link(near)];
     near.setNoDelay().on("end", () => up(0, () => far.end())).on("close", () => far.destroy());
     far.on("error", () => {}).on("close", () => down(0, () => near.end()));
     near.on("data", reader(({ opcode, raw, data }) => {
-      if (opcode === opcodes.text) this.#record(this.written, String(data), handshake.token);
+      if (opcode === opcodes.text) this.#record(this.written, String(data), handshake);
       up(raw.length, () => far.write(raw));
     }));
 
@@ -150,7 +164,7 @@ export class Network {
     return Number.isFinite(this.rate) && sleep((1000 * size) / this.rate, null, { ref: false });
   }
 
-  #deliver(near, { opcode, raw, data }, { token }) {
+  #deliver(near, { opcode, raw, data }, handshake) {
     if (this.deaf) return;
     if (opcode === opcodes.close && this.lostCloses > 0) {
       this.lostCloses--;
@@ -159,13 +173,13 @@ export class Network {
     if (opcode !== opcodes.text) return void near.write(raw);
     const texts = this.tamper?.(decode(String(data))).map(({ joinRef, ref, topic, event, payload }) => JSON.stringify([joinRef, ref, topic, event, payload]));
     for (const text of texts ?? [String(data)]) {
-      this.#record(this.received, text, token);
+      this.#record(this.received, text, handshake);
       near.write(texts ? encode(opcode, Buffer.from(text)) : raw);
     }
   }
 
   async #poll(request, response) {
-    const { method, url, headers } = request;
+    const { method, url } = request;
     const body = Buffer.concat(await request.toArray());
     if (method === "GET" && !/token=[^&]/.test(url)) this.#handshake(request);
     if (this.offline) return void response.destroy();
@@ -174,7 +188,7 @@ export class Network {
 
     await this.#transit(body.length);
     const [host, port] = this.#pick().split(":");
-    const onward = http.request({ host, port, method, path: url, headers: { ...headers, "accept-encoding": "identity" }, agent: false }).end(body);
+    const onward = http.request({ host, port, method, path: this.#pathOf(request), headers: { ...this.#headersOf(request), "accept-encoding": "identity" }, agent: false }).end(body);
     response.on("close", () => onward.on("error", () => {}).destroy());
     const [answer] = await once(onward, "response");
     const text = String(Buffer.concat(await answer.toArray()));
@@ -184,6 +198,8 @@ export class Network {
     response.writeHead(answer.statusCode, answer.headers).end(text);
   }
 }
+
+const subjectOf = (token) => String(Buffer.from(token?.split(".")[1] ?? "", "base64url")).match(/"sub":"(.*?)"/)?.[1];
 
 function decode(text) {
   const [joinRef, ref, topic, event, payload] = JSON.parse(text);

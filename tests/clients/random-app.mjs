@@ -10,12 +10,9 @@ import { gate, needs } from "./scene.mjs";
 
 // Each phase has its number of steps, and the weights of its actions. A load makes up for lost messages, so the last phase has no gaps that cause one.
 const phases = [
-  [80, { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1 }],
+  [80, { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1, switchSession: 3 }],
   [20, { publish: 2, open: 1, trouble: 3 }],
 ];
-
-/** @type {(token: string) => string} */
-const userOf = (token) => JSON.parse(Buffer.from(token.split(".")[1], "base64url")).sub;
 
 class Run {
   /** @type {import("./app.mjs").App[]} each start of the app */
@@ -29,6 +26,9 @@ class Run {
   /** @type {Map<string, () => unknown>} what the next call of a callback does */
   troubles = new Map();
   published = 0;
+  /** @type {string | null} the user whose cookie or token the device has instead of that of the app */
+  intruder = null;
+  switches = 0;
 
   /** @param {import("./scene.mjs").Scene} scene @param {number} seed @param {Device} device */
   constructor(scene, seed, device) {
@@ -36,6 +36,9 @@ class Run {
     this.users = [scene.topic("ada"), scene.topic("bob")];
     this.ledgers = new Map([scene.topic("chat"), scene.topic("brief")].map((topic) => [topic, new Ledger(scene.stage, topic)]));
     this.named = this.random(3) > 0;
+    // Two runs of three have an expected user. Only their session can change without a word to the client.
+    this.expects = scene.driver.features.includes("users") && seed % 3 > 0;
+    this.cookies = this.expects && seed % 3 === 2;
   }
 
   get app() {
@@ -56,9 +59,13 @@ class Run {
 
   /** @param {string} user @param {Record<string, string> | null} store */
   async start(user, store) {
-    const app = await this.scene.create({ user, store, named: this.named, ask_store: true, throwing: this.random(2) === 0, heartbeat: 5000 });
-    app.token = () => this.work("token").then(() => issue(app.user));
+    const { expects, cookies } = this;
+    const login = { user, named: this.named && !expects, expects, cookies };
+    const app = await this.scene.create({ ...login, store, ask_store: true, throwing: this.random(2) === 0, heartbeat: 5000 });
+    app.token = () => this.work("token").then(() => issue(this.intruder ?? app.user));
+    if (cookies) app.network.cookie = () => this.intruder ?? app.user;
     app.write = () => this.work("store");
+    app.inherited = JSON.stringify(store);
     this.apps.push(app);
     this.logins.push({ app, user, from: 0 });
     this.device.add(app);
@@ -67,7 +74,7 @@ class Run {
 
   /** restart keeps the store as a kill leaves it. Users may share a store across starts only if the app names them. */
   async restart() {
-    if (!this.named) return;
+    if (!this.named && !this.expects) return;
     const { app } = this;
     const store = app.store && { ...app.store };
     app.network.disconnect();
@@ -76,7 +83,16 @@ class Run {
     await this.start(this.pick(this.users), store);
   }
 
+  /** switchSession is a login in another tab, which a new connection or a renewal can then meet. */
+  switchSession() {
+    if (!this.expects) return;
+    this.intruder = this.users.find((user) => user !== this.app.user);
+    this.switches++;
+    return this.pick([() => {}, () => this.app.network.cut(), () => this.app.do("refresh"), () => this.disturb()])();
+  }
+
   async logIn() {
+    if (this.expects) return this.random(2) === 0 ? this.restart() : this.app.logIn(this.app.user);
     const [{ app }, user] = [this, this.pick(this.users)];
     for (const message of this.sent) message.mayFail ||= message.user !== user || !this.named;
     this.logins.at(-1).to = app.events.length;
@@ -122,6 +138,7 @@ class Run {
 
   repair() {
     const { network } = this.app;
+    this.intruder = null;
     if (network.offline || network.deaf) network.restore();
   }
 
@@ -129,8 +146,16 @@ class Run {
   pending() {
     return {
       lost: this.screens.flatMap((screen) => this.ledgers.get(screen.topic).missingIn(screen).map((id) => `${id} in ${screen.name}`)),
+      stranded: this.expects ? this.stranded() : [],
       unsettled: this.sent.filter(({ app, id }) => app === this.app && !app.outcomes.has(id)).map(({ id }) => id),
     };
+  }
+
+  /** @returns {string[]} the messages of the current user that earlier starts have stored, and that have not arrived */
+  stranded() {
+    const { app } = this;
+    const arrived = [...this.ledgers.values()].flatMap(({ ids }) => ids);
+    return this.sent.filter(({ id, user }) => user === app.user && app.inherited.includes(id) && !arrived.includes(id)).map(({ id }) => id);
   }
 
   /** @returns {Record<string, string[]>} what no wait can correct */
@@ -158,13 +183,15 @@ class Run {
     return [...calls, ...shown].filter(({ id, user }) => this.sent.some((message) => message.id === id && message.user !== user)).map(({ id }) => id);
   }
 
-  /** @returns {string[]} the cursors of joins that only another user has received */
+  /** @returns {string[]} the cursors of joins that only another user has received, if the client has used these joins */
   foreignCursors() {
     const received = this.apps.flatMap(({ network }) => network.received);
-    const joins = this.apps.flatMap(({ network }) => network.written).filter(({ payload }) => payload._skein?.since);
+    // A join can precede the frame that names the user. The client must then replace it.
+    const isUsed = (join, { written }) => written.some(({ event, joinRef }) => event === "message" && joinRef === join.ref);
+    const joins = this.apps.flatMap(({ network }) => network.written.filter((frame) => frame.payload._skein?.since && isUsed(frame, network)));
     return joins.filter((join) => {
       const sources = received.filter(({ at, ref, payload }) => at < join.at && [ref, payload.response?._skein?.cursor].includes(join.payload._skein.since));
-      return sources.length > 0 && sources.every(({ token }) => userOf(token) !== userOf(join.token));
+      return sources.length > 0 && sources.every(({ user }) => user !== join.user);
     }).map(({ payload }) => payload._skein.since);
   }
 
@@ -198,7 +225,7 @@ class Run {
     if (error) found.unshift(error.message);
     if (found.length > 0) throw new Error(found.join("\n"));
     const count = (kind) => this.apps.flatMap((app) => app.all(kind)).length;
-    return JSON.stringify({ sent: this.sent.length, received: count("message"), loads: count("load"), restored: count("restored"), logins: this.logins.length });
+    return JSON.stringify({ sent: this.sent.length, received: count("message"), loads: count("load"), restored: count("restored"), logins: this.logins.length, switches: this.switches });
   }
 }
 

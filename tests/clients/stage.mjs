@@ -17,7 +17,9 @@ token_grace: 1s
 handler_min_calls: 1000 # scenarios share the handler, and one that holds a call must not delay the others
 max_frame_size: ${maxFrame}
 max_fragmented_message_size: ${maxFrame}
-mounts: [{path: /socket, connect: token}, {path: /open, connect: open}]
+connect_handler: "${handler}"
+connect_cookies: [session]
+mounts: [{path: /socket, connect: token}, {path: /open, connect: open}, {path: /cookie, connect: handler}]
 namespaces:
   - {topics: "room:*", join: token, sender: from, history: {size: 5000, ttl: 1h}}
   - {topics: "short:*", history: {size: 3, ttl: 1h}}
@@ -94,6 +96,10 @@ export class Stage {
   async #handle(request, response) {
     const call = JSON.parse(Buffer.concat(await request.toArray()));
     let result = {};
+    if (request.url === "/connect") {
+      const user = call.info.cookies.session;
+      result = user ? { user } : [401, { reason: "no session" }];
+    }
     if (request.url === "/push") {
       this.calls.push({ topic: call.caller.topic, user: call.caller.user, id: call.payload.id });
       result = await (this.handlers.get(call.caller.topic) ?? broadcast)(call);

@@ -45,15 +45,16 @@ const deviceStates = {
 class App {
   screens = reactive(new Map()); // it returns each channel behind a Proxy
 
-  constructor({ client, transport, heartbeat_ms, store, ask_store, throwing }) {
+  constructor({ client, transport, heartbeat_ms, store, ask_store, throwing, tokens = true }) {
     this.print = (event, fields) => print({ event, client, ...fields });
     this.wire = { transport: transport === "longpoll" ? LongPoll : require("ws"), heartbeatIntervalMs: heartbeat_ms };
-    this.getToken = () => this.ask("token");
+    this.getToken = tokens ? () => this.ask("token") : undefined;
     this.misbehave = () => {
       if (throwing) throw new Error("the app has a bug");
     };
     this.onError = (error) => {
-      this.print("error", { text: String(error?.message), gap: error?.name === "GapError" ? error.topic : undefined });
+      const kinds = { GapError: { gap: error?.topic }, RefusedError: { refusal: error?.reason }, UncheckedError: { unchecked: true } };
+      this.print("error", { text: String(error?.message), ...kinds[error?.name] });
       this.misbehave();
     };
     const write = async (key, value) => {
@@ -112,8 +113,9 @@ class ClientApp extends App {
   constructor(command) {
     super(command);
     const { getToken, store, onError, wire } = this;
-    if (version || command.transport === "longpoll") this.client = new SkeinClient(new Socket(command.url, { ...backoff, ...wire }), { getToken, store, onError });
-    else this.client = new SkeinClient(command.url, { getToken, store, onError, ...wire });
+    const options = { getToken, store, onError, ...(command.expected_user && { expectedUser: command.expected_user }) };
+    if (version || command.transport === "longpoll") this.client = new SkeinClient(new Socket(command.url, { ...backoff, ...wire }), options);
+    else this.client = new SkeinClient(command.url, { ...options, ...wire });
     this.client.onState(this.misbehave);
   }
 
@@ -127,6 +129,10 @@ class ClientApp extends App {
 
   close() {
     void this.client.close();
+  }
+
+  refresh() {
+    void this.client.refreshToken();
   }
 
   open(where, options) {
@@ -197,7 +203,7 @@ class PhoenixApp extends App {
 }
 
 const apps = new Map();
-print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens"] });
+print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens", "users"] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);
   if (command.do === "create") apps.set(command.client, command.shared ? new ClientApp(command) : new PhoenixApp(command));
