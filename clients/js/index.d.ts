@@ -38,7 +38,7 @@ export class SkeinClient {
   readonly state: ConnectionState;
   /** Why the edge has refused the latest attempt: `another user`, or any other text for a user who is logged out. Otherwise null. */
   readonly refusal: string | null;
-  /** Calls the listener after each change of `state`. The result removes it. */
+  /** Calls the listener after each change of `state` or `refusal`. The result removes it. */
   onState(listener: (state: ConnectionState) => void): () => void;
   /** Stays connected until `disconnect`. The argument names the user of a client without `expectedUser`, or of its stored messages. */
   connect(user?: string | number | null): void;

@@ -456,6 +456,7 @@ class Admission {
       ownCheck.warn(owner.report);
       if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
     }
+    if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
     [this.admitted, this.refusal, this.reported] = [credentials, null, null];
     if (ownCheck) return;
     const { user } = Object(payload);
@@ -676,7 +677,11 @@ class Connector {
     if (this.state === "closed") this.unwatch = watchDevice(this);
     if (state === "closed") this.unwatch();
     this.state = state;
-    // A listener may connect or disconnect, so it runs after the transition.
+    this.announce();
+  }
+
+  announce() {
+    const { state } = this;
     for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
   }
 

@@ -30,12 +30,13 @@ func TestSuiteFindsKnownFaults(t *testing.T) {
 	node(t, "--test", "--test-reporter=spec", "faults.test.mjs")
 }
 
-// conforms runs the suite for a client of this repository, which must have every feature but long-poll.
+// conforms runs the suite for a client of this repository, which must have every feature but long-poll and users.
 func conforms(t *testing.T, args ...string) {
 	t.Helper()
 	out := node(t, append([]string{"run.mjs"}, args...)...)
 	for line := range strings.Lines(out) {
-		if strings.HasPrefix(line, "skip") && !strings.Contains(line, "feature longpoll") {
+		optional := strings.Contains(line, "feature longpoll") || strings.Contains(line, "feature users")
+		if strings.HasPrefix(line, "skip") && !optional {
 			t.Errorf("the driver lacks a feature: %s", line)
 		}
 	}

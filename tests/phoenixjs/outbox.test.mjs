@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { authenticate, resume, send } from "../../clients/js/index.js";
+import { SkeinClient, authenticate, resume, send } from "../../clients/js/index.js";
 import { versions } from "./client.mjs";
 import { Edge } from "./scripted-edge.mjs";
 
@@ -86,6 +86,24 @@ for (const [version, phoenix] of Object.entries(versions)) {
         for (let waited = least; waited <= most && edge.joinRef === joinRef; waited += 1) t.mock.timers.tick(1);
         assert.notEqual(edge.joinRef, joinRef);
       }
+    });
+
+    test("a socket that the edge rejects calls onError, as after a failed handshake", async (t) => {
+      t.mock.method(console, "error", () => {});
+      const errors = [];
+      const edge = await new Edge(t, phoenix, {}, (_, channel) => resume(channel)).join();
+      edge.socket.onError(({ code }) => errors.push(code));
+      edge.close(4403, '{"reason":"unauthorized"}');
+      assert.deepEqual(errors, [4403]);
+    });
+
+    test("a SkeinClient reconnects the socket of a hidden page", async (t) => {
+      const edge = await new Edge(t, phoenix, {}, (socket) => new SkeinClient(socket).connect()).join();
+      const { conn } = edge;
+      Object.defineProperty(edge.socket, "pageHidden", { value: true });
+      edge.close();
+      await edge.pass(100);
+      assert.notEqual(edge.conn, conn);
     });
 
     test("a refused connection waits for its retry time, keeps its token, and does not fall back", async (t) => {

@@ -358,3 +358,98 @@ test("follow forgets its token after a disconnect by the backend, and its positi
   for (let i = 0; i < 8; i++) await settle().then(() => t.mock.timers.tick(10_000));
   assert.match(ids.join(" "), /^\w+:e:5 -$/);
 });
+
+for (const user of [undefined, null, "", 1.5, {}]) {
+  test(`an expectedUser of ${JSON.stringify(user)} is refused instead of turning the check off`, () => {
+    assert.throws(() => new SkeinClient("/socket", { expectedUser: user }), /expectedUser must be/);
+  });
+}
+
+test("the exception of a listener holds the cursor, and does not call onGap", async (t) => {
+  const app = new App(t);
+  let gaps = 0;
+  const room = app.client.join("room:1", { onGap: () => void gaps++ });
+  room.on("m", ({ n }) => assert.notEqual(n, 2, "broken"));
+  await app.accept();
+  await app.publish(1, 2, 3);
+  await app.pass(60_000);
+  assert.deepEqual([gaps, room.cursor, app.errors], [0, "s:1:1", ["broken"]]);
+});
+
+test("a connection sends the messages that a closed tab has stored before later ones", async (t) => {
+  const store = new Storage();
+  const [open, closed] = range(2).map(() => new App(t, { expectedUser: "ada", store }));
+  const room = open.client.join("room:1");
+  await closed.client.join("room:1").enqueue("m", { n: 1 }).stored;
+  await closed.client.close();
+  await room.enqueue("m", { n: 2 }).stored;
+  await open.accept();
+  assert.deepEqual([await open.reply(), await open.reply(), open.frames], [{ n: 1 }, { n: 2 }, []]);
+  assert.deepEqual([...store.keys()], []);
+});
+
+test("a client with an expected user opens a store of 0.4.0 whole, and leaves that of another user alone", async (t) => {
+  const items = Object.entries(JSON.parse(readFileSync(new URL("testdata/store-0.4.0.json", import.meta.url), "utf8")));
+  const restoredBy = async (expectedUser, store) => {
+    const [{ client }, payloads] = [new App(t, { user: null, expectedUser, store }), []];
+    client.join("room:1", { onRestore: ({ payload }) => payloads.push(payload) });
+    await settle();
+    await client.close();
+    return payloads;
+  };
+  const store = new Storage(items);
+  assert.deepEqual([await restoredBy("bob", store), [...store]], [[], items]);
+  const all = await restoredFrom(t, items);
+  assert.ok(all.length > 0);
+  assert.deepEqual(await restoredBy("ada", store), all);
+});
+
+test("the user of a join counts on the socket of a guest", async (t) => {
+  const app = new App(t, { user: null });
+  const room = app.client.join("room:1", { onLoad() {} });
+  async function joinAs(user) {
+    app.frames.length = 0;
+    app.conns.at(-1).onopen();
+    await settle();
+    app.write(null, null, "phoenix", "skein:user", { user: "" });
+    app.write(app.frames[0][0], null, "room:1", "skein:user", { user });
+  }
+  await joinAs("ada");
+  await app.reply();
+  const outcome = room.send("m").catch(({ reason }) => reason);
+  app.conns.at(-1).onclose({});
+  await app.pass(1000);
+  await joinAs("bob");
+  assert.equal(await outcome, "user changed");
+});
+
+test("a token expires on time although the clock is set back", async (t) => {
+  let requests = 0;
+  const claims = Buffer.from(JSON.stringify({ iat: 1e9, exp: 1e9 + 60 })).toString("base64url");
+  const app = new App(t, { getToken: () => `e30.${claims}.${++requests}` });
+  await settle();
+  app.conns.at(-1).onopen();
+  const { now } = Date;
+  t.mock.method(Date, "now", () => now() - 3_600_000);
+  app.client.networkAvailable();
+  app.write(null, null, "phoenix", "phx_reply", {});
+  await app.pass(61_000);
+  app.conns.at(-1).onclose({});
+  await app.pass(1000);
+  assert.equal(requests, 2);
+});
+
+test("onState reports the beginning and the end of a refusal", async (t) => {
+  const app = new App(t, { expectedUser: "ada" });
+  const seen = [];
+  app.client.onState((state) => seen.push(`${state} ${app.client.refusal}`));
+  app.conns.at(-1).onclose({ code: 4403, reason: '{"reason":"another user"}' });
+  await settle();
+  assert.equal(seen.at(-1), "waiting another user");
+  await app.pass(1000);
+  app.conns.at(-1).onopen();
+  await settle();
+  app.write(null, null, "phoenix", "skein:user", { user: "ada" });
+  await settle();
+  assert.equal(seen.at(-1), "open null");
+});

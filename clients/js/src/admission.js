@@ -83,6 +83,7 @@ export class Admission {
       ownCheck.warn(owner.report);
       if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
     }
+    if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
     [this.admitted, this.refusal, this.reported] = [credentials, null, null];
     if (ownCheck) return;
     const { user } = Object(payload);

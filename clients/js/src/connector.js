@@ -50,7 +50,12 @@ export class Connector {
     if (this.state === "closed") this.unwatch = watchDevice(this);
     if (state === "closed") this.unwatch();
     this.state = state;
-    // A listener may connect or disconnect, so it runs after the transition.
+    this.announce();
+  }
+
+  /** @returns {void} A listener may connect or disconnect, so it runs after the transition. */
+  announce() {
+    const { state } = this;
     for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
   }
 

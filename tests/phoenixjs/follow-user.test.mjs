@@ -1,0 +1,43 @@
+// The expected user of follow, against a real edge. tests/clients covers that of SkeinClient.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { follow } from "../../clients/js/index.js";
+import { Fleet } from "./fleet.mjs";
+import { keyFile, sign } from "./signed.mjs";
+import { eventually } from "./wait.mjs";
+
+const config = `
+sse: true
+connect: token
+token_keys: [${keyFile}]
+namespaces: [{topics: "feed:*", history: {size: 10}}]
+`;
+const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config });
+before(() => fleet.start());
+after(() => fleet.stop());
+
+for (const older of [false, true]) {
+  test(`a stream waits for its user${older ? " on an edge that checks nothing" : ""}`, async (t) => {
+    const [topic, seen, errors] = [`feed:${older}`, [], []];
+    let user = "ada";
+    const note = ({ event, payload }) => seen.push(payload.reason ?? payload.text ?? event);
+    const listeners = { "entry": note, "skein:joined": note, "skein:rejected": note, "skein:user": note };
+    const feed = follow(`${fleet.edges[0].url}/socket/sse?topic=${topic}`, () => sign({ sub: user }), listeners, {
+      expectedUser: "ada",
+      onError: ({ name }) => errors.push(name),
+      fetch: (url, init) => fetch(older ? url.replace("_skein_user", "ignored") : url, init),
+    });
+    t.after(() => feed.close());
+    await eventually("the join", () => seen.length > 0);
+    user = "bob";
+    await feed.refresh();
+    await eventually("the rejection", () => seen.length > 1);
+    await fleet.publish(topic, "entry", { text: "meanwhile" });
+    user = "ada";
+    await eventually("the message", () => seen.includes("meanwhile"), 60_000);
+    const changes = seen.filter((each, i) => each !== seen[i - 1]);
+    assert.deepEqual(changes, ["skein:joined", "another user", "skein:joined", "meanwhile"]);
+    assert.deepEqual(errors, older ? ["UncheckedError"] : []);
+  });
+}
