@@ -19,7 +19,14 @@ type Process struct {
 
 	// The constructors of the services set the steps of a stop. Each step limits its own time.
 	AwaitCalls  func()                // edge: returns when the calls of handlers that are pending now have ended
-	CloseAPI    func(context.Context) // router: returns when the edge has each publish that was acknowledged
+	LimitAPI    func(context.Context) // router: applies [Late], and returns when the edge has each earlier publish
 	Disconnect  func()                // edge: returns when all connections and their calls have ended
 	FlushEvents func(context.Context) // presence: returns when the backend has all events
+}
+
+// Late decides about the publishes that arrive when clients are being disconnected.
+type Late struct {
+	Store bool // histories outlast the process
+	// Accepts reports whether a call may publish. stored means that the next process has all its messages.
+	Accepts func(stored bool) bool
 }

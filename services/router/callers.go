@@ -80,12 +80,12 @@ func (c *callers) closeHandshakes(before time.Time) {
 	}
 }
 
-// gone reports whether all callers have disconnected. It closes connections that stay silent,
-// because gRPC sends no GOAWAY while any handshake is in progress.
-func (c *callers) gone() bool {
+// gone reports whether all callers have disconnected. It closes connections that stay silent for
+// too long, because gRPC sends no GOAWAY while any handshake is in progress.
+func (c *callers) gone(silence time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.closeHandshakes(time.Now().Add(-handshakeTime))
+	c.closeHandshakes(time.Now().Add(-silence))
 	return len(c.handshakes) == 0 && len(c.open) == 0
 }
 

@@ -136,9 +136,9 @@ func (r *Router) leave(ctx context.Context) error {
 	began := time.Now()
 	last := r.exchange.Stats().Routers <= 1
 	switch {
-	case r.inner != nil: // closeAPI has given the backends their time
-		r.server.Stop()
+	case r.inner != nil: // the only edge has stopped, and its clients wait for the next process
 		r.handlers.Finish()
+		r.closePort(ctx, 2*goAwayTime)
 	case last: // no other router can order the broadcasts of handlers and backends
 		r.handlers.Finish()
 		r.awaitEdges(ctx)
@@ -198,8 +198,9 @@ func (r *Router) awaitEdges(ctx context.Context) {
 // disconnected. The streams of edges and routers stay open.
 func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 	r.draining.Go(r.server.GracefulStop)
+	gone := func() bool { return r.callers.gone(min(handshakeTime, limit/2)) }
 	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
-	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, r.callers.gone); r.callers.streams.End(errLeaving) {
+	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, gone); r.callers.streams.End(errLeaving) {
 		if time.Now().After(end) {
 			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", limit)
 			return

@@ -145,12 +145,13 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	common := slices.Concat(counting, deps.Security.Server(access()), further, []grpc.ServerOption{requests.Streams()})
 	if r.inner = newInnerServer(deps, common); r.inner != nil { // then the port has only backends
 		followed = append(followed, requests.SmallWindow())
-		deps.Solo.CloseAPI = r.closeAPI
+		deps.Solo.LimitAPI = r.limitAPI
 	}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
 	r.setReady(false)
 	histories := &historyReader{counted, x, m, r.hasHistory}
-	r.backends = api.New(x, edges, histories, tel.Tracer, api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes)}).WithNamespaces(r.topics)
+	serving := api.Config{ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Late: r.latePublishes()}
+	r.backends = api.New(x, edges, histories, tel.Tracer, serving).WithNamespaces(r.topics)
 	deps.backends, deps.edges, deps.routes = r.backends, edges, r.routes
 	if r.handlers, err = deps.newProxy(cfg); err != nil {
 		return nil, err

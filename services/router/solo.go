@@ -3,10 +3,13 @@ package router
 import (
 	"context"
 	"net"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 
+	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/rpc"
 )
 
@@ -42,11 +45,29 @@ func (s servers) RegisterService(service *grpc.ServiceDesc, implementation any) 
 	}
 }
 
-// closeAPI refuses further publishes of backends, because the only edge is about to close its connections.
-// It returns when the edge has every publish that was acknowledged.
-func (r *Router) closeAPI(ctx context.Context) {
-	r.dismissCallers(ctx, 2*r.deps.Solo.Patience) // GOAWAY needs two round trips
+// limitAPI is [solo.Process.LimitAPI]. The only edge is about to close its connections.
+func (r *Router) limitAPI(ctx context.Context) {
+	if !r.routes().Any() { // gRPC clients then wait for the next process, even if they never retry
+		r.closePort(ctx, 2*r.deps.Solo.Patience) // GOAWAY needs two round trips
+	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
 	r.awaitEdges(ctx)
+}
+
+// latePublishes returns the exceptions to the refusal of [Router.limitAPI], or nil in a fleet. The stop waits
+// for handlers, and they wait for their publishes. These look like those of any other caller.
+func (r *Router) latePublishes() *solo.Late {
+	if r.deps.Solo == nil {
+		return nil
+	}
+	return &solo.Late{Store: r.deps.Histories != nil, Accepts: func(stored bool) bool {
+		return r.handlers.Busy() || stored && r.deps.Membership.Self().State != cluster.StateLeaving
+	}}
+}
+
+// closePort gives gRPC backends a short time to disconnect, and then closes their connections.
+func (r *Router) closePort(ctx context.Context, limit time.Duration) {
+	r.dismissCallers(ctx, limit)
+	r.server.Stop()
 }

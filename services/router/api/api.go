@@ -4,12 +4,14 @@ package api
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -29,6 +31,7 @@ type Config struct {
 	QueueBytes int    // maximum size of the queue of one subscriber
 
 	Namespaces *namespace.Set // for their rules about publishes; may be nil
+	Late       *solo.Late     // exceptions to [Server.Refuse]; nil for none
 }
 
 // Server implements RouterService. All methods may be called concurrently.
@@ -82,29 +85,41 @@ func (s *Server) stopping() bool {
 	return s.refusing
 }
 
-// Idle reports whether no call that publishes is in flight.
+// Idle reports whether no call that began to publish before [Server.Refuse] is in flight.
 func (s *Server) Idle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.inFlight == 0
 }
 
-// enter begins a call that publishes. The caller must call leave after the call, unless
-// enter returns an error.
-func (s *Server) enter() error {
+// enter begins a call that publishes. If it returns true, the caller must call leave after the call.
+func (s *Server) enter() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refusing {
-		return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
+	if !s.refusing {
+		s.inFlight++
 	}
-	s.inFlight++
-	return nil
+	return !s.refusing
 }
 
 func (s *Server) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inFlight--
+}
+
+// checkLate returns the error for a call after [Server.Refuse], unless late accepts it.
+func (s *Server) checkLate(late *solo.Late, messages ...*routerv1.PublishRequest) error {
+	if late != nil && late.Accepts(!slices.ContainsFunc(messages, s.endsWithProcess)) {
+		return nil
+	}
+	return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
+}
+
+// endsWithProcess reports whether the next process will not have a message. It needs [Config.Late].
+func (s *Server) endsWithProcess(m *routerv1.PublishRequest) bool {
+	p, _ := s.prepare(m) // an invalid message is not stored
+	return !s.config.Late.Store || len(p.GetKey()) == 0
 }
 
 // result receives the outcome of one publish. It implements [exchange.Origin].
@@ -119,10 +134,12 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	if invalid != nil {
 		return nil, invalid.Err()
 	}
-	if err := s.enter(); err != nil {
+	inTime := s.enter()
+	if inTime {
+		defer s.leave()
+	} else if err := s.checkLate(s.config.Late, req); err != nil {
 		return nil, err
 	}
-	defer s.leave()
 	done := make(result, 1)
 	s.publishRequest(ctx, req, done, p)
 	select {
@@ -130,7 +147,7 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 		if err := explain(o).Err(); err != nil {
 			return nil, err
 		}
-		return &routerv1.PublishResponse{Owner: o.Owner, Cursor: cursorOf(o.Position), Warning: s.warning(req.GetTopic())}, nil
+		return &routerv1.PublishResponse{Owner: o.Owner, Cursor: cursorOf(o.Position), Warning: s.warning(req, inTime)}, nil
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
@@ -150,7 +167,7 @@ func (n numbered) Done(seq uint64, o exchange.Outcome) { n <- numberedOutcome{se
 
 // PublishBatch implements skein.router.v1.
 func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
-	results, err := s.publishAll(ctx, req.GetMessages(), s.prepare)
+	results, err := s.publishAll(ctx, req.GetMessages(), s.config.Late, s.prepare)
 	if err != nil {
 		return nil, err
 	}
@@ -161,14 +178,18 @@ func (s *Server) PublishBatch(ctx context.Context, req *routerv1.PublishBatchReq
 type preparer func(*routerv1.PublishRequest) (*meshv1.Publish, *status.Status)
 
 // publishAll publishes messages without waiting in between, and returns the result of each.
-func (s *Server) publishAll(ctx context.Context, messages []*routerv1.PublishRequest, prepare preparer) ([]*routerv1.PublishResult, error) {
+func (s *Server) publishAll(
+	ctx context.Context, messages []*routerv1.PublishRequest, late *solo.Late, prepare preparer,
+) ([]*routerv1.PublishResult, error) {
 	if len(messages) > MaxBatch {
 		return nil, badField("messages", "must be at most %d, got %d", MaxBatch, len(messages)).err()
 	}
-	if err := s.enter(); err != nil {
+	inTime := s.enter()
+	if inTime {
+		defer s.leave()
+	} else if err := s.checkLate(late, messages...); err != nil {
 		return nil, err
 	}
-	defer s.leave()
 	results := make([]*routerv1.PublishResult, len(messages))
 	done := make(numbered, len(messages))
 	waiting := 0
@@ -192,7 +213,7 @@ func (s *Server) publishAll(ctx context.Context, messages []*routerv1.PublishReq
 			} else if results[d.index] = resultOf(d.outcome); results[d.index].GetError() != nil {
 				errs[d.outcome] = results[d.index].GetError()
 			}
-			results[d.index].Warning = s.warning(messages[d.index].GetTopic())
+			results[d.index].Warning = s.warning(messages[d.index], inTime)
 		case <-ctx.Done():
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}

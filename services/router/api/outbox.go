@@ -22,13 +22,14 @@ type outbox struct {
 }
 
 // PublishInOrder implements skein.router.v1. The messages of each topic form a chain, so they
-// travel together, and the router that fails one of them refuses the rest.
+// travel together, and the router that fails one of them refuses the rest. A stop accepts no late
+// rows, because their table keeps them for the next process.
 func (o outbox) PublishInOrder(ctx context.Context, req *routerv1.PublishInOrderRequest) (*routerv1.PublishInOrderResponse, error) {
 	if trace.SpanContextFromContext(ctx).IsSampled() { // the rows are unrelated, so they must not share the trace of their call
 		ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	}
 	chains := map[string]uint64{}
-	results, err := o.server.publishAll(ctx, req.GetMessages(), func(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
+	results, err := o.server.publishAll(ctx, req.GetMessages(), nil, func(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
 		p, invalid := o.server.prepare(m)
 		if invalid.Code() == codes.FailedPrecondition { // no history stores the message
 			m.IdempotencyKey = ""

@@ -56,14 +56,16 @@ func (s *Server) namespaceOf(topic string) *namespace.Namespace {
 	return nil
 }
 
-// warning returns why probably no client receives the messages of a topic, or nil. This is
-// no error, because backends can subscribe to every topic.
-func (s *Server) warning(topic string) *string {
-	switch topics := s.topics(); {
+// warning returns why probably no client receives a message, or nil. This is no error, because
+// backends can subscribe to every topic. inTime is false after [Server.Refuse].
+func (s *Server) warning(m *routerv1.PublishRequest, inTime bool) *string {
+	switch topic, topics := m.GetTopic(), s.topics(); {
 	case topics != nil && topics.Of(topic) == nil:
 		return new(fmt.Sprintf("topic %q has no namespace, so no client can join it", topic))
 	case strings.HasSuffix(topic, "*") || strings.Contains(topic, "{"):
 		return new(fmt.Sprintf("topic %q is one name and not a pattern; publish to each topic", topic))
+	case !inTime && s.endsWithProcess(m):
+		return new("the server is stopping, and the clients that it has disconnected miss this message")
 	}
 	return nil
 }

@@ -26,13 +26,13 @@ func (p *plan) process() *solo.Process {
 }
 
 // stopInOrder waits until ctx ends, and then takes the steps of docs/reference/restart.md. All services
-// run until it returns, and have no work left then.
+// run until it returns, and the router then closes the API.
 func (s *server) stopInOrder(ctx context.Context) error {
-	err := s.readOutbox(ctx) // later rows wait for the next process
-	ctx = context.WithoutCancel(ctx)
-	s.process.AwaitCalls()
-	s.process.CloseAPI(ctx)
-	s.process.Disconnect()
-	s.process.FlushEvents(ctx)
+	stopping := context.WithoutCancel(ctx)
+	err := s.readOutbox(ctx)        // 1. Later rows wait for the next process.
+	s.process.AwaitCalls()          // 1. Pending pushes and joins finish, while all clients are served.
+	s.process.LimitAPI(stopping)    // 2. From here on, a publish needs a running handler, or a history in Redis.
+	s.process.Disconnect()          // 3. All connections close, and handlers receive the leave calls.
+	s.process.FlushEvents(stopping) // 4. The backend receives the pending events.
 	return err
 }

@@ -8,16 +8,28 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/rpc"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
 func TestAStopDeliversEveryPublishThatItAcknowledges(t *testing.T) {
-	s := serve(t, "drain_wait: 1m\nnamespaces: [{topics: a}]\n")
+	t.Run("without handlers", func(t *testing.T) { publishThroughAStop(t, "namespaces: [{topics: a}]") })
+	t.Run("while no handler runs", func(t *testing.T) {
+		publishThroughAStop(t, "namespaces: [{topics: a}, {topics: b, push: handler, handler: 'http://127.0.0.1:1'}]")
+	})
+}
+
+func publishThroughAStop(t *testing.T, config string) {
+	s := serve(t, "drain_wait: 1m\n"+config)
 	c, backend := open(t, s.Listen), s.backend()
 	joins(t, c, "a")
 	var acknowledged atomic.Int64
@@ -47,6 +59,60 @@ func TestAStopDeliversEveryPublishThatItAcknowledges(t *testing.T) {
 	publishers.Wait()
 	if delivered < 200 || delivered != acknowledged.Load() {
 		t.Errorf("%d publishes were acknowledged, and %d delivered", acknowledged.Load(), delivered)
+	}
+}
+
+func TestHandlersPublishUntilTheyHaveEnded(t *testing.T) {
+	for route, frames := range map[string][]string{
+		"/join":  {`["1","1","a","phx_join",{}]`},
+		"/push":  {`["1","1","a","phx_join",{}]`, `["1","2","a","say",{}]`},
+		"/leave": {`["1","1","a","phx_join",{}]`, `["1","2","a","phx_leave",{}]`},
+	} {
+		t.Run(route[1:], func(t *testing.T) {
+			t.Parallel()
+			called, release := make(chan struct{}), make(chan struct{})
+			app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == route {
+					close(called)
+					<-release
+				}
+				fmt.Fprint(w, "{}")
+			}))
+			t.Cleanup(app.Close)
+			defer close(release)
+			s := serve(t, "drain_deadline: 100ms\ndrain_calls: 1m\nnamespaces: [{topics: b}, "+
+				"{topics: a, join: handler, push: handler, timeout: 1m, handler: '"+app.URL+"'}]")
+			busy, idle := open(t, s.Listen), open(t, s.Listen)
+			for i, frame := range frames {
+				busy.Text(frame)
+				if i < len(frames)-1 {
+					next(t, busy)
+				}
+			}
+			<-called
+			s.stop()
+			idle.Ending(time.Minute)
+
+			const warning = "the server is stopping"
+			code, body := request(s.HTTP+"/v1/publish", `{"topic":"b","event":"e"}`)
+			if code != http.StatusOK || !strings.Contains(body, warning) {
+				t.Errorf("over HTTP: %d %s", code, body)
+			}
+			conn, err := rpc.Dial(s.GRPC)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			messages := []*routerv1.PublishRequest{{Topic: "b", Event: "e"}}
+			batch, err := routerv1.NewRouterServiceClient(conn).PublishBatch(t.Context(), &routerv1.PublishBatchRequest{Messages: messages})
+			if err != nil || !strings.Contains(batch.GetResults()[0].GetWarning(), warning) {
+				t.Errorf("over gRPC: %v, %v", batch, err)
+			}
+			_, err = routerv1.NewOutboxServiceClient(conn).PublishInOrder(t.Context(), &routerv1.PublishInOrderRequest{Messages: messages})
+			if status.Code(err) != codes.Unavailable {
+				t.Errorf("a row of the outbox does not wait for the next process: %v", err)
+			}
+		})
 	}
 }
 

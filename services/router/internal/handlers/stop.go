@@ -1,6 +1,9 @@
 package handlers
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Finish rejects further calls with UNAVAILABLE. It returns when the calls in flight have a
 // response or have timed out, and their broadcasts have an outcome. It may be called repeatedly.
@@ -14,6 +17,12 @@ func (p *Proxy) Finish() {
 	p.calls.running.Wait()
 }
 
+// Busy reports whether a call is in flight.
+func (p *Proxy) Busy() bool { return p.calls.count.Load() > 0 }
+
+// Any reports whether a handler can be called, also one that a reload has just removed.
+func (r *Routes) Any() bool { return len(r.uses) > 0 || len(r.former) > 0 }
+
 // Stopping implements [callstream.Handler].
 func (p *Proxy) Stopping() <-chan struct{} { return p.calls.stopping }
 
@@ -23,6 +32,7 @@ type gate struct {
 	refusing bool
 	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
+	count    atomic.Int64 // of running
 }
 
 // enter begins a call. If it returns true, the caller must call leave after the call.
@@ -31,8 +41,12 @@ func (g *gate) enter() bool {
 	defer g.mu.Unlock()
 	if !g.refusing {
 		g.running.Add(1)
+		g.count.Add(1)
 	}
 	return !g.refusing
 }
 
-func (g *gate) leave() { g.running.Done() }
+func (g *gate) leave() {
+	g.count.Add(-1)
+	g.running.Done()
+}
