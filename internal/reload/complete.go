@@ -117,9 +117,14 @@ func opened(running, next conf.Config, lost []string) string {
 	return ""
 }
 
+// withNamespaces are options that embed [namespace.Settings].
+type withNamespaces interface{ Effective() []namespace.Namespace }
+
+var _ withNamespaces = namespace.Settings{}
+
 // effective returns the namespaces of a service, if it has any.
 func effective(options conf.Config) []namespace.Namespace {
-	if rules, ok := options.(interface{ Effective() []namespace.Namespace }); ok {
+	if rules, ok := options.(withNamespaces); ok {
 		return rules.Effective()
 	}
 	return nil

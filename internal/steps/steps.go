@@ -29,9 +29,6 @@ func (s Step) String() string {
 	return [allSteps]string{"connect", "join", "push", "publish", "delivery"}[s]
 }
 
-// Source is implemented by a dependency of a frozen package, to pass it the counters.
-type Source interface{ At(step Step) *Counter }
-
 // At returns the counter of a step, or nil if r is nil.
 func (r *Recent) At(step Step) *Counter {
 	if r == nil {

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/fleetstate"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -65,7 +64,11 @@ type Membership interface {
 
 // Gossip describes the protection of a member's gossip. A [Membership] that gossips over
 // a network has a method Gossip() Gossip.
-type Gossip = fleetstate.Gossip
+type Gossip struct {
+	Encrypted bool   // with a gossip key
+	Loopback  bool   // only its own machine can reach it
+	OnlyTCP   string // the addresses of the members that do not respond over UDP, with commas
+}
 
 // Watcher is a [Membership] that notices when other processes fail.
 type Watcher interface {

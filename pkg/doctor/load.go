@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/fleetstate"
+	"github.com/skein-mesh/skein/internal/stalled"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -66,10 +66,10 @@ func aboutBalancers(warning string) bool {
 func warnings(f Fleet) []Finding {
 	var all []Finding
 	for _, text := range f.Status.GetWarnings() {
-		stalled := func(g *fleetv1.Gate) bool { return g.GetName() == fleetstate.GateEffect && g.GetReason() == text }
-		if slices.ContainsFunc(f.Status.GetGates(), stalled) {
+		isStalled := func(g *fleetv1.Gate) bool { return g.GetName() == stalled.Gate && g.GetReason() == text }
+		if slices.ContainsFunc(f.Status.GetGates(), isStalled) {
 			all = append(all, Finding{
-				IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", fleetstate.StalledAdvice,
+				IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", stalled.Advice,
 			})
 			continue
 		}

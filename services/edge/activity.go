@@ -1,11 +1,9 @@
 package edge
 
 import (
-	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/phx"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
-	"github.com/skein-mesh/skein/services/edge/session"
 )
 
 // activity returns what the edge did for its clients. Latencies are those since the last
@@ -69,10 +67,4 @@ func (e *Edge) describe() *adminv1.NodeInfo {
 	info := e.node.Describe()
 	info.Steps = e.rejected.Steps()
 	return info
-}
-
-// observers receives what sessions report for operators.
-type observers struct {
-	session.Endings
-	steps.Source
 }

@@ -6,12 +6,6 @@ import (
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
-// Sessions look for this method of a connection at run time.
-var _ session.PacedConn = transport.Outbox(nil)
-
-// Transports look for this method of a handler at run time.
-var _ transport.EndHandler = (*session.Session)(nil)
-
 // conn is the connection of a client, for operators, backends and drains.
 type conn struct{ transport.Conn }
 

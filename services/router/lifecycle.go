@@ -54,6 +54,11 @@ type seeker interface {
 	Stranded() bool
 }
 
+// leaver is a membership that tells the other members before it ends.
+type leaver interface {
+	Leave(ctx context.Context) error
+}
+
 // join returns when this router can deliver to all edges, as far as it can know.
 //
 // A router that finds no ready router cannot tell a first start from a restart. So it gives running
@@ -166,9 +171,7 @@ func (r *Router) leave(ctx context.Context) error {
 	}
 	r.backends.Refuse()
 	r.await(ctx, knowTime, r.backends.Idle)
-	if m, ok := r.deps.Membership.(interface {
-		Leave(ctx context.Context) error
-	}); ok {
+	if m, ok := r.deps.Membership.(leaver); ok {
 		ctx, cancel := context.WithTimeout(ctx, gossip)
 		defer cancel()
 		if err := m.Leave(ctx); err != nil {

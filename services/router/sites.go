@@ -10,16 +10,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
-	"github.com/skein-mesh/skein/services/router/internal/publish"
 	"github.com/skein-mesh/skein/services/router/internal/sites"
-	"github.com/skein-mesh/skein/services/router/internal/topiclog"
-)
-
-// The bridge and the exchange look for these methods at run time.
-var (
-	_ bridge.Reporter        = (*sites.Sites)(nil)
-	_ publish.RefusalWatcher = (*sites.Sites)(nil)
-	_ topiclog.Sites         = (*sites.Sites)(nil)
 )
 
 // otherSites connects the exchange with the bridge. It implements [sites.Router].

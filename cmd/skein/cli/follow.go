@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/internal/display"
-	"github.com/skein-mesh/skein/internal/fleetstate"
+	"github.com/skein-mesh/skein/internal/stalled"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -39,8 +39,8 @@ type progressUpdate struct {
 // unlessStalled returns u, or ends it with a failure if the planner has given up its moves.
 func (u progressUpdate) unlessStalled(s *fleetv1.Status) progressUpdate {
 	for _, g := range s.GetGates() {
-		if g.GetName() == fleetstate.GateEffect {
-			u.done, u.failure = true, fmt.Errorf("%s. %s", g.GetReason(), fleetstate.StalledAdvice)
+		if g.GetName() == stalled.Gate {
+			u.done, u.failure = true, fmt.Errorf("%s. %s", g.GetReason(), stalled.Advice)
 		}
 	}
 	return u

@@ -85,6 +85,8 @@ type Serf struct {
 var (
 	_ cluster.Membership = (*Serf)(nil)
 	_ cluster.Watcher    = (*Serf)(nil)
+
+	_ interface{ Gossip() cluster.Gossip } = (*Serf)(nil) // for package node, which edges link
 )
 
 // New returns a membership that does nothing until Run.

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
@@ -61,9 +62,10 @@ type Deps struct {
 	Rejected func(topic, user, reason string)
 	// Dropped is called when messages of a closed socket are not handled; nil for none.
 	Dropped func(user string, messages int, why error)
-	// Endings receives rejected joins, ended channels and closed sockets; nil for none. If it is also
-	// a Source of internal/steps, that counts joins, pushes and failed deliveries.
+	// Endings receives rejected joins, ended channels and closed sockets; nil for none.
 	Endings Endings
+	// Steps counts joins, pushes and failed deliveries; nil for none.
+	Steps *steps.Recent
 	// Budget is shared by all mounts of an edge; nil gives this mount its own.
 	Budget *Budget
 

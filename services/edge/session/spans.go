@@ -1,7 +1,6 @@
 package session
 
 import (
-	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
@@ -83,18 +82,13 @@ func (s *Session) publish(e protocol.Publish) {
 	})
 }
 
-// tracedHistories are [hub.Histories] whose calls can continue a trace.
-type tracedHistories interface {
-	ReadWithin(trace []byte, topic string, after channel.Position, latest int, done func(*hub.Page, error))
-}
-
 // read reads a history, in a span of its own if the join is traced. The reads of several joins
 // share a call, which can be in only one of their traces.
 func (s *Session) read(e protocol.Read) {
 	c, histories := e.Channel, s.shared.Histories
 	done := func(p *hub.Page, err error) { s.post(protocol.Page{Channel: c, Page: p, Err: err}) }
 	var own span
-	traced, ok := histories.(tracedHistories)
+	traced, ok := histories.(protocol.TracedHistories)
 	if within := spanOf(e.Span).context; ok && within != nil {
 		own = s.shared.beginSpan(protocol.ReadSpan, c.Topic(), within)
 	}

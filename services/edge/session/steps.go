@@ -8,10 +8,7 @@ import (
 
 // counter returns the counter of a step for skein doctor, or nil.
 func (s *Shared) counter(step steps.Step) *steps.Counter {
-	if source, ok := s.Endings.(steps.Source); ok {
-		return source.At(step)
-	}
-	return nil
+	return s.Steps.At(step)
 }
 
 // stepFailed counts a failure. event and detail may be empty.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/fleetstate"
+	"github.com/skein-mesh/skein/internal/stalled"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -74,7 +74,7 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 		closeGate(GatePaused, "paused by an operator; continue with: skein rebalance resume")
 	}
 	if p.stalled(f) {
-		closeGate(fleetstate.GateEffect, "%s", p.progress.stalled)
+		closeGate(stalled.Gate, "%s", p.progress.stalled)
 	}
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)

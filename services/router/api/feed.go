@@ -8,6 +8,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 )
 
 type entry = follow.Entry[*meshv1.Broadcast]
@@ -66,16 +67,13 @@ func (f *feed) add(e entry) {
 	}
 }
 
-// resumeCounter is a [Histories] that counts the topics that subscriptions resume at a cursor.
-type resumeCounter interface{ Resumed(recovered bool) }
-
 // resume reports whether f continues after its cursor, and sends what the backend has missed.
 func (s *Server) resume(stream routerv1.RouterService_SubscribeServer, f *feed) error {
 	page, err := s.read(stream.Context(), f.topic, f.start, 0)
 	if err != nil {
 		return err
 	}
-	if c, ok := s.histories.(resumeCounter); ok && f.start.Epoch != 0 {
+	if c, ok := s.histories.(fanout.ResumeCounter); ok && f.start.Epoch != 0 {
 		c.Resumed(page.recovered)
 	}
 	after := f.start

@@ -56,11 +56,6 @@ func (x *Exchange) deliver(r publish.Request, b *meshv1.Broadcast) {
 	x.acknowledge(r, publish.Outcome{Owner: x.opts.ID, Position: channel.Position{Epoch: b.GetEpoch(), Offset: b.GetOffset()}})
 }
 
-// repetitionWatcher is a [Trace] that learns of each publish whose key was already in the history.
-type repetitionWatcher interface {
-	Repeated(b *meshv1.Broadcast, first channel.Position)
-}
-
 func (x *Exchange) fanOut(r publish.Request, b *meshv1.Broadcast, flood bool) {
 	if x.opts.Bridge != nil && r.GetSite() == "" {
 		x.opts.Bridge.Send(r.Group, &meshv1.Publish{Broadcast: b, Key: r.GetKey(), Content: r.GetContent()})

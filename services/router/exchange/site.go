@@ -36,7 +36,7 @@ func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
 	if sites, ok := x.opts.Bridge.(publish.RefusalWatcher); ok && r.GetSite() != "" && o.Error != publish.Accepted {
 		sites.Refused(r.Group)
 	}
-	if w, ok := x.opts.Trace.(repetitionWatcher); ok && o.Repeated && r.GetSite() == "" { // sites repeat their publishes by design
+	if w, ok := x.opts.Trace.(publish.RepetitionWatcher); ok && o.Repeated && r.GetSite() == "" { // sites repeat their publishes by design
 		w.Repeated(r.GetBroadcast(), o.Position)
 	}
 	x.acknowledge(r, o)

@@ -30,8 +30,8 @@ type Source interface {
 	ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
 }
 
-// tracedSource is a [Source] whose calls can continue a trace.
-type tracedSource interface {
+// TracedSource is a [Source] whose calls can continue a trace.
+type TracedSource interface {
 	ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
 }
 
@@ -129,7 +129,7 @@ type call struct {
 func (c *call) next(after uint64) {
 	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: after, Latest: uint32(c.latest)} //nolint:gosec // a small number
 	done := func(resp *meshv1.ReadHistoryResponse, err error) { c.handle(after, resp, err) }
-	if source, ok := c.reader.source.(tracedSource); ok {
+	if source, ok := c.reader.source.(TracedSource); ok {
 		source.ReadHistoryWithin(c.trace, req, done)
 	} else {
 		c.reader.source.ReadHistory(req, done)

@@ -75,11 +75,14 @@ func (s *Stream) overloaded(name phx.Term, wait time.Duration) {
 	s.end(s.opening.level.Unanswered(http.StatusTooManyRequests), name, channel.ErrOverloaded.Error())
 }
 
+// Expiring is a session whose token can expire.
+type Expiring interface{ TokenExpires() (time.Time, bool) }
+
 // Open creates the session and joins the topics. The response follows the last reply.
 func (s *Stream) Open(create func(transport.Conn) transport.Handler) {
 	session := create(s)
 	expires, hasToken := time.Time{}, false
-	if t, ok := session.(interface{ TokenExpires() (time.Time, bool) }); ok {
+	if t, ok := session.(Expiring); ok {
 		expires, hasToken = t.TokenExpires()
 	}
 	s.Attach(session)

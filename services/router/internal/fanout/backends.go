@@ -175,3 +175,6 @@ func (bs *Backends) interrupt(_ Filter, s *Subscription) {
 		s.sink.Interrupted()
 	}
 }
+
+// ResumeCounter is a reader of histories that counts the topics that backends resume at a cursor.
+type ResumeCounter interface{ Resumed(recovered bool) }

@@ -84,3 +84,8 @@ func (b *Budget) Refused() uint64 { return b.refused.Load() }
 // RefusalWatcher is a bridge that must learn when a publish of another site is refused,
 // because the histories of its group of topics then have a gap.
 type RefusalWatcher interface{ Refused(group int) }
+
+// RepetitionWatcher is a trace that learns of each publish whose key was already in the history.
+type RepetitionWatcher interface {
+	Repeated(b *meshv1.Broadcast, first channel.Position)
+}
