@@ -54,6 +54,7 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
 	"github.com/skein-mesh/skein/services/presence/elect"
+	"github.com/skein-mesh/skein/services/presence/internal/methods"
 	"github.com/skein-mesh/skein/services/presence/kubernetes"
 	"github.com/skein-mesh/skein/services/presence/rpc"
 )
@@ -144,7 +145,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		deps.Joined = func() bool { return true }
 	}
 	requests := intake.New(resources.MemoryLimit())
-	options := slices.Concat(deps.Security.Server(access()), service.Interceptors(),
+	options := slices.Concat(deps.Security.Server(methods.Access()), service.Interceptors(),
 		[]grpc.ServerOption{requests.Streams(), meshcall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	public := requests.Registrar(server)

@@ -9,11 +9,12 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/methods"
 	"github.com/skein-mesh/skein/services/presence/xds"
 )
 
 // Without a rule, only operators can call a method. This test fails so that the author of
-// a new method chooses its scope.
+// a new method chooses its scope and its audit.
 func TestEveryCallHasARule(t *testing.T) {
 	member := cluster.NewRegistry().Member(cluster.Member{ID: "p", Incarnation: 1, Role: cluster.RolePresence, State: cluster.StateJoining, Address: "p"})
 	p, err := New(Default(), Deps{Membership: member, Discovery: xds.New(telemetry.Nop().Log), Telemetry: telemetry.Nop()})
@@ -24,8 +25,8 @@ func TestEveryCallHasARule(t *testing.T) {
 	services[fleetv1.RebalanceService_ServiceDesc.ServiceName] = described(fleetv1.RebalanceService_ServiceDesc)
 	for service, info := range services {
 		for _, m := range info.Methods {
-			if method := "/" + service + "/" + m.Name; !access().Has(method) {
-				t.Errorf("%s: no access rule; add one to access", method)
+			if method := "/" + service + "/" + m.Name; !methods.Access().Has(method) {
+				t.Errorf("%s: add a row to the table in internal/methods", method)
 			}
 		}
 	}
@@ -40,7 +41,7 @@ func described(d grpc.ServiceDesc) grpc.ServiceInfo {
 }
 
 func TestTopicOfRequests(t *testing.T) {
-	rules := access()
+	rules := methods.Access()
 	for method, request := range map[string]any{
 		presencev1.PresenceService_List_FullMethodName:  &presencev1.ListRequest{Topic: "room:1"},
 		presencev1.PresenceService_Count_FullMethodName: &presencev1.CountRequest{Topics: []string{"room:1"}},

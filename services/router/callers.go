@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
-	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
 // handshakeTime is how long a connection may delay the stop of a router with its handshake.
@@ -138,12 +137,9 @@ func (c *callers) stream(service any, stream grpc.ServerStream, info *grpc.Strea
 	return c.streams.Stream(service, stream, info, handle)
 }
 
-// awaitFleet is a [grpc.UnaryServerInterceptor] that delays the calls which need all edges or a
-// presence instance, until a new router has found them. Clients reconnect as soon as the port is open.
+// awaitFleet is a [grpc.UnaryServerInterceptor] that delays the methods with [afterJoin].
 func (r *Router) awaitFleet(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	method := info.FullMethod
-	if method == routerv1.RouterService_Disconnect_FullMethodName || method == routerv1.RouterService_CloseChannels_FullMethodName ||
-		strings.HasPrefix(method, "/skein.presence.") {
+	if methods[info.FullMethod].begin == afterJoin {
 		select {
 		case <-r.started:
 		case <-ctx.Done():

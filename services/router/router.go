@@ -135,7 +135,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.edges = edges
 	r.sites = sites
 	further := []grpc.ServerOption{
-		grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, audited),
+		grpc.ChainStreamInterceptor(r.trackStream), meshcall.CheckAddressee(self.ID), rpc.Audited(tel.Log, isAudited),
 		grpc.ChainUnaryInterceptor(r.awaitFleet), grpc.NumStreamWorkers(callWorkers),
 	}
 	requests := intake.New(resources.MemoryLimit())
@@ -210,20 +210,6 @@ func (r *Router) newNode(cfg Config) *node.Node {
 		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
 	}
 	return process
-}
-
-// audited reports whether calls of a method are logged with their caller. These are the
-// calls that change something or show data of clients. Members and Node are called too
-// often.
-func audited(method string) bool {
-	switch method {
-	case adminv1.AdminService_ListConnections_FullMethodName, adminv1.AdminService_GetConnection_FullMethodName,
-		adminv1.AdminService_TracePublish_FullMethodName, adminv1.AdminService_SetLogLevel_FullMethodName,
-		adminv1.AdminService_SetSampling_FullMethodName, routerv1.RouterService_Disconnect_FullMethodName,
-		routerv1.RouterService_CloseChannels_FullMethodName, adminv1.ConfigService_Reload_FullMethodName:
-		return true
-	}
-	return false
 }
 
 // complete sets defaults.

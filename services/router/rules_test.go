@@ -2,24 +2,37 @@ package router
 
 import (
 	"net"
+	"strings"
 	"testing"
+
+	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// Methods without a rule are only allowed for operators. This test fails for a new
-// method, so that its author decides who may call it.
+// This test fails for a new method, so that its author decides who may call it, and how it is served.
 func TestEveryCallHasARule(t *testing.T) {
 	member := cluster.NewRegistry().Member(cluster.Member{ID: "r", Incarnation: 1, Role: cluster.RoleRouter, State: cluster.StateJoining, Address: "r"})
-	r, err := New(Default(), Deps{Listener: net.Listener(nil), Membership: member, Telemetry: telemetry.Nop()})
+	keys := func(s grpc.ServiceRegistrar) {
+		adminv1.RegisterKeyServiceServer(s, adminv1.UnimplementedKeyServiceServer{})
+	}
+	r, err := New(Default(), Deps{Register: keys, Listener: net.Listener(nil), Membership: member, Telemetry: telemetry.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for service, info := range r.server.GetServiceInfo() {
 		for _, m := range info.Methods {
-			if method := "/" + service + "/" + m.Name; !access().Has(method) {
-				t.Errorf("%s: add a rule to access", method)
+			name := "/" + service + "/" + m.Name
+			row, declared := methods[name]
+			switch {
+			case !declared && strings.HasPrefix(service, "skein.") && !betweenServices(name):
+				t.Errorf("%s: add a row to methods in methods.go", name)
+			case !access().Has(name):
+				t.Errorf("%s: add its service to access in methods.go", name)
+			case (m.IsClientStream || m.IsServerStream) && (row.log == audited || row.begin == afterJoin):
+				t.Errorf("%s: only a unary method can be audited or delayed", name)
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/node"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+	"github.com/skein-mesh/skein/services/presence/internal/methods"
 )
 
 // admin serves the admin API for operators.
@@ -79,11 +79,4 @@ func (s admin) itself(id string) error {
 
 // Audited reports whether calls of a method are logged with their caller. These are the
 // methods that change something.
-func Audited(method string) bool {
-	switch method {
-	case adminv1.AdminService_SetLogLevel_FullMethodName, adminv1.ConfigService_Reload_FullMethodName,
-		fleetv1.RebalanceService_Apply_FullMethodName, fleetv1.RebalanceService_Override_FullMethodName:
-		return true
-	}
-	return false
-}
+func Audited(method string) bool { return methods.Audited(method) }
