@@ -27,9 +27,8 @@ const maxUser = 100
 
 // Audited returns an option that logs each call of the methods that which selects by
 // their full names. A line contains the caller, its address, the request and the result.
-// Use it for calls that change a fleet or return data about its users. The lines are
-// warnings, so that they are visible unless only errors are logged. If a caller repeats a call
-// that only reads, such as `skein conns --watch`, it is logged once a minute.
+// Use it for calls that change a fleet or return data about its users. If a caller repeats
+// a call that only reads, such as `skein conns --watch`, it is logged once a minute.
 func Audited(log *slog.Logger, which func(method string) bool) grpc.ServerOption {
 	return grpc.ChainUnaryInterceptor(audit(log, which))
 }
@@ -56,9 +55,14 @@ type AuditedCall struct {
 	Began                   time.Time
 }
 
-// Log writes the line for a call that has ended with err.
+// Log writes the line for a call that has ended with err. It is a warning, so that it is visible
+// unless only errors are logged. A success in the API for backends is routine, and no warning.
 func (c AuditedCall) Log(ctx context.Context, log *slog.Logger, err error) {
-	log.WarnContext(ctx, "audit", "method", c.Method, "by", c.Caller, "request", c.Request[:min(len(c.Request), maxAudited)],
+	level := slog.LevelWarn
+	if err == nil && strings.HasPrefix(c.Method, "/skein.router.") {
+		level = slog.LevelInfo
+	}
+	log.Log(ctx, level, "audit", "method", c.Method, "by", c.Caller, "request", c.Request[:min(len(c.Request), maxAudited)],
 		"code", status.Code(err).String(), "took", time.Since(c.Began))
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
 func TestAuditLogsCallerAndRequest(t *testing.T) {
@@ -72,4 +73,23 @@ func TestRepeatedReadsAreLoggedOnce(t *testing.T) {
 			t.Errorf("%d reads and %d changes in\n%s", reads, changes, out.String())
 		}
 	})
+}
+
+func TestOnlyASuccessOfABackendIsNoWarning(t *testing.T) {
+	for _, c := range []struct {
+		method string
+		err    error
+		level  string
+	}{
+		{routerv1.RouterService_Disconnect_FullMethodName, nil, "INFO"},
+		{routerv1.RouterService_CloseChannels_FullMethodName, nil, "INFO"},
+		{routerv1.RouterService_Disconnect_FullMethodName, status.Error(codes.Unavailable, "no"), "WARN"},
+		{adminv1.AdminService_SetLogLevel_FullMethodName, nil, "WARN"},
+	} {
+		var out strings.Builder
+		AuditedCall{Method: c.method}.Log(t.Context(), slog.New(slog.NewTextHandler(&out, nil)), c.err)
+		if !strings.Contains(out.String(), "level="+c.level+" msg=audit") {
+			t.Errorf("%s with %v: %s", c.method, c.err, &out)
+		}
+	}
 }
