@@ -181,7 +181,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	if path != "" && len(file.given)+len(file.skipped) == 0 {
 		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
 	}
-	if l, ok := cfg.(interface{ loaded([]Warning) }); ok {
+	if l, ok := cfg.(warned); ok {
 		l.loaded(warnings)
 	}
 	return File{path, file.content}, newError(append(problems, lines(cfg.Validate())...), warnings, opts)

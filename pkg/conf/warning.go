@@ -46,6 +46,11 @@ type Loaded struct {
 	warnings []Warning
 }
 
+// warned is a configuration that embeds [Loaded].
+type warned interface{ loaded([]Warning) }
+
+var _ warned = (*Loaded)(nil)
+
 // Warnings returns what [Load] has found.
 func (l *Loaded) Warnings() []Warning { return l.warnings }
 

@@ -12,6 +12,8 @@ import (
 // file reads addresses from a file, which may be replaced at any time.
 type file struct{ path string }
 
+var _ notifier = file{}
+
 func parseFile(path string) (file, error) {
 	if path == "" {
 		return file{}, errors.New("the path of a file is missing")

@@ -19,6 +19,8 @@ import (
 	"github.com/skein-mesh/skein/services/edge/socket/internal/tlsconn"
 )
 
+var _ loopConn = (*accept.Conn)(nil)
+
 // native is the epoll engine: loops read, flushers write. A connection stays with the
 // same loop and the same flusher.
 type native struct {

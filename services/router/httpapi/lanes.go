@@ -75,7 +75,7 @@ func (ls *lanes) take(w http.ResponseWriter, r *http.Request) *lane {
 		return nil
 	}
 	unread, _ := buffered.Peek(buffered.Reader.Buffered()) // it has these bytes
-	if before, ok := conn.(interface{ unwrap() *rewound }); ok {
+	if before, ok := conn.(unwrapper); ok {
 		conn, unread = before.unwrap().Conn, slices.Concat(unread, before.unwrap().unread)
 	}
 	return newLane(conn, unread, r, ls.screen)
@@ -160,6 +160,11 @@ type rewound struct {
 	net.Conn
 	unread []byte
 }
+
+// unwrapper is a connection that embeds [rewound].
+type unwrapper interface{ unwrap() *rewound }
+
+var _ unwrapper = (*rewound)(nil)
 
 func (c *rewound) unwrap() *rewound { return c }
 
