@@ -11,11 +11,12 @@ class Courier {
   Courier(Uri url, String id, Store store, this._jobs)
     : client = SkeinClient(
         url,
+        expectedUser: id,
         getToken: _jobs.fetchToken,
         store: store,
         sharedChannels: true,
       ) {
-    client.connect(user: id);
+    client.connect();
     _own = client.join('courier:$id', onLoad: _jobs.loadAll);
     _fleet = client.join('fleet', onLoad: () {}); // It has no state.
   }

@@ -6,7 +6,7 @@ library;
 
 import 'src/client.dart';
 
-export 'src/client.dart' show SkeinClient;
+export 'src/client.dart' show Refusals, SkeinClient;
 export 'src/exceptions.dart';
 export 'src/inbox.dart' show Message;
 export 'src/outgoing.dart' show Outgoing;

@@ -9,7 +9,7 @@ final Tests connectionTests = {
     await scene.open(scene.client());
     expect(
       scene.socket.url,
-      'wss://example.com/socket/websocket?app=1&vsn=2.0.0&_skein_wait=1',
+      'wss://example.com/socket/websocket?app=1&vsn=2.0.0&_skein_wait=1&_skein_identify=1',
     );
     expectThrows<ArgumentError>(
       () => SkeinClient(Uri.parse('https://example.com/socket')),

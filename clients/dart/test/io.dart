@@ -82,40 +82,43 @@ final Tests platformTests = {
         await second.close();
         expect(restored.length, 5);
       }),
-  'a store that 0.4.0 has written opens whole, and again after a change':
-      (scene) => _withStore((store, directory) async {
-        directory.createSync(recursive: true);
-        for (final file in Directory(
-          'test/released/0.4.0',
-        ).listSync().cast<File>()) {
-          file.copySync('${directory.path}/${file.uri.pathSegments.last}');
-        }
-        for (final count in [100, 101]) {
-          final restored = <Outgoing>[];
-          final client = await scene.open(
-            scene.client(store: store),
-            user: 'ada',
-          );
-          final room = client.join('room', onRestore: restored.add);
-          await room.enqueue('message', {
-            'text': '"ö😀" $count',
-          }, key: 'k$count').stored;
-          await client.close();
-          expect(
-            restored.map(
-              (message) => '${message.key} ${message.payload['text']}',
-            ),
-            [for (var n = 0; n < count; n++) 'k$n "ö😀" $n'],
-          );
-          expect(scene.socket.payloads('phx_join').single, {
-            '_skein': {
-              'since': 's:h:1',
-              'connections': ['c1'],
-            },
-          });
-        }
-        expect(scene.errors, <Object>[]);
-      }),
+  for (final release in ['0.4.0', '0.5.0'])
+    for (final expectedUser in [null, 'ada'])
+      'a store of $release opens whole with expectedUser $expectedUser, and again after a change':
+          (scene) => _withStore((store, directory) async {
+            directory.createSync(recursive: true);
+            for (final file in Directory(
+              'test/released/$release',
+            ).listSync().cast<File>()) {
+              file.copySync('${directory.path}/${file.uri.pathSegments.last}');
+            }
+            for (final count in [100, 101]) {
+              final restored = <Outgoing>[];
+              final client = scene.client(
+                store: store,
+                expectedUser: expectedUser,
+              );
+              await scene.open(client, user: 'ada', as: 'ada');
+              final room = client.join('room', onRestore: restored.add);
+              await room.enqueue('message', {
+                'text': '"ö😀" $count',
+              }, key: 'k$count').stored;
+              await client.close();
+              expect(
+                restored.map(
+                  (message) => '${message.key} ${message.payload['text']}',
+                ),
+                [for (var n = 0; n < count; n++) 'k$n "ö😀" $n'],
+              );
+              expect(scene.socket.payloads('phx_join').single, {
+                '_skein': {
+                  'since': 's:h:1',
+                  'connections': ['c1'],
+                },
+              });
+            }
+            expect(scene.errors, <Object>[]);
+          }),
   'there is no browser store': (_) =>
       expectThrows<UnsupportedError>(Store.browser),
 };

@@ -8,12 +8,14 @@ import 'pages.dart';
 import 'scene.dart';
 import 'screens.dart';
 import 'store.dart';
+import 'users.dart';
 
 Future<void> main() => run({
   ...connectionTests,
   ...channelTests,
   ...screenTests,
   ...storeTests,
+  ...userTests,
   ...pageTests,
   ...platformTests,
 });

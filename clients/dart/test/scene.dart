@@ -74,6 +74,7 @@ final class Scene {
   FakeSocket get socket => sockets.last;
 
   SkeinClient client({
+    String? expectedUser,
     FutureOr<String> Function()? getToken,
     Store? store,
     bool sharedChannels = false,
@@ -81,6 +82,7 @@ final class Scene {
     _clients.add(
       Client(
         Uri.parse('wss://example.com/socket/?app=1'),
+        expectedUser: expectedUser,
         getToken: getToken,
         store: store,
         sharedChannels: sharedChannels,
@@ -101,11 +103,15 @@ final class Scene {
     return _clients.last;
   }
 
-  /// Connects [client], and lets its connection open.
-  Future<SkeinClient> open(SkeinClient client, {String? user}) async {
+  /// Connects [client], and lets the edge admit it [as] a user.
+  Future<SkeinClient> open(
+    SkeinClient client, {
+    String? user,
+    String? as,
+  }) async {
     client.connect(user: user);
     await settle();
-    socket.open();
+    socket.open(as: as);
     await settle();
     return client;
   }
@@ -197,11 +203,11 @@ final class _Timer implements Timer {
 }
 
 final class FakeSocket implements Transport {
-  FakeSocket(this.url, this.token, this.open, this.deliver, this.end);
+  FakeSocket(this.url, this.token, this.upgrade, this.deliver, this.end);
 
   final Uri url;
   final String? token;
-  final void Function() open;
+  final void Function() upgrade;
   final void Function(Object message) deliver;
   final void Function(ConnectionException cause) end;
   final frames = <List<Object?>>[];
@@ -212,6 +218,28 @@ final class FakeSocket implements Transport {
 
   @override
   void close() => isClosed = true;
+
+  /// Admits the client. Without a user, the edge is older than 0.6.0.
+  void open({String? as}) {
+    upgrade();
+    if (isClosed) return;
+    if (as == null) return reply('heartbeat', <String, Object?>{});
+    deliver(
+      jsonEncode([
+        null,
+        null,
+        'phoenix',
+        'skein:user',
+        {'user': as},
+      ]),
+    );
+  }
+
+  void refuse(String reason) {
+    upgrade();
+    final text = jsonEncode({'reason': reason, 'status': 401});
+    end(ConnectionException(text, closeCode: 4403));
+  }
 
   List<Object?> last(String event) =>
       frames.lastWhere((frame) => frame[3] == event);

@@ -202,6 +202,9 @@ final Tests screenTests = {
     await first.close();
     (await _shared(scene, store)).join('room').leaveAndDiscard();
     await scene.settle();
-    expect([store.has('draft'), scene.socket.frames.length], [false, 0]);
+    expect(
+      [store.has('draft'), ...scene.socket.frames.map((frame) => frame[3])],
+      [false, 'heartbeat'],
+    );
   },
 };

@@ -7,7 +7,8 @@ import 'package:skein_client/skein_client.dart';
 
 import 'src/lines.dart';
 
-void main() => serve(['store', 'presence', 'app', 'screens'], _Driver.new);
+void main() =>
+    serve(['store', 'presence', 'app', 'screens', 'users'], _Driver.new);
 
 final class _Driver extends App implements Store {
   _Driver(Fields command)
@@ -17,13 +18,18 @@ final class _Driver extends App implements Store {
       super(command) {
     _client = SkeinClient(
       Uri.parse(command['url'] as String),
-      getToken: () async => await ask('token') as String,
+      expectedUser: command['expected_user'] as String?,
+      getToken: command['tokens'] == false
+          ? null
+          : () async => await ask('token') as String,
       store: _stored == null ? null : this,
       heartbeatInterval: Duration(milliseconds: command['heartbeat_ms'] as int),
       sharedChannels: command['shared'] == true,
       onError: (error, _) => _callback('error', {
         'text': '$error',
         if (error is GapException) 'gap': error.topic,
+        if (error is RefusedException) 'refusal': error.reason,
+        if (error is UncheckedUserException) 'unchecked': true,
       }),
     );
   }
@@ -52,6 +58,8 @@ final class _Driver extends App implements Store {
         _client.connect(user: command['user'] as String?);
       case {'do': 'disconnect'}:
         _client.disconnect();
+      case {'do': 'refresh'}:
+        _client.refreshToken().ignore(); // It fails without tokens.
       case {'do': 'close'}:
         unawaited(_client.close());
       case {'do': 'device', 'state': 'active'}:

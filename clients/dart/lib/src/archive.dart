@@ -3,6 +3,7 @@ import 'dart:convert';
 
 import 'exceptions.dart';
 import 'frame.dart';
+import 'index.dart';
 import 'outbox.dart';
 import 'outgoing.dart';
 import 'pages.dart';
@@ -13,23 +14,32 @@ import 'users.dart';
 typedef Bookmark = ({String? cursor, List<String> connections});
 
 /// Keeps the unsent messages and the cursor of one channel in the store.
+///
+/// An expected user has keys of its own. It also inherits from the keys that
+/// clients without one share, and leaves those messages there until they are sent.
 final class Archive {
   Archive(
     this._store,
     this._users,
-    String topic,
+    this._topic,
     this._outbox, {
+    required this.index,
+    required this.params,
     required this.onError,
-  }) : _pages = Pages(_store, topic),
-       _cursorKey = 'cursor:$topic';
+  }) : _pages = Pages(_store, _users.prefix, _topic),
+       _shared = _users.expected == null ? null : Pages(_store, '', _topic);
 
   final JsonStore _store;
   final Users _users;
+  final String _topic;
   final Outbox _outbox;
   final Pages _pages;
-  final String _cursorKey;
+  final Pages? _shared;
+  final Index? index;
+  final String Function() params;
   final void Function(Object error, StackTrace stackTrace) onError;
 
+  final _inherited = <QueuedMessage>{};
   Object? _storedCursor;
   bool _isClosed = false;
   StoreException? _readError;
@@ -43,14 +53,16 @@ final class Archive {
   /// The stored cursor, unless it is that of another user.
   Bookmark? get bookmark => switch (_storedCursor) {
     {
-      'user': final user,
       'cursor': final String? cursor,
       'connections': final List<Object?> connections,
     }
-        when !_users.isOther(_users.loginOf(user)) =>
+        when _users.isSame(_users.loginOf(decodeAuthor(_storedCursor))) ??
+            false =>
       (cursor: cursor, connections: [...connections.whereType<String>()]),
     _ => null,
   };
+
+  String get _cursorKey => '${_users.prefix}cursor:$_topic';
 
   /// Reads the store, and returns its messages after adding them to the outbox.
   Future<List<QueuedMessage>> read() async {
@@ -59,29 +71,30 @@ final class Archive {
         (
           _store.read(_pages.headKey),
           _store.read(_cursorKey),
-          _users.restored,
+          index?.restored ?? _users.restored,
         ).wait,
       );
       await _pages.read(head, _decode);
       _storedCursor = cursor;
+      if (_shared case final shared?) await _inherit(shared);
     } on StoreException catch (error) {
       // The channel continues from memory, and the store keeps what it has.
       _readError = error;
       _isClosed = true;
     }
     isRead = true;
-    final restored = [if (!_isClosed) ..._pages.messages];
+    final restored = [
+      if (!_isClosed) ..._inherited.followedBy(_pages.messages),
+    ];
     _outbox.restore(restored);
     return restored;
   }
 
   void saveCursor(Login login, Bookmark bookmark) {
-    if (!isWritable) return;
-    _storedCursor = {
-      'user': _users.storedName(login),
-      'cursor': bookmark.cursor,
-      'connections': bookmark.connections,
-    };
+    // A topic without a history leaves no trace.
+    final isEmpty = bookmark.cursor == null && bookmark.connections.isEmpty;
+    if (!isWritable || (isEmpty && this.bookmark == null)) return;
+    _storedCursor = isEmpty ? null : _encodeCursor(login, bookmark);
     _store.write(_cursorKey, _storedCursor);
   }
 
@@ -95,18 +108,77 @@ final class Archive {
 
   /// Writes the queue as it is now, and nothing afterwards.
   void close() {
-    if (isWritable) _write([..._outbox.messages]);
+    if (isWritable) _write({..._outbox.messages});
     _isClosed = true;
   }
 
-  void _write(Iterable<QueuedMessage> messages) => _store.schedule(
-    _pages.headKey,
-    () => _pages.write([
+  Map<String, Object?> _encodeCursor(Login login, Bookmark bookmark) => {
+    ...encodeAuthor(_users.authorOf(login)),
+    'cursor': bookmark.cursor,
+    'connections': bookmark.connections,
+  };
+
+  Future<void> _inherit(Pages shared) async {
+    final (head, cursor) = await _store.inTime(
+      (_store.read(shared.headKey), _store.read('cursor:$_topic')).wait,
+    );
+    await shared.read(head, _decode);
+    if (cursor is Map<String, Object?> &&
+        _users.inherits(decodeAuthor(cursor))) {
+      _storedCursor ??= {
+        ...cursor,
+        ...encodeAuthor(_users.authorOf(_users.current)),
+      };
+    }
+    var hasUnclaimed = false;
+    for (final (:message, :author) in shared.entries) {
+      if (_users.inherits(author)) {
+        _inherited.add(message..login = _users.current);
+      } else {
+        hasUnclaimed |= author.known == null;
+      }
+    }
+    if (!hasUnclaimed) return;
+    onError(
+      StateError(
+        'Stored messages for "$_topic" remain under another name; if that is this user, pass it to connect',
+      ),
+      StackTrace.empty,
+    );
+  }
+
+  void _write(Iterable<QueuedMessage> messages) {
+    unawaited(
+      _store.schedule(
+        _pages.headKey,
+        () => _writeOwn([...messages]),
+        onAbandon: (error) => _refuse(messages, error),
+      ),
+    );
+    if (_shared case final shared? when _inherited.isNotEmpty) {
+      bool stays(Entry entry) =>
+          !_inherited.contains(entry.message) ||
+          messages.contains(entry.message);
+      unawaited(
+        _store.schedule(
+          shared.headKey,
+          () => shared.write([...shared.entries.where(stays)]),
+        ),
+      );
+    }
+  }
+
+  // In this order, the index has each stored message, wherever the app ends.
+  Future<void> _writeOwn(List<QueuedMessage> messages) async {
+    final entries = [
       for (final message in messages)
-        (message: message, user: _users.storedName(message.login)),
-    ]),
-    onAbandon: (error) => _refuse(messages, error),
-  );
+        if (!_inherited.contains(message))
+          (message: message, author: _users.authorOf(message.login)),
+    ];
+    if (messages.isNotEmpty) await index?.put(_topic, params());
+    await _pages.write(entries);
+    if (messages.isEmpty) await index?.put(_topic, null);
+  }
 
   void _refuse(Iterable<QueuedMessage> messages, StoreException error) {
     for (final message in messages) {
@@ -116,16 +188,16 @@ final class Archive {
 
   Entry? _decode(Object? stored) {
     try {
-      final user = stored.member<Object>('user');
+      final author = decodeAuthor(stored);
       final message = QueuedMessage(
         stored.member<String>('event')!,
         jsonDecode(stored.member<String>('json')!) as Map<String, Object?>,
         key: stored.member<String>('key')!,
-        login: _users.loginOf(user),
+        login: _users.loginOf(author),
         fail: _outbox.fail,
         onError: onError,
       )..settleStored(null);
-      return (message: message, user: user);
+      return (message: message, author: author);
     } on Object catch (error, stackTrace) {
       onError(
         FormatException('A message in the store is damaged: $error'),

@@ -17,7 +17,7 @@ import 'users.dart';
 
 /// Owns the join of a topic, and passes each event to its parts and screens.
 final class Channel {
-  Channel(this._client, this.topic) {
+  Channel(this._client, this.topic, this._params) {
     _renewal = Renewal(_client.connection, push);
     outbox = Outbox(
       _client.sizeGuard,
@@ -33,6 +33,8 @@ final class Channel {
       _client.users,
       topic,
       outbox,
+      index: _client.index,
+      params: () => _params,
       onError: _client.report,
     );
     userLearned();
@@ -55,10 +57,11 @@ final class Channel {
 
   ChannelState _state = const ChannelWaiting();
   var _login = Login(); // The position and the screens have this user's data.
+  String? _joinedAs; // The user whom the edge has named for this channel only.
   bool _discardsStored = false;
 
   // These come from the first screen.
-  String _params = '{}';
+  String _params;
   bool _needsPosition = true;
 
   // These belong to the latest join.
@@ -66,6 +69,10 @@ final class Channel {
   Timer? _timeout;
 
   PresenceList get presence => _presence.list;
+
+  bool get hasScreens => _screens.isNotEmpty;
+
+  bool get mayDeliver => _client.users.isSame(_login) ?? false;
 
   /// Adds a screen, whose [params] are JSON.
   void add(Screen screen, {required String params, required String? since}) {
@@ -180,11 +187,17 @@ final class Channel {
   /// Follows news about the user of the client.
   void userLearned() {
     final users = _client.users;
-    if (_login.user != null && users.isOther(_login)) _forgetUser();
-    if (users.current.user != null && !users.hasEnded) _login = users.current;
+    final current = users.current;
+    if (!_login.isBlank && users.isSame(_login) == false) _forgetUser();
+    // Data stays with its earlier login until an edge has confirmed the user.
+    if (current.isAdmitted || _login.isBlank) {
+      if (!users.hasEnded) _login = current;
+    }
     for (final message in [...outbox.messages]) {
-      if (users.isOther(message.login)) {
+      if (users.isSame(message.login) == false) {
         outbox.fail(message, const UserChangedException());
+      } else if (current.isAdmitted) {
+        message.login = current;
       }
     }
     if (outbox.messages.isNotEmpty) _archive.saveMessages();
@@ -210,6 +223,10 @@ final class Channel {
         if (_state is! ChannelWaiting) _pause(frame.payload);
       case 'phx_reply' when _state is ChannelJoining && frame.ref == _joinRef:
         _joinReplied(Reply(frame.payload));
+      case 'skein:user' when frame.isAboutUser:
+        final before = _joinedAs;
+        _joinedAs = frame.payload.member<String>('user');
+        if (before != null && before != _joinedAs) _client.channelUserChanged();
       case _ when _state is! ChannelJoined:
         break; // The next join repeats the messages among these frames.
       case 'phx_reply':
@@ -279,8 +296,12 @@ final class Channel {
 
   // Tokens without a user can differ for one person, who must miss nothing.
   void _forgetUser() {
-    final isCertain = _login.user!.isName || _client.users.current.user!.isName;
+    final isCertain = [
+      _login,
+      _client.users.current,
+    ].any((login) => login.label != null || !login.isGuest || login.isReplaced);
     _login = Login();
+    _joinedAs = null;
     _position.connections = const [];
     if (isCertain) {
       _position.latest = null;
@@ -308,6 +329,9 @@ final class Channel {
   void _joinReplied(Reply reply) {
     if (!reply.isOk) {
       _renewal.joinRejected(reply.reason);
+      if (_screens.isEmpty) {
+        _client.report(JoinException(topic, reply.reason), StackTrace.empty);
+      }
       return _pause(reply.response);
     }
     _backoff.reset();

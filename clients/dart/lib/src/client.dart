@@ -3,7 +3,9 @@ import 'dart:developer';
 
 import 'channel.dart';
 import 'connection.dart';
+import 'exceptions.dart';
 import 'frame.dart';
+import 'index.dart';
 import 'outbox.dart';
 import 'outgoing.dart';
 import 'platform/platform.dart';
@@ -17,14 +19,18 @@ import 'users.dart';
 /// A connection to Skein that stays open, and its channels.
 ///
 /// ```dart
-/// final client = SkeinClient(url, getToken: fetchToken, sharedChannels: true);
-/// client.connect(user: 'ada');
+/// final client = SkeinClient(url, expectedUser: 'ada', sharedChannels: true);
+/// client.connect();
 /// final room = client.join('room:1', onLoad: loadMessages);
 /// room.messages.listen(show);
 /// await room.send('message', {'text': 'Hello'});
 /// ```
 abstract interface class SkeinClient {
   /// Creates a client for a [url] such as `wss://example.com/socket`.
+  ///
+  /// Give the [expectedUser] as the server names it, and create a new client at
+  /// each login. The client then never sends, shows or deletes anything of
+  /// another user, and sends its stored messages without a [join].
   ///
   /// The client calls [getToken] whenever it needs a new token. A call that
   /// throws, or that takes more than 10 seconds, is repeated after a pause.
@@ -41,6 +47,7 @@ abstract interface class SkeinClient {
   /// default, they go to the [log] of `dart:developer`.
   factory SkeinClient(
     Uri url, {
+    String? expectedUser,
     FutureOr<String> Function()? getToken,
     Map<String, String> params,
     Store? store,
@@ -57,10 +64,10 @@ abstract interface class SkeinClient {
 
   /// Connects, and reconnects until [disconnect] or [close].
   ///
-  /// Unsent messages never go out under another [user]. Without this name, the
-  /// user is the claim `sub` of the token, and so is unknown until a token has
-  /// arrived. If `sub` changes later, it replaces the name. If the client is
-  /// connected already, the call has an effect only if it names another user.
+  /// A client without `expectedUser` follows whoever is logged in. When the
+  /// server names another user, or this call another [user], unsent messages
+  /// fail. A client with `expectedUser` takes over the stored messages that
+  /// such a client has left under the name [user].
   void connect({String? user});
 
   /// Closes the connection, and drops the token.
@@ -114,10 +121,24 @@ abstract interface class SkeinClient {
   Future<void> close();
 }
 
+/// The way to tell a refused login from a missing network.
+// It is no member, so that classes which implement the interface stay complete.
+extension Refusals on SkeinClient {
+  /// Why the server has refused the latest attempt to connect, if it has.
+  ///
+  /// This is `another user`, or else says why the user counts as logged out.
+  /// It changes only together with [state].
+  String? get refusal => switch (this) {
+    Client(:final connection) => connection.refusal,
+    _ => null,
+  };
+}
+
 /// Owns what the channels of a client share.
 final class Client implements SkeinClient {
   Client(
     Uri url, {
+    String? expectedUser,
     FutureOr<String> Function()? getToken,
     Map<String, String> params = const {},
     Store? store,
@@ -133,14 +154,24 @@ final class Client implements SkeinClient {
         'Must be positive',
       );
     }
+    checkJson(expectedUser, 'expectedUser');
     this.store = JsonStore(store, report);
+    users = Users(
+      this.store,
+      expected: expectedUser,
+      hasTokens: getToken != null,
+    );
+    index = expectedUser == null
+        ? null
+        : Index(this.store, '${users.prefix}topics');
     connection = Connection(
-      _endpoint(url, params),
+      _endpoint(url, {...params, '_skein_user': ?expectedUser}),
       dial: dial,
       tokens: getToken == null
           ? null
           : Tokens(getToken, onToken: _tokenArrived, onError: report),
       heartbeatInterval: heartbeatInterval,
+      admit: _admit,
       onState: _stateChanged,
       onFrame: (frame) => channels[frame.topic]?.receive(frame),
       onTooLarge: (source) {
@@ -153,13 +184,15 @@ final class Client implements SkeinClient {
   final bool sharedChannels;
   late final Connection connection;
   late final JsonStore store;
-  late final users = Users(store);
+  late final Users users;
+  late final Index? index;
   final sizeGuard = SizeGuard();
   final channels = <String, Channel>{};
 
   final void Function(Object error, StackTrace stackTrace) _onError;
   final _states = StreamController<ClientState>.broadcast();
   Future<void>? _closing;
+  bool _hasWarned = false;
 
   @override
   ClientState get state => connection.state;
@@ -170,19 +203,19 @@ final class Client implements SkeinClient {
   @override
   void connect({String? user}) {
     _checkNotClosed();
-    if (state != ClientState.closed &&
-        (user == null || user == users.givenName)) {
-      return;
-    }
+    users.formerName ??= user;
+    final continues =
+        user == null || user == users.current.name || users.expected != null;
+    if (state != ClientState.closed && continues) return;
     disconnect();
-    users.begin(user, hasTokens: connection.tokens != null);
+    users.begin(user);
     _userLearned();
     connection.start();
   }
 
   @override
   void disconnect() {
-    users.hasEnded = true;
+    users.end();
     connection
       ..stop()
       ..tokens?.forget();
@@ -216,12 +249,12 @@ final class Client implements SkeinClient {
     checkJson(topic, 'topic');
     checkJson(since, 'since');
     final json = encodePayload(params);
-    if (!sharedChannels && channels.containsKey(topic)) {
+    if (!sharedChannels && (channels[topic]?.hasScreens ?? false)) {
       throw StateError(
         'The client has a channel for "$topic" already; use it, leave it first, or set sharedChannels',
       );
     }
-    final channel = channels[topic] ??= Channel(this, topic);
+    final channel = channels[topic] ??= Channel(this, topic, json);
     final screen = Screen(
       this,
       channel,
@@ -240,6 +273,15 @@ final class Client implements SkeinClient {
   void report(Object error, StackTrace stackTrace) => Future.microtask(
     () => _onError(error, stackTrace),
   ).then((_) {}, onError: _log).ignore();
+
+  /// Follows a channel that has another user than at its last join.
+  void channelUserChanged() {
+    // On other connections, that is only a name which a join handler gives.
+    if (users.expected != null || !users.current.isGuest) return;
+    users.replace(connection.tokens?.current);
+    connection.restart();
+    _userLearned();
+  }
 
   Future<void> _suspend() async {
     disconnect();
@@ -263,13 +305,29 @@ final class Client implements SkeinClient {
         channel.connectionEnded();
       }
     }
+    if (connection.isOpen) unawaited(_sendStored());
+  }
+
+  Future<void> _sendStored() async {
+    await index?.restored;
+    if (!connection.isOpen) return;
+    index?.topics.forEach((topic, params) {
+      channels[topic] ??= Channel(this, topic, params);
+    });
+  }
+
+  bool _admit(String? user, Token? token) {
+    if (user == null && users.expected != null && !_hasWarned) {
+      _hasWarned = true;
+      report(const UncheckedUserException(), StackTrace.empty);
+    }
+    final isAdmitted = users.admit(user, token);
+    _userLearned();
+    return isAdmitted;
   }
 
   void _tokenArrived(Token token) {
-    // A connection keeps its user, so a new user needs another one.
-    if (users.learnFrom(token) && state != ClientState.waiting) {
-      connection.start();
-    }
+    if (!users.learnFrom(token)) connection.restart();
     _userLearned();
   }
 
@@ -299,6 +357,7 @@ final class Client implements SkeinClient {
         ...params,
         'vsn': '2.0.0',
         '_skein_wait': '1',
+        '_skein_identify': '1',
       },
     );
   }

@@ -15,6 +15,7 @@ final class Connection {
     required this.dial,
     required this.tokens,
     required this.heartbeatInterval,
+    required this.admit,
     required this.onState,
     required this.onFrame,
     required this.onTooLarge,
@@ -25,12 +26,16 @@ final class Connection {
   static const _policy = 1008;
   static const _tooLarge = 1009;
   static const _moved = 1012;
-  static const _refused = 4429;
+  static const _refused = 4403;
+  static const _postponed = 4429;
 
   final Uri _url;
   final Dial dial;
   final Tokens? tokens;
   final Duration heartbeatInterval;
+
+  /// Decides about a connection with its user, whom older edges do not name.
+  final bool Function(String? user, Token? token) admit;
   final void Function(ClientState state) onState;
   final void Function(Frame frame) onFrame;
 
@@ -44,7 +49,13 @@ final class Connection {
   int _refs = 0;
   bool _wantsNewToken = false;
 
+  /// Why the server has refused the latest attempt, if it has.
+  String? refusal;
+
   // These belong to the current attempt.
+  Token? _dialed;
+  bool _isTokenReused = false;
+  bool _isUpgraded = false;
   Transport? _transport;
   Timer? _timer;
   ({int size, Object? source}) _largest = (size: 0, source: null);
@@ -68,7 +79,13 @@ final class Connection {
     unawaited(_connect(_attempts));
   }
 
+  /// Replaces the WebSocket if there is one, because it keeps its user.
+  void restart() {
+    if (_transport != null) start();
+  }
+
   void stop() {
+    refusal = null;
     _drop(ClientState.closed);
     _backoff.reset();
   }
@@ -100,14 +117,16 @@ final class Connection {
   }
 
   Future<void> _connect(int attempt) async {
+    _isTokenReused = tokens != null;
     if (tokens case final tokens? when _wantsNewToken || !tokens.isValid) {
+      _isTokenReused = false;
       final isNew = await tokens.renew();
       if (attempt != _attempts) return;
       // Without a valid token, the edge might admit the client without a user.
       if (!isNew && !tokens.isValid) return _retry();
     }
     _wantsNewToken = false;
-    final token = tokens?.current;
+    final token = _dialed = tokens?.current;
     // If the clock of the device is far ahead, even a new token seems expired.
     final wasValid = token?.isValid ?? false;
     this.token = wasValid ? token : null;
@@ -118,13 +137,26 @@ final class Connection {
     _transport = dial(
       _url,
       token: token?.text,
-      onOpen: () => wasValid && !token!.isValid ? _retry() : _opened(),
+      onOpen: () => wasValid && !token!.isValid ? _retry() : _upgraded(),
       onMessage: _received,
       onEnd: _ended,
     );
   }
 
-  void _opened() {
+  // Only the first frame shows whether the edge admits the client, and as whom.
+  // An older edge sends none unasked.
+  void _upgraded() {
+    _isUpgraded = true;
+    _transport?.send('[null,"${nextRef()}","phoenix","heartbeat",{}]');
+  }
+
+  void _open(Frame first) {
+    final user = first.event == 'skein:user' ? first.payload : null;
+    if (!admit(user.member<String>('user'), _dialed)) {
+      return _refuse('another user');
+    }
+    refusal = null;
+    _backoff.reset();
     _schedule(heartbeatInterval);
     _enter(ClientState.open);
   }
@@ -147,20 +179,43 @@ final class Connection {
 
   void _received(Object message) {
     _isSilent = _isProbing = false;
-    _backoff.reset();
     final Frame frame;
     try {
       frame = Frame.decode(message);
     } on FormatException catch (error) {
       return _ended(ConnectionException(error.message));
     }
+    if (!isOpen) return _open(frame);
+    // A handshake with the newer token shows whose it is.
+    if (frame.isAboutUser && tokens?.current?.lasting != _dialed?.lasting) {
+      return start();
+    }
     onFrame(frame);
+  }
+
+  // A released app reads the status of each attempt, so repetitions have it too.
+  void _refuse(String reason, {int? status}) {
+    // A new token may be all that is needed.
+    final isNews = reason != refusal && !_isTokenReused;
+    if (isNews) refusal = reason;
+    _wantsNewToken = true;
+    _retry();
+    final exception = isNews ? RefusedException.new : ConnectionException.new;
+    onError(exception(reason, httpStatus: status), StackTrace.empty);
   }
 
   void _ended(ConnectionException cause) {
     final ConnectionException(:closeCode, :httpStatus) = cause;
+    final details = _jsonIn(cause.message);
+    if (closeCode == _refused) {
+      return _refuse(
+        details.member<String>('reason') ?? 'rejected',
+        status: details.member<int>('status') ?? 403,
+      );
+    }
+    refusal = null;
     // Browsers report a rejected handshake only as a close code.
-    final isStatusHidden = !isOpen && closeCode != null;
+    final isStatusHidden = !_isUpgraded && closeCode != null;
     _wantsNewToken =
         isStatusHidden ||
         httpStatus == 401 ||
@@ -169,7 +224,7 @@ final class Connection {
     // The backend may have ended the login, and the old token would undo that.
     if (closeCode == _kicked) tokens?.forget();
     final largest = _largest.source;
-    _retry(refusal: closeCode == _refused ? _refusalIn(cause.message) : null);
+    _retry(refusal: closeCode == _postponed ? details : null);
     if (closeCode == _tooLarge) onTooLarge(largest);
     if (closeCode != _moved) onError(cause, StackTrace.empty);
   }
@@ -186,7 +241,7 @@ final class Connection {
     _transport?.close();
     _transport = null;
     _largest = (size: 0, source: null);
-    _isSilent = _isProbing = false;
+    _isUpgraded = _isSilent = _isProbing = false;
     _enter(next);
   }
 
@@ -194,11 +249,11 @@ final class Connection {
     if (state != _state) onState(_state = state);
   }
 
-  static Object? _refusalIn(String reason) {
+  static Object? _jsonIn(String reason) {
     try {
       return jsonDecode(reason);
     } on FormatException {
-      return null; // A proxy has changed it, so the usual pause applies.
+      return null; // It is plain text, or a proxy has changed it.
     }
   }
 }

@@ -86,6 +86,39 @@ final class GapException implements Exception {
       'GapException: messages of "$topic" may be missing; join with onLoad to load them';
 }
 
+/// The server rejects the join of a topic that has only unsent messages.
+///
+/// The client keeps trying, until you join the topic and discard the messages.
+final class JoinException implements Exception {
+  /// Creates the exception.
+  const JoinException(this.topic, this.reason);
+
+  /// The topic of the messages.
+  final String topic;
+
+  /// The `reason` of the reply, or else its status.
+  final String reason;
+
+  @override
+  String toString() => 'JoinException: messages for "$topic" wait: $reason';
+}
+
+/// The server does not accept this login. The client keeps trying.
+final class RefusedException extends ConnectionException {
+  /// Creates the exception.
+  const RefusedException(super.message, {super.httpStatus});
+
+  /// This is `another user`, or else says why the user counts as logged out.
+  String get reason => message;
+}
+
+/// The server is older than 0.6.0, so the client can judge only its tokens.
+final class UncheckedUserException extends ConnectionException {
+  /// Creates the exception.
+  const UncheckedUserException()
+    : super('the server cannot check expectedUser; upgrade it to 0.6.0');
+}
+
 /// A connection has failed or ended. The client reconnects by itself.
 final class ConnectionException implements Exception {
   /// Creates the exception.

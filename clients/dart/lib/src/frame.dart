@@ -79,6 +79,14 @@ final class Frame {
 
   /// The length of the frame as it has arrived.
   final int size;
+
+  /// Whether the edge has found a user other than that of the connection.
+  bool get isAboutUser => event == 'phx_reply'
+      ? const {
+          'another user',
+          'token of another user',
+        }.contains(Reply(payload).reason)
+      : event == 'skein:user' && ref == null;
 }
 
 /// The payload of a `phx_reply`.

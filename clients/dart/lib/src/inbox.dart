@@ -91,9 +91,8 @@ final class Inbox {
   /// Continues at the [position] of the channel, after a load if one is needed.
   void joined(String? position, {required bool isComplete}) {
     if (!isComplete || _received == null) {
-      if (_hasBegun && !_loader.canLoad) {
-        onError(GapException(_topic), StackTrace.empty);
-      }
+      // A topic without a history promises nothing between two joins.
+      if (_hasBegun && (position ?? _received) != null) _reportGap();
       // Messages from before the gap would overwrite what the load brings.
       if (isShared && _loader.canLoad) clear();
       _received = position;
@@ -159,7 +158,12 @@ final class Inbox {
     if (_isClosed) _listener.end();
     if (!_hasOverflowed) return;
     _hasOverflowed = false;
+    if (_received == null) _reportGap(); // No history has these messages.
     onRoom(_received);
+  }
+
+  void _reportGap() {
+    if (!canLoad) onError(GapException(_topic), StackTrace.empty);
   }
 
   void _pass(Queue<_Entry> entries) {

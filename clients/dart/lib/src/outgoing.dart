@@ -63,7 +63,7 @@ final class QueuedMessage implements Outgoing {
   final String key;
 
   final String json;
-  final Login login;
+  Login login;
   late final int size = utf8.encode(json).length;
 
   /// Removes the message from its queue, and completes it with an error.

@@ -3,9 +3,10 @@ import 'dart:convert';
 import 'exceptions.dart';
 import 'outgoing.dart';
 import 'store.dart';
+import 'users.dart';
 
-/// A message, and the name under which the store has it.
-typedef Entry = ({QueuedMessage message, Object? user});
+/// A message, and the user under whom the store has it.
+typedef Entry = ({QueuedMessage message, Author author});
 
 /// Spreads the queue of a topic over keys, so that a change writes only a part.
 ///
@@ -13,12 +14,13 @@ typedef Entry = ({QueuedMessage message, Object? user});
 /// pages, and the head then begins with `{"pages": [FIRST, END]}`. A page counts
 /// only once the head names it, so the app can end after any write.
 final class Pages {
-  Pages(this._store, this._topic);
+  Pages(this._store, this._prefix, this._topic);
 
   static const _pageSize = 4096;
   static const _maxPages = 1 << 20; // A wider range is damaged.
 
   final JsonStore _store;
+  final String _prefix;
   final String _topic;
 
   // These mirror the store.
@@ -27,12 +29,14 @@ final class Pages {
   String? _headText;
   int _end = 0;
 
-  String get headKey => 'unsent:$_topic';
+  String get headKey => '${_prefix}unsent:$_topic';
 
-  Iterable<QueuedMessage> get messages => [
-    for (final page in [..._pages.values, _head])
-      for (final entry in page) entry.message,
+  List<Entry> get entries => [
+    for (final page in _pages.values) ...page,
+    ..._head,
   ];
+
+  Iterable<QueuedMessage> get messages => entries.map((entry) => entry.message);
 
   /// Reads the pages that [head] names, or throws a [StoreException].
   Future<void> read(Object? head, Entry? Function(Object? json) decode) async {
@@ -134,7 +138,7 @@ final class Pages {
     return null;
   }
 
-  String _key(int number) => 'page:$number:$_topic';
+  String _key(int number) => '${_prefix}page:$number:$_topic';
 
   /// Gives a large message its own page, so that no other change rewrites it.
   static List<List<Entry>> _split(List<Entry> entries) {
@@ -155,9 +159,9 @@ final class Pages {
   static List<Object?>? _encode(List<Entry> entries, {List<int>? range}) {
     final list = [
       if (range != null) {'pages': range},
-      for (final (:user, message: QueuedMessage(:key, :event, :json))
+      for (final (:author, message: QueuedMessage(:key, :event, :json))
           in entries)
-        {'user': user, 'key': key, 'event': event, 'json': json},
+        {...encodeAuthor(author), 'key': key, 'event': event, 'json': json},
     ];
     return list.isEmpty ? null : list;
   }

@@ -17,6 +17,8 @@ final class Renewal {
     'token required',
     'not allowed by token',
     'not allowed for this user',
+    'login required',
+    'another user',
   };
 
   final Connection _connection;

@@ -103,7 +103,7 @@ final class Screen implements SkeinChannel {
       topic,
       isShared: _client.sharedChannels,
       onLoad: onLoad,
-      mayDeliver: () => _client.users.current.user != null,
+      mayDeliver: () => _channel.mayDeliver,
       onRoom: (position) => _channel.catchUp(this, position),
       onChange: _channel.saveCursor,
       onError: _client.report,
@@ -201,7 +201,7 @@ final class Screen implements SkeinChannel {
     for (final message in messages) {
       Future<void>.microtask(() {
         if (message.hasResult || _state is ChannelClosed) return;
-        if (!_client.users.isCurrent(message.login)) {
+        if (!_client.users.mayShow(message.login)) {
           return _unannounced.add(message);
         }
         return onRestore!(message..isAnnounced = true);

@@ -82,7 +82,9 @@ final class JsonStore {
   );
 
   /// Writes [value] soon, unless a later one replaces it.
-  void write(String key, Object? value) => schedule(key, () => put(key, value));
+  void write(String key, Object? value) {
+    if (isOpen) unawaited(schedule(key, () => put(key, value)));
+  }
 
   /// Writes at once, and returns the error. Call it only from [schedule].
   Future<StoreException?> put(String key, Object? value) async {
@@ -105,14 +107,14 @@ final class JsonStore {
   /// Calls [run] when [key] is free, instead of a call that still waits.
   ///
   /// [onAbandon] follows if the client closes and cannot wait for the end.
-  void schedule(
+  Future<void> schedule(
     String key,
     Future<void> Function() run, {
     void Function(StoreException error)? onAbandon,
   }) {
-    if (!isOpen) return;
+    if (_closed.isCompleted) return Future.value();
     _pending[key] = (run: run, onAbandon: onAbandon);
-    _writing[key] ??= Future.microtask(() => _drain(key));
+    return _writing[key] ??= Future.microtask(() => _drain(key));
   }
 
   /// Finishes the writes that begin until [after], and ignores later ones.

@@ -10,24 +10,34 @@ const patience = Duration(seconds: 10);
 
 /// A token, with what its claims reveal if it is a JWT.
 final class Token {
-  Token(this.text) : claims = _claimsOf(text) {
+  Token(this.text, [this._now = _wallClock]) : claims = _claimsOf(text) {
+    _receivedAt = _now();
     final exp = claims.member<num>('exp') ?? double.infinity;
     final iat = claims.member<num>('iat') ?? double.negativeInfinity;
     // The clock of the device can be behind, so the lifetime counts too.
-    _expiry = min(exp, _now + exp - iat);
+    _lifetime = min(exp - _receivedAt, exp - iat);
   }
 
   final String text;
   final Map<String, Object?>? claims;
-  late num _expiry;
+  final double Function() _now;
+  final _age = Stopwatch()..start();
+  late final double _receivedAt;
+  late num _lifetime;
 
-  // Unlike a Stopwatch, this clock continues while a phone sleeps.
-  static double get _now => DateTime.now().millisecondsSinceEpoch / 1000;
+  /// What a renewal with the same user and rights leaves unchanged.
+  String get lasting => claims == null
+      ? text
+      : jsonEncode({...?claims, 'exp': 0, 'iat': 0, 'nbf': 0, 'jti': 0});
 
-  bool get isValid => _now < _expiry;
+  // A Stopwatch stops while a phone sleeps, and the wall clock can be set back.
+  bool get isValid =>
+      max(_now() - _receivedAt, _age.elapsedMilliseconds / 1000) < _lifetime;
 
   /// Notes that the edge, whose clock decides, has called the token expired.
-  void expire() => _expiry = 0;
+  void expire() => _lifetime = 0;
+
+  static double _wallClock() => DateTime.now().millisecondsSinceEpoch / 1000;
 
   static Map<String, Object?>? _claimsOf(String text) {
     final parts = text.split('.');

@@ -1,117 +1,182 @@
-import 'dart:convert';
-
+import 'frame.dart';
+import 'older_edges.dart';
 import 'store.dart';
 import 'tokens.dart';
 
-/// What identifies a user: a name, or else what a token says about the user.
-typedef User = ({String id, bool isName});
+/// Whose an entry of the store is. It never contains a token.
+///
+/// Without any name, it is the next user's. With the label `false`, nobody's.
+typedef Author = ({Object? label, bool isNamed, String? known});
+
+Author decodeAuthor(Object? entry) => (
+  label: entry.member<Object>('user'),
+  isNamed: entry.member<bool>('given') ?? false,
+  known: entry.member<String>('known'),
+);
+
+Map<String, Object?> encodeAuthor(Author author) => {
+  'user': author.label,
+  if (author.isNamed) 'given': true,
+  'known': ?author.known,
+};
 
 /// The time from a connect to the next one, or to a change of the user.
 final class Login {
-  Login([this.user]);
+  Login({this.name, this.known});
 
-  /// The user, once it is known.
-  User? user;
+  /// The name that the app has given, which can differ from the server's.
+  String? name;
 
-  /// The claim `sub` of the first token that had one.
-  String? subject;
+  /// The user whom an edge has named. It is empty for a guest.
+  String? known;
+
+  final guess = Guess();
+
+  /// Whether an edge has admitted the login, and so has told what it knows.
+  bool isAdmitted = false;
+
+  /// Whether another user has followed without a disconnect.
+  bool isReplaced = false;
+
+  String? get label => name ?? guess.subject;
+
+  bool get isGuest => (known ?? '').isEmpty;
+
+  /// Whether the login still waits for a name or its first token.
+  bool get isBlank => _looks == null;
+
+  Object? get _looks => label ?? guess.fingerprint;
 }
 
-/// Decides whether a message belongs to the current user.
+/// Decides whether a message or a cursor belongs to the current user.
+///
+/// An [expected] user has one login for life, and only the edge compares.
 final class Users {
-  Users(this._store);
+  Users(this._store, {required this.expected, required this.hasTokens})
+    : current = Login(name: expected, known: expected);
 
   final JsonStore _store;
+  final String? expected;
+  final bool hasTokens;
 
   /// The login to which a new message belongs.
-  Login current = Login();
+  Login current;
 
-  /// The name that the app has given. It counts until the claim `sub` changes.
-  String? givenName;
+  /// The name that the app gave before it had an [expected] user.
+  String? formerName;
 
   /// Completes when the store's last user is known.
-  late final Future<void> restored = _store.read('user').then((name) {
-    if (!_hasLearned) _lastName = name is String? ? name : false;
+  late final Future<void> restored = _store.read('user').then((label) {
+    if (!_hasRemembered) _lastLabel = label is String? ? label : false;
   });
 
   /// Whether the app has disconnected, which may have been a logout.
   bool hasEnded = false;
 
   bool _hasBegun = false;
-  bool _hasLearned = false;
-  Object? _lastName;
+  bool _hasRemembered = false;
+  Object? _lastLabel;
 
-  // The login of stored data whose user nobody can tell. It stays unknown.
-  final _nobody = Login();
+  /// The beginning of the keys that belong to the [expected] user.
+  String get prefix =>
+      expected == null ? '' : 'user:${Uri.encodeComponent(expected!)}:';
 
   /// Begins a login. The first one also has the messages from before it.
-  void begin(String? name, {required bool hasTokens}) {
+  void begin(String? name) {
+    if (expected != null) return;
     if (_hasBegun) current = Login();
-    hasEnded = false;
-    givenName = name;
-    if (name != null || !hasTokens) {
-      _learn((id: name ?? '', isName: name != null));
-    } else if (_hasBegun) {
-      _remember(false); // The disconnect may have been a logout.
-    }
+    current.name = name;
+    if (!hasTokens) current.guess.accepts(null);
+    if (_hasBegun || !current.isBlank) _remember();
     _hasBegun = true;
+    hasEnded = false;
   }
 
-  /// Notes the user of a new token, and returns whether the user has changed.
+  void end() => hasEnded = _hasBegun;
+
+  /// Begins the login of a user who has come without a word from the app.
+  void replace(Token? token) {
+    current.isReplaced = true;
+    current = Login()..guess.accepts(token);
+    _remember();
+  }
+
+  /// Notes a new token, and returns whether the connection can continue.
   bool learnFrom(Token token) {
-    final user = _userOf(token);
-    if (user.isName) {
-      current.subject ??= user.id;
-      if (user.id != current.subject) givenName = null;
-    }
-    if (givenName != null) return false;
-    final known = current.user;
-    final hasChanged = known != null && known.isName && known != user;
-    if (hasChanged) current = Login();
-    _learn(user);
-    return hasChanged;
+    final isAccepted = _accepts(token);
+    if (expected != null) return isAccepted;
+    // An edge that has named the user also decides about this token.
+    isAccepted || !current.isGuest ? _remember() : replace(token);
+    return isAccepted;
   }
 
-  /// Whether the current user is known, and may differ from that of [login].
-  bool isOther(Login login) =>
-      current.user != null && login.user != current.user;
-
-  /// Whether the data of [login] certainly belongs to the user of the app.
-  bool isCurrent(Login login) =>
-      !(hasEnded && _hasBegun) &&
-      (login == current || (login.user != null && login.user == current.user));
-
-  /// The name under which the data of [login] is stored. It is never a token.
+  /// Notes the [user] of a new connection, and returns whether it may be used.
   ///
-  /// Data with `null` belongs to the next user, and data with `false` to none.
-  Object? storedName(Login login) => switch (login.user) {
-    null => login == _nobody ? false : _lastName,
-    (:final id, :final isName) => isName ? id : null,
-  };
-
-  /// The login of data that was stored under [name].
-  Login loginOf(Object? name) => switch (name) {
-    String() => Login((id: name, isName: true)),
-    false => _nobody,
-    _ => current,
-  };
-
-  void _learn(User user) {
-    current.user = user;
-    _remember(storedName(current));
+  /// An older edge names no user.
+  bool admit(String? user, Token? token) {
+    if (expected != null) return user != null || _accepts(token);
+    // A guest with a token may only have one that has expired.
+    final known = user == '' && token != null ? null : user;
+    final isSame = known == null
+        ? _accepts(token)
+        : known == (current.known ?? known);
+    if (!isSame) replace(token);
+    current.known ??= known;
+    return current.isAdmitted = true;
   }
 
-  void _remember(Object? name) {
-    if (!_hasLearned || name != _lastName) _store.write('user', name);
-    _hasLearned = true;
-    _lastName = name;
+  /// Whether [login] has the current user, or `null` until that is decided.
+  bool? isSame(Login login) {
+    if (login == current) return true;
+    if (current.isBlank) return null;
+    final names = {?login.name, ?current.name};
+    if (login.isReplaced || names.length > 1) return false;
+    final areKnown = login.known != null && current.known != null;
+    if (areKnown && !(login.isGuest && current.isGuest)) {
+      return login.known == current.known;
+    }
+    // A cookie shows nothing of its user, so only the edge can tell.
+    final looksSame = login._looks == current._looks;
+    if (looksSame && current._looks != (text: '')) return true;
+    return login.known != null && !current.isAdmitted ? null : looksSame;
   }
 
-  static User _userOf(Token token) {
-    final claims = token.claims;
-    if (claims == null) return (id: token.text, isName: false);
-    if (claims['sub'] case final sub?) return (id: '$sub', isName: true);
-    final lasting = {...claims, 'exp': 0, 'iat': 0, 'nbf': 0, 'jti': 0};
-    return (id: jsonEncode(lasting), isName: false);
+  /// Whether the app may see the data of [login].
+  bool mayShow(Login login) => !hasEnded && (isSame(login) ?? false);
+
+  /// Whether the [expected] user takes an entry from the keys of all users.
+  bool inherits(Author author) => author.known != null
+      ? author.known == expected
+      : {expected, ?formerName}.contains(author.label);
+
+  Author authorOf(Login login) => (
+    label: login.isReplaced
+        ? false
+        : (login.isBlank ? _lastLabel : login.label),
+    isNamed: login.name != null,
+    known: login.known,
+  );
+
+  Login loginOf(Author author) {
+    final (:label, :isNamed, :known) = author;
+    if (label == null && (known ?? '').isEmpty) return current;
+    if (label is! String?) return Login()..isReplaced = true;
+    return Login(name: isNamed ? label : null, known: known)
+      ..guess.subject = label
+      ..guess.fingerprint = (text: '');
+  }
+
+  bool _accepts(Token? token) => current.guess.accepts(
+    token,
+    expected: expected,
+    isNamed: expected == null && current.name != null,
+  );
+
+  // After a disconnect, which may have been a logout, nobody stands in.
+  void _remember() {
+    final label = current.isBlank ? false : current.label;
+    if (!_hasRemembered || label != _lastLabel) _store.write('user', label);
+    _hasRemembered = true;
+    _lastLabel = label;
   }
 }

@@ -1,4 +1,4 @@
-/// Has written the folder `0.4.0`, with the package of commit 4bffea57.
+/// Has written the folders `0.4.0` and `0.5.0`, at commits 4bffea57 and 9ae30095.
 ///
 /// Copy it into the folder `test/released` of a release, and give it a folder.
 library;
