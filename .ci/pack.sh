@@ -5,6 +5,9 @@ need go "install Go 1.26 or later"
 repository=https://github.com/skein-mesh/skein
 programs=(skein skein-edge skein-router skein-presence)
 
+# Names of images have no capitals, but those of GitHub's accounts can.
+REGISTRY=$(tr '[:upper:]' '[:lower:]' <<<"${REGISTRY-}")
+
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

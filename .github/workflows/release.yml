@@ -47,7 +47,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends libokhttp-java junit4
@@ -57,7 +57,7 @@ jobs:
           rm "$RUNNER_TEMP/key"
         env:
           KEY: ${{ secrets.SIGNING_KEY }}
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}

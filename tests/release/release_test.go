@@ -39,6 +39,7 @@ func (r *rehearsal) refusals(t *testing.T) {
 		{publish + " REGISTRY=", "REGISTRY is empty"},
 		{publish + " TO=", "set either GITHUB"},
 		{publish + ` REGISTRY="$REGISTRY/other"`, "was not built from this commit for this registry"},
+		{publish + ` REGISTRY="$REGISTRY/Other"`, "/skein/other"},
 		{"git commit -qm later --allow-empty; " + publish, "does not have the tag"},
 		{"echo >>README.md; " + publish, "the checkout differs"},
 		{"true" + retag + publish, "was not built from this commit"},
