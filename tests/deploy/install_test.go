@@ -27,7 +27,11 @@ func TestGoInstall(t *testing.T) {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	reportsVersion(t, programs)
+	version := versionWithCommit(t)
+	if printed(t, "git", "tag", "--points-at", "HEAD", "v"+number(t)) != "" { // Go then records only the tag
+		version = number(t)
+	}
+	reportsVersion(t, programs, version)
 	servesPages(t, filepath.Join(programs, "skein"))
 }
 
@@ -56,10 +60,14 @@ func number(t *testing.T) string {
 	return strings.TrimSpace(read(t, filepath.Join(root, "pkg/version/VERSION")))
 }
 
-// reportsVersion checks that the programs in a folder report the number and the commit.
-func reportsVersion(t *testing.T, folder string) {
+func versionWithCommit(t *testing.T) string {
 	t.Helper()
-	version := number(t) + "+" + printed(t, "git", "rev-parse", "HEAD")[:8]
+	return number(t) + "+" + printed(t, "git", "rev-parse", "HEAD")[:8]
+}
+
+// reportsVersion checks that the programs in a folder report a version.
+func reportsVersion(t *testing.T, folder, version string) {
+	t.Helper()
 	for _, program := range []string{"skein", "skein-edge", "skein-router", "skein-presence"} {
 		if got := printed(t, "sh", "-c", `"$0" --version 2>&1`, filepath.Join(folder, program)); !strings.HasPrefix(got, program+" "+version) {
 			t.Errorf("got %q, want %s %s", got, program, version)
@@ -84,7 +92,7 @@ func unpacked(t *testing.T, dist string) {
 	t.Helper()
 	folder := t.TempDir()
 	printed(t, "tar", "-xzf", filepath.Join(dist, "skein-"+number(t)+"-linux-amd64.tar.gz"), "-C", folder, "--strip-components=1")
-	reportsVersion(t, folder)
+	reportsVersion(t, folder, versionWithCommit(t))
 	documented(t, folder, folder)
 	servesPages(t, filepath.Join(folder, "skein"))
 }
