@@ -36,7 +36,7 @@ var applications = []struct {
 		licence: "node_modules/@skein-mesh/client/LICENSE", documented: true,
 	},
 	{
-		name: "JavaScript from git", install: npmInstall + `"git+file://$CLONE#v$VERSION"`, send: `node send.mjs "$1"`,
+		name: "JavaScript from git", install: npmInstall + `--allow-git=root "git+file://$CLONE#v$VERSION"`, send: `node send.mjs "$1"`,
 		licence: "node_modules/@skein-mesh/client/LICENSE",
 	},
 	{
