@@ -19,6 +19,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
+	"path"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -80,7 +84,7 @@ type router struct {
 
 // New returns a client for the routers at the given addresses, each "host:port" or any
 // gRPC target. New does not connect. gRPC connects with the first call and reconnects
-// automatically.
+// automatically. Connections to other machines follow HTTPS_PROXY and NO_PROXY.
 func New(addresses []string, o Options) (*Client, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("client: no router address; give at least one host:port")
@@ -97,7 +101,7 @@ func New(addresses []string, o Options) (*Client, error) {
 		if o.APIKey != "" && o.TLS == nil && !o.Insecure && !loopback(address) {
 			return nil, errors.Join(c.Close(), fmt.Errorf("client: API key without TLS to the remote address %s; set TLS, or set Insecure if you trust the network", address))
 		}
-		conn, err := grpc.NewClient(address, o.dial()...)
+		conn, err := grpc.NewClient(address, o.dial(address)...)
 		if err != nil {
 			return nil, errors.Join(c.Close(), fmt.Errorf("client: router %s: %w", address, err))
 		}
@@ -107,7 +111,7 @@ func New(addresses []string, o Options) (*Client, error) {
 }
 
 // dial returns the gRPC options of a connection.
-func (o Options) dial() []grpc.DialOption {
+func (o Options) dial(address string) []grpc.DialOption {
 	transport := insecure.NewCredentials()
 	if o.TLS != nil {
 		transport = credentials.NewTLS(o.TLS.Clone())
@@ -126,7 +130,21 @@ func (o Options) dial() []grpc.DialOption {
 	if o.APIKey != "" {
 		dial = append(dial, grpc.WithPerRPCCredentials(apiKey{o.APIKey, o.TLS != nil}))
 	}
+	if onThisMachine(address) {
+		dial = append(dial, grpc.WithNoProxy())
+	}
 	return append(dial, o.Dial...)
+}
+
+// onThisMachine reports whether a target has the name or an address of this machine. gRPC itself
+// ignores HTTPS_PROXY only for loopback.
+func onThisMachine(target string) bool {
+	host, _, _ := net.SplitHostPort(path.Base(target)) // other forms keep the default of gRPC
+	name, err := os.Hostname()
+	own, _ := net.InterfaceAddrs() // as does an address that cannot be listed
+	ip := net.ParseIP(host)
+	return err == nil && strings.EqualFold(host, name) || ip.IsUnspecified() ||
+		slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), ip.String()+"/") })
 }
 
 // loopback reports whether only this machine can reach an address.

@@ -1,6 +1,7 @@
 // Connections to the routers of a fleet. Failover and repeated calls follow the same rules as
 // in the Go client (client/call.go).
 
+import { hostname, networkInterfaces } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createSecureContext } from "node:tls";
 import grpc from "@grpc/grpc-js";
@@ -29,6 +30,29 @@ const channelOptions = {
   "grpc.initial_reconnect_backoff_ms": 100,
   "grpc.max_reconnect_backoff_ms": 1000,
 };
+
+/**
+ * proxyVariable returns the name of the variable from which gRPC may take a proxy for a target. A proxy for the
+ * internet cannot reach this machine, so only grpc_proxy applies to it.
+ * @param {string} target
+ * @returns {string | undefined}
+ */
+function proxyVariable(target) {
+  const variable = ["grpc_proxy", "https_proxy", "http_proxy"].find((name) => process.env[name]);
+  if (!variable || variable === "grpc_proxy") return variable;
+  const host = target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g, "");
+  if (/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host)) return undefined;
+  return ownNames().includes(host) ? undefined : variable;
+}
+
+/** @returns {string[]} the name and the addresses of this machine */
+function ownNames() {
+  try {
+    return [hostname().toLowerCase(), ...Object.values(networkInterfaces()).flat().map(({ address }) => address)];
+  } catch {
+    return []; // some sandboxes do not list them
+  }
+}
 
 /** SkeinError is the error of a call. */
 export class SkeinError extends Error {
@@ -89,7 +113,12 @@ export class Routers {
     const { servername, ...context } = tls ?? {};
     const credentials = tls ? grpc.credentials.createFromSecureContext(createSecureContext(context)) : grpc.credentials.createInsecure();
     const options = { ...channelOptions, ...(servername && { "grpc.ssl_target_name_override": servername }) };
-    this.#routers = addresses.map((address) => ({ address, client: new RouterService(address, credentials, options) }));
+    this.#routers = addresses.map((address) => {
+      const proxy = proxyVariable(address);
+      const client = new RouterService(address, credentials, { ...options, "grpc.enable_http_proxy": proxy ? 1 : 0 });
+      const hint = proxy ? ` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})` : "";
+      return { address, client, hint };
+    });
     this.#current = Math.floor(Math.random() * addresses.length); // spreads clients over routers
   }
 
@@ -179,7 +208,7 @@ export class Routers {
    * #start starts a call at one router. gRPC requests the credentials of a call when it is
    * about to send it over a connection. Before that, no router can have executed the call.
    */
-  #start({ address }, deadline, begin) {
+  #start({ address, hint }, deadline, begin) {
     if (this.closing.aborted) throw new SkeinError("the client is closed", { code: "CANCELLED" });
     let sent = false;
     const credentials = grpc.credentials.createFromMetadataGenerator((_, done) => {
@@ -195,10 +224,11 @@ export class Routers {
     }, CONNECT_TIMEOUT);
     const fail = ({ code, details: message, metadata }) => {
       clearTimeout(timer);
-      if (late) return new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms`, { code: "UNAVAILABLE" });
+      if (late) return new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`, { code: "UNAVAILABLE" });
       const [status] = metadata.get("grpc-status-details-bin");
       // gRPC repeats a call by itself only if the router has declined it, as it does while it stops.
       const declined = message.startsWith("No connection established");
+      if (declined) message += hint;
       return statusError({ code, message, details: status ? Status.deserialize(status).details : [] }, sent && !declined);
     };
     return { call, fail };

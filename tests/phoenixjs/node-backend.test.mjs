@@ -272,3 +272,35 @@ test("close ends subscriptions", async () => {
   await got.ended;
   await assert.rejects(closed.publish("room:1", "e"), /the client is closed/);
 });
+
+test("only other machines are reached through a proxy for the internet", async (t) => {
+  const [{ grpc }] = fleet.routers;
+  const port = grpc.split(":")[1];
+  const tunnels = [];
+  const proxy = createServer((near) => near.on("error", () => {}).once("data", (request) => {
+    const target = request.toString().split(" ")[1].replace(/^dns:\/*/, "");
+    tunnels.push(target);
+    if (target.startsWith("refused")) return near.end("HTTP/1.1 403 Forbidden\r\n\r\n");
+    near.write("HTTP/1.1 200 OK\r\n\r\n");
+    near.pipe(connect(Number(port), host).on("error", () => {})).pipe(near);
+  }));
+  await once(proxy.listen(0, host), "listening");
+  t.after(() => proxy.close());
+  const publish = (variable, address, options) => {
+    const { env } = process;
+    process.env = { [variable]: `http://${host}:${proxy.address().port}` };
+    const behind = client(options, [address]);
+    process.env = env;
+    return behind.publish("chat:1", "text", {}).finally(() => behind.close());
+  };
+
+  for (const address of [grpc, `dns:///${grpc}`, `ipv4:${grpc}`]) {
+    for (const variable of ["https_proxy", "http_proxy"]) await publish(variable, address);
+  }
+  assert.deepEqual(tunnels, []);
+  await publish("https_proxy", "router.invalid:5000");
+  await publish("grpc_proxy", grpc);
+  assert.deepEqual([...new Set(tunnels)], ["router.invalid:5000", grpc]);
+  await eventually("the error names the proxy", () => publish("https_proxy", "refused.invalid:5000", { timeout: 3000 })
+    .then(() => false, ({ message }) => /https_proxy.*no_proxy/.test(message)));
+});

@@ -3,7 +3,8 @@ var __create=Object.create;var __defProp=Object.defineProperty;var __getOwnPropD
 "object"||typeof from==="function"){for(let key of __getOwnPropNames(from))if(!__hasOwnProp.call(to,key)&&key!==except)__defProp(to,key,{get:()=>from[key],enumerable:!(desc=
 __getOwnPropDesc(from,key))||desc.enumerable})}return to};var __toESM=(mod,isNodeMode,target)=>(target=mod!=null?__create(__getProtoOf(mod)):{},__copyProps(isNodeMode||!mod||!mod.__esModule?__defProp(target,"default",{
 value:mod,enumerable:true}):target,mod));var __toCommonJS=mod=>__copyProps(__defProp({},"__esModule",{value:true}),mod);var index_exports={};__export(index_exports,{Client:()=>Client,SkeinError:()=>SkeinError,handlerService:()=>handlerService});module.exports=__toCommonJS(index_exports);var import_node_module=require("node:module");var import_node_process=require("node:process");try{if(typeof require==="function")require("node:process")}catch{globalThis.
-require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_promises=require("node:timers/promises");var import_node_tls=require("node:tls");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
+require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_node_os=require("node:os");var import_promises=require("node:timers/promises");var import_node_tls=require("node:tls");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);
+var import_proto_loader=require("@grpc/proto-loader");var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
 History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"Disconnect":{"requestType":"DisconnectRequest","responseType":"DisconnectResponse"},
@@ -75,36 +76,42 @@ var RouterService=import_grpc_js.default.makeGenericClientConstructor({...defini
 ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
 ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var FIRST_PAUSE=50;var MAX_PAUSE=2e3;var channelOptions={"grp\
 c.max_receive_message_length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.keepalive_timeout_ms":2e3,"grp\
-c.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message,{code,
-uncertain=false,results}){super(message);Object.assign(this,{code,uncertain},results&&{results})}during(operation){const hint=this.uncertain?" (a router may hav\
-e executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,this)}};var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKN\
-OWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,message,details},sent=true){const name=import_grpc_js.default.status[code]??"UNKNOWN";const uncertain=sent&&
-(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message,{code:name,uncertain})}function notPublished({type_url:type,
-value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISH\
-ED"}async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*2**times,MAX_PAUSE);const wait=longest/2*(1+Math.random());const left=deadline-
-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var Routers=class{#routers;#current;#metadata=new import_grpc_js.default.
-Metadata;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure}){if(!Array.isArray(addresses)||addresses.length===0)throw new TypeError('no ro\
-uter address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey&&
-!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you trust the network`)}if(apiKey)
-this.#metadata.set("authorization",`Bearer ${apiKey}`);const{servername,...context}=tls??{};const credentials=tls?import_grpc_js.default.credentials.createFromSecureContext(
-(0,import_node_tls.createSecureContext)(context)):import_grpc_js.default.credentials.createInsecure();const options={...channelOptions,...servername&&{"grpc.ssl\
-_target_name_override":servername}};this.#routers=addresses.map(address=>({address,client:new RouterService(address,credentials,options)}));this.#current=Math.floor(
-Math.random()*addresses.length)}get count(){return this.#routers.length}get closing(){return this.#closing.signal}close(){this.#closing.abort();for(const{client}of this.#routers)
-client.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{
-deadline,repeat=false,waits=false}){let failure;let uncertain=false;for(let tries=1;;tries++){const router=this.current();try{return await this.#once(router,method,
-request,deadline)}catch(error){uncertain||=error.uncertain;if(!failure||error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;if(!await this.#again(error,
-router,tries,{deadline,repeat,waits}))throw Object.assign(failure,{uncertain})}}}async#again(error,router,tries,{deadline,repeat,waits}){if(error.code==="RESOUR\
-CE_EXHAUSTED")return waits&&pause(tries,deadline);if(error.code!=="UNAVAILABLE")return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%
-this.count!==0||pause(tries/this.count,deadline)}async#once(router,method,request,deadline){let attempt;try{return await new Promise((resolve,reject)=>{const finish=(problem,response)=>problem?
+c.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy","https_proxy","http_proxy"].
+find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,
+"");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().includes(host)?void 0:variable}function ownNames(){
+try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values((0,import_node_os.networkInterfaces)()).flat().map(({address})=>address)]}catch{return[]}}
+var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message,{code,uncertain=false,results}){super(message);Object.assign(this,{code,uncertain},
+results&&{results})}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,
+this)}};var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,message,details},sent=true){
+const name=import_grpc_js.default.status[code]??"UNKNOWN";const uncertain=sent&&(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(
+message,{code:name,uncertain})}function notPublished({type_url:type,value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.
+deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISHED"}async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*2**times,MAX_PAUSE);
+const wait=longest/2*(1+Math.random());const left=deadline-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,{signal}).catch(
+()=>{});return wait<left&&!signal?.aborted}var Routers=class{#routers;#current;#metadata=new import_grpc_js.default.Metadata;#closing=new AbortController;constructor(addresses,{
+tls,apiKey,insecure}){if(!Array.isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.
+find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote\
+ address ${remote}; set tls, or set insecure if you trust the network`)}if(apiKey)this.#metadata.set("authorization",`Bearer ${apiKey}`);const{servername,...context}=tls??
+{};const credentials=tls?import_grpc_js.default.credentials.createFromSecureContext((0,import_node_tls.createSecureContext)(context)):import_grpc_js.default.credentials.
+createInsecure();const options={...channelOptions,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=addresses.map(address=>{const proxy=proxyVariable(
+address);const client=new RouterService(address,credentials,{...options,"grpc.enable_http_proxy":proxy?1:0});const hint=proxy?` (the proxy in ${proxy} applies, \
+unless no_proxy lists the host of ${address})`:"";return{address,client,hint}});this.#current=Math.floor(Math.random()*addresses.length)}get count(){return this.#routers.
+length}get closing(){return this.#closing.signal}close(){this.#closing.abort();for(const{client}of this.#routers)client.close()}current(){const from=this.#current;
+const failover=()=>{if(this.#current===from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{deadline,repeat=false,
+waits=false}){let failure;let uncertain=false;for(let tries=1;;tries++){const router=this.current();try{return await this.#once(router,method,request,deadline)}catch(error){
+uncertain||=error.uncertain;if(!failure||error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;if(!await this.#again(error,router,tries,{deadline,repeat,
+waits}))throw Object.assign(failure,{uncertain})}}}async#again(error,router,tries,{deadline,repeat,waits}){if(error.code==="RESOURCE_EXHAUSTED")return waits&&pause(
+tries,deadline);if(error.code!=="UNAVAILABLE")return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%this.count!==0||pause(tries/this.
+count,deadline)}async#once(router,method,request,deadline){let attempt;try{return await new Promise((resolve,reject)=>{const finish=(problem,response)=>problem?
 reject(problem):resolve(response);attempt=this.#start(router,deadline,options=>router.client[method](request,options,finish))})}catch(problem){throw attempt?attempt.
 fail(problem):problem}}async*receive(router,method,request,signal){const attempt=this.#start(router,Infinity,options=>router.client[method](request,options));const cancel=()=>attempt.
 call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);try{for await(const response of attempt.call)yield response;yield{error:new SkeinError(
 "the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({
-address},deadline,begin){if(this.closing.aborted)throw new SkeinError("the client is closed",{code:"CANCELLED"});let sent=false;const credentials=import_grpc_js.default.
+address,hint},deadline,begin){if(this.closing.aborted)throw new SkeinError("the client is closed",{code:"CANCELLED"});let sent=false;const credentials=import_grpc_js.default.
 credentials.createFromMetadataGenerator((_,done)=>{sent=true;clearTimeout(timer);done(null,this.#metadata)});const call=begin({deadline,credentials});let late=false;
 const timer=setTimeout(()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message,metadata})=>{clearTimeout(timer);if(late)return new SkeinError(
-`no connection to ${address} within ${CONNECT_TIMEOUT} ms`,{code:"UNAVAILABLE"});const[status]=metadata.get("grpc-status-details-bin");const declined=message.startsWith(
-"No connection established");return statusError({code,message,details:status?Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEM\
+`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});const[status]=metadata.get("grpc-status-details-bin");const declined=message.
+startsWith("No connection established");if(declined)message+=hint;return statusError({code,message,details:status?Status.deserialize(status).details:[]},sent&&!declined)};
+return{call,fail}}};var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEM\
 ENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var Client=class{#routers;#timeout;#allowDuplicates;constructor(addresses,{tls,apiKey,insecure=false,
 timeout=1e4,allowDuplicates=false}={}){this.#routers=new Routers(addresses,{tls,apiKey,insecure});this.#timeout=timeout;this.#allowDuplicates=allowDuplicates}close(){
 this.#routers.close()}async publish(topic,event,payload,options={}){const message=encode({...options,topic,event,payload});const limits={deadline:Date.now()+this.#timeout,
