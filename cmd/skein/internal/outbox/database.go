@@ -196,7 +196,8 @@ func tlsAdvice(err error) (remedy string) {
 	case mentions(err, "server refused TLS"):
 		return "the server has no TLS; enable it there, or set sslmode=disable in the URL"
 	case mentions(err, "x509:"):
-		return "set sslrootcert in the URL to the file of the authority that signed the certificate of the server, and use a host name of that certificate; sslmode=require would skip the check"
+		return "set sslrootcert in the URL to the file of the authority that signed the certificate of the server; " +
+			"use a host name of that certificate, or sslmode=verify-ca, which checks no name"
 	case mentions(err, "channel binding", "require_auth"):
 		return "the server cannot log in as channel_binding or require_auth of the URL demands"
 	}

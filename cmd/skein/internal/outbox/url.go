@@ -149,12 +149,14 @@ func libpqForm(text string) (string, error) {
 	return strings.TrimSuffix("postgres://"+rest+"?"+strings.Join(parameters, "&"), "?"), nil
 }
 
-// sslMode returns the sslmode for the parameters of a URL, or "" for the default. An sslmode of libpq
-// keeps its meaning. For other parameters, the strictest driver that knows them decides.
+// sslMode returns the sslmode for the parameters of a URL, or "" for the default. With those of libpq,
+// it checks what libpq checks. For other parameters, the strictest driver that knows them decides.
 func sslMode(values url.Values) string {
 	mode, ssl := values.Get("sslmode"), strings.ToLower(values.Get("ssl"))
 	on := ssl == "true" || ssl == "1" || ssl == "" && values.Has("ssl") // JDBC needs no value
 	waived := values.Get("sslfactory") == nonValidating || values.Get("sslaccept") == "accept_invalid_certs"
+	authority := ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == ""
+	service := values.Has("service") || os.Getenv("PGSERVICE") != "" // its file may ask for verify-full
 	switch {
 	case mode == "no-verify":
 		return "require"
@@ -164,8 +166,10 @@ func sslMode(values url.Values) string {
 		return mode
 	case ssl == "no-verify", on && waived:
 		return "require"
-	case on, ssl == "" && values.Get("sslrootcert") != "" && os.Getenv("PGSSLMODE") == "":
+	case on, authority && service:
 		return "verify-full"
+	case authority: // By default, pgx would ignore the file.
+		return "verify-ca"
 	case ssl == "false" || ssl == "0":
 		return "disable"
 	}
