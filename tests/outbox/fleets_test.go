@@ -79,6 +79,35 @@ func TestSecondFleetWaitsThroughRestartsAndThenTakesOver(t *testing.T) {
 	})
 }
 
+// The test asks for the reason in the log, because a measured time would depend on the machine.
+func TestSuccessorLearnsThatAServerHasStopped(t *testing.T) {
+	onEachPath(t, func(t *testing.T, d *database, url string) {
+		old := newServer(t, "serve", url)
+		old.awaitOutput("reading the outbox")
+		successor := newServer(t, "serve", url)
+		successor.awaitOutput(waits)
+		old.end(syscall.SIGTERM)
+		d.expectAllAt(successor)
+		if !strings.Contains(old.output.String(), "deadline exceeded") { // a stop does not wait for a slow database
+			successor.awaitOutput("the other Skein has released the outbox")
+		}
+	})
+}
+
+func TestPoolerThatResetsSessionsIsReported(t *testing.T) {
+	t.Parallel()
+	const resets = "the pooler resets its sessions"
+	d, r := newDatabase(t), newRouter(t)
+	kept := d.reader(r.grpc, "--database", readerURL(d.pooler()))
+	kept.awaitOutput("reading the outbox")
+	d, r = newDatabase(t), newRouter(t)
+	d.reader(r.grpc, "--database", readerURL(d.pooler("server_reset_query_always = 1"))).awaitOutput(resets)
+	d.expectAllAt(r)
+	if strings.Contains(kept.output.String(), resets) {
+		t.Error("a pooler that keeps its sessions is reported")
+	}
+}
+
 // Later releases must find these locks, which docs/reference/stored-formats.md describes.
 func TestServerLeavesItsSuccessorAMarkInThePooler(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -16,6 +17,9 @@ import (
 
 // renewalInterval is the longest pause between two renewals of a claim.
 const renewalInterval = time.Second
+
+// resetAfter is the number of lost marks in a row that no replaced session explains.
+const resetAfter = 3
 
 // permit is the result of a renewal.
 type permit struct {
@@ -39,11 +43,13 @@ type claim struct {
 	wakeup   chan struct{} // has room for one
 
 	permit atomic.Pointer[permit]
+	heard  atomic.Pointer[mark] // of the latest withdrawal; nil before the first one
 
 	// Owned by the goroutine of Run.
 	precedence precedence
 	patience   time.Duration // for the database
 	marked     bool          // the last renewal has added a mark
+	lost       int           // renewals in a row that have not found the mark of the previous one
 	blind      bool          // the database has refused to show the marks
 	public     []string      // roles with rights on the table
 }
@@ -75,6 +81,7 @@ func (c *claim) Run(ctx context.Context) error {
 		select {
 		case <-time.After(wait.Jitter(pause, 0.1, 0)): // jitter separates fleets that began together
 		case <-c.wakeup:
+			c.lost = 0 // the reader has closed its sessions itself
 		case <-ctx.Done():
 		}
 	}
@@ -139,7 +146,18 @@ func (c *claim) mark(ctx context.Context, tx pgx.Tx, continued bool, next *permi
 	if err != nil {
 		return err
 	}
+	c.lost++
+	if !continued || slices.ContainsFunc(b.marks, func(m mark) bool { return m.fleet == c.precedence.fleet }) {
+		c.lost = 0
+	}
+	if end := c.heard.Load(); end != nil {
+		b.marks = append(b.marks, *end)
+	}
+	released := c.precedence.released
 	if !c.precedence.decide(b.marks, b.now, now) {
+		if c.precedence.released && !released {
+			c.log.InfoContext(ctx, "the other Skein has released the outbox", "wait", handoverTime)
+		}
 		next.until = time.Time{}
 		return nil
 	}
@@ -153,11 +171,20 @@ func (c *claim) mark(ctx context.Context, tx pgx.Tx, continued bool, next *permi
 	return nil
 }
 
+// hear notes a withdrawal in the payload of a notification. Applications may send other payloads.
+func (c *claim) hear(payload string) {
+	end := mark{kind: stopped}
+	if _, err := fmt.Sscanf(payload, withdrawal, &end.fleet, &end.second); err == nil {
+		c.heard.Store(&end)
+		wait.Wake(c.wakeup)
+	}
+}
+
 // logChanges logs the problems that a renewal has found, and reports whether there is a new one.
 func (c *claim) logChanges(ctx context.Context, waited bool, public []string) bool {
 	waits := c.precedence.waiting() && !waited
 	if waits {
-		fix := "give each its own database, or stop the other one; this one takes over " + takeoverTime.String() + " later"
+		fix := "give each its own database, or stop the other one; this one takes over within " + takeoverTime.String()
 		if c.precedence.outranked {
 			fix = "start skein dev again without SKEIN_DATABASE, or with a database of its own; it never takes over from production"
 		}
@@ -167,10 +194,14 @@ func (c *claim) logChanges(ctx context.Context, waited bool, public []string) bo
 	if exposed {
 		c.log.WarnContext(ctx, "public roles have rights on the outbox", "fix", revocation(c.public))
 	}
+	if c.lost == resetAfter && c.marked {
+		c.log.WarnContext(ctx, "the pooler resets its sessions, so another Skein could take rows of the outbox",
+			"fix", "connect to the server itself, or turn off server_reset_query_always or pool_discard")
+	}
 	return waits || exposed
 }
 
-// withdraw spares the next process the wait for the marks that stay in the sessions of a pooler.
+// withdraw shortens the wait of the next process.
 func (c *claim) withdraw(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewalInterval)
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/skein-mesh/skein/internal/wait"
 )
@@ -71,8 +72,12 @@ func (r *Reader) listenOnce(ctx context.Context) error {
 				r.fresh.wake()
 			}
 			call, cancel := context.WithTimeout(ctx, pingAfter)
-			_, err = conn.WaitForNotification(call)
+			var notification *pgconn.Notification
+			notification, err = conn.WaitForNotification(call)
 			cancel()
+			if err == nil && notification.Payload != "" {
+				r.claim.hear(notification.Payload)
+			}
 		}
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err

@@ -18,6 +18,9 @@ const (
 	stopped     markKind = "stopped"     // the fleet has ended, so its earlier marks do not count
 )
 
+// withdrawal is the payload of a notification with the fleet and the second of a mark of the kind stopped.
+const withdrawal = "stopped %d %d"
+
 // markLifetime is the age above which a mark does not count.
 const markLifetime = 3 * time.Second
 
@@ -102,6 +105,9 @@ func (b *board) put(ctx context.Context, kind markKind, fleet uint32) error {
 		if m.kind == kind && m.fleet == fleet || !m.live(b.now) {
 			batch.Queue(fmt.Sprintf(markSQL, "pg_advisory_unlock_shared"), b.key(m.kind), m.fleet, m.second)
 		}
+	}
+	if kind == stopped { // Without a pooler, the mark ends before another reader sees it.
+		batch.Queue("SELECT pg_notify('skein_outbox', $1)", fmt.Sprintf(withdrawal, fleet, b.now))
 	}
 	return b.tx.SendBatch(ctx, batch).Close()
 }

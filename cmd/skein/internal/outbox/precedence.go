@@ -1,14 +1,22 @@
 package outbox
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
 )
 
-// takeoverTime is how long a reader leaves the table to a fleet that it has seen running, so that
-// this fleet can restart. A reader that starts in this time has not seen it, and begins at once.
-const takeoverTime = 15 * time.Second
+const (
+	// takeoverTime is how long a reader leaves the table to a fleet that it has seen running, so that
+	// this fleet can restart. A reader that starts in this time has not seen it, and begins at once.
+	takeoverTime = 15 * time.Second
+	// handoverTime replaces takeoverTime after that fleet has withdrawn. Its clients return meanwhile.
+	handoverTime = 6 * time.Second
+	// maxOverlap is how long a deployment runs both fleets. A reader that has waited longer is probably
+	// no successor, but staging, which must not get the table during a slow restart of production.
+	maxOverlap = 10 * time.Minute
+)
 
 // precedence decides from the marks of a table whether a fleet may read it. It does no I/O.
 type precedence struct {
@@ -17,7 +25,10 @@ type precedence struct {
 	ours  map[uint32]time.Time // the numbers of this fleet, with the time when a router last listed each
 
 	rival     mark      // the latest live one of another fleet, or zero
+	last      mark      // the latest rival that was not zero
+	since     time.Time // of the first rival in the current wait
 	alive     time.Time // of the last sign that another fleet runs; zero if the reader waits for none
+	released  bool      // last has withdrawn, and this reader is its successor
 	outranked bool      // this is skein dev, and it has seen production
 }
 
@@ -60,10 +71,18 @@ func (p *precedence) decide(marks []mark, second uint32, now time.Time) bool {
 		p.alive = now
 	}
 	p.rival = rival
-	if p.outranked || rival != (mark{}) || !held && now.Sub(p.alive) < takeoverTime {
+	if rival != (mark{}) {
+		p.last, p.since = rival, cmp.Or(p.since, now)
+	}
+	p.released = withdrawn(p.last, marks) && now.Sub(p.since) < maxOverlap
+	pause := takeoverTime
+	if p.released {
+		pause = handoverTime
+	}
+	if p.outranked || rival != (mark{}) || !held && now.Sub(p.alive) < pause {
 		return false
 	}
-	p.alive = time.Time{}
+	p.alive, p.since = time.Time{}, time.Time{}
 	return true
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 func TestSecondInWhichAReaderBegins(t *testing.T) {
-	const ours, sibling, other, start, never = 1, 2, 3, 100, 200
+	const ours, sibling, other, start, never = 1, 2, 3, 100, 1000
 	// runs describes a fleet that renews its mark up to a second. A pooler keeps the last one.
 	runs := func(kind markKind, fleet, last uint32, pooled bool) func(uint32) []mark {
 		return func(now uint32) []mark {
@@ -17,6 +17,15 @@ func TestSecondInWhichAReaderBegins(t *testing.T) {
 		}
 	}
 	ended := func(uint32) []mark { return []mark{{production, other, start}, {stopped, other, start}} }
+	// withdraws describes a server that stops in a second, and whose successor claims from another one on.
+	withdraws := func(last, back uint32) func(uint32) []mark {
+		return func(now uint32) []mark {
+			if now <= last {
+				return []mark{{production, other, now}}
+			}
+			return append(runs(production, other+1, now*min(now/back, 1), false)(now), mark{stopped, other, last})
+		}
+	}
 	for _, c := range []struct {
 		name   string
 		kind   markKind
@@ -29,6 +38,10 @@ func TestSecondInWhichAReaderBegins(t *testing.T) {
 		{"another fleet reads", production, runs(production, other, never, false), 0, never},
 		{"another fleet stops", production, runs(production, other, 110, false), 0, 126},
 		{"another fleet stops at once", production, runs(production, other, start, false), 0, 116},
+		{"its predecessor withdraws", production, withdraws(110, never), 0, 117},
+		{"another server restarts", production, withdraws(110, 116), 0, never},
+		{"production restarts slowly beside staging", production, withdraws(800, 814), 0, never},
+		{"production ends beside staging", production, withdraws(800, never), 0, 816},
 		{"another fleet hangs", production, runs(production, other, 110, true), 0, 125},
 		{"both lose the database", production, runs(production, other, 102, false), 150, 165},
 		{"its predecessor has crashed", production, runs(production, other, start, true), 0, 104},
