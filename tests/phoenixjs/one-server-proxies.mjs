@@ -5,6 +5,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
@@ -145,6 +146,26 @@ for (const [name, program] of Object.entries(proxies)) {
     await proxy.stop();
     logs += second.log() + proxy.log();
     for (const secret of [token, btoa(token).replaceAll("=", "")]) assert.ok(!logs.includes(secret), logs);
+  });
+
+  // As with HTTP/3, only the target of the request names the host.
+  test(`${name}: a request without the header Host reaches Skein`, async (t) => {
+    await start(t, skein, listen);
+    await start(t, program, front);
+    const socket = connect(Number(front.split(":")[1]), host);
+    socket.write(`GET http://${front}/socket/longpoll?vsn=2.0.0&token=${token} HTTP/1.0\r\n\r\n`);
+    assert.match(Buffer.concat(await socket.toArray()).toString(), /^HTTP\S+ 200 .*"status":410/s);
+  });
+
+  test(`${name}: only streams of Skein hide an error`, async (t) => {
+    const server = await start(t, skein, listen);
+    await start(t, program, front);
+    await server.stop();
+    await new Promise((resolve) => pages.close(resolve).closeAllConnections());
+    t.after(() => once(pages.listen(Number(application.split(":")[1]), host), "listening"));
+    const headers = { accept: "application/json, text/event-stream" };
+    assert.equal((await fetch(`http://${front}/socket/sse?topic=room:1`, { headers })).status, 200);
+    assert.equal((await fetch(`http://${front}/api/chat`, { method: "POST", headers })).status, 502);
   });
 
   test(`${name}: the application responds beside 600 sockets`, async (t) => {
