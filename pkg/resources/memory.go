@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -18,10 +19,10 @@ const heapPercent = 80
 const unlimited = math.MaxUint64
 
 // MemoryLimit returns how many bytes this process may use, or 0 if this is unknown: the
-// limit of the cgroup or the memory of the machine. GOMEMLIMIT lowers it, and counts as
+// limit of the cgroup, that of ulimit or the memory of the machine. GOMEMLIMIT lowers it, and counts as
 // 80 % of a limit, because it does not include the memory of the kernel.
 func MemoryLimit() uint64 {
-	lowest := cgroupMemory(os.DirFS("/"))
+	lowest := min(cgroupMemory(os.DirFS("/")), ulimitMemory(os.DirFS("/")))
 	if heap := debug.SetMemoryLimit(-1); heap < math.MaxInt64 { // -1 only reads
 		lowest = min(lowest, uint64(max(heap, 0))/heapPercent*100)
 	}
@@ -65,6 +66,17 @@ func kernelMemory(root fs.FS) uint64 {
 		return sum // of the group of this process; its parents contain other processes
 	}
 	return 0
+}
+
+// ulimitMemory returns the lower one of the soft limits that ulimit -d and ulimit -v set.
+func ulimitMemory(root fs.FS) uint64 {
+	lowest := uint64(unlimited)
+	limits, _ := fs.ReadFile(root, "proc/self/limits") // only Linux has it
+	for _, soft := range regexp.MustCompile(`Max (?:data size|address space) +(\d+)`).FindAllSubmatch(limits, -1) {
+		bytes, _ := strconv.ParseUint(string(soft[1]), 10, 64) // the kernel prints a uint64
+		lowest = min(lowest, bytes)
+	}
+	return lowest
 }
 
 // cgroupMemory returns the minimum limit of the cgroups of this process and of their

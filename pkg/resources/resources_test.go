@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"fmt"
 	"math"
 	"runtime"
 	"runtime/debug"
@@ -46,6 +47,31 @@ func TestCgroupMemory(t *testing.T) {
 		if got := cgroupMemory(c.files); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestUlimitMemory(t *testing.T) {
+	const form = `Limit                     Soft Limit           Hard Limit           Units
+Max data size             %-20s 999999               bytes
+Max stack size            8                    unlimited            bytes
+Max address space         %-20s unlimited            bytes
+`
+	for _, c := range []struct {
+		data, space string
+		want        uint64
+	}{
+		{"unlimited", "unlimited", unlimited},
+		{"4096", "unlimited", 4096},
+		{"4096", "8192", 4096},
+		{"4096", "2048", 2048},
+	} {
+		root := fstest.MapFS{"proc/self/limits": file(fmt.Sprintf(form, c.data, c.space))}
+		if got := ulimitMemory(root); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+	if got := ulimitMemory(fstest.MapFS{}); got != unlimited {
+		t.Errorf("without the file: got %d", got)
 	}
 }
 
