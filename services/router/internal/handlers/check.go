@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/phx"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
@@ -49,12 +50,26 @@ func checkConnect(_ *handlerv1.ConnectRequest, resp *handlerv1.ConnectResponse) 
 	if code != 0 && (code < 400 || code > 599) {
 		return bad("rejection.http_status", "must be 400 to 599, got %d", code)
 	}
+	dropNullClaims(resp)
 	return cmp.Or(
 		checkLen("rejection.reason", len(resp.GetRejection().GetReason()), MaxReason),
 		checkLen("user", len(resp.GetUser()), MaxName),
 		checkObject("assigns", resp.GetAssigns()),
 		checkClaims(resp.GetClaims()),
 	)
+}
+
+// dropNullClaims lets null mean a missing time or user, as in the rest of a response. It stays an error
+// in topics and push, because a missing list allows more than an empty one.
+func dropNullClaims(resp *handlerv1.ConnectResponse) {
+	if !strings.Contains(resp.GetClaims(), "null") || checkObject("claims", resp.GetClaims()) != nil {
+		return
+	}
+	for _, name := range []string{"exp", "nbf", grant.UserClaim} {
+		if claims := []byte(resp.GetClaims()); string(phx.Members(claims, name)[0]) == "null" {
+			resp.Claims = string(phx.WithMember(claims, name, nil))
+		}
+	}
 }
 
 // checkClaims accepts the payload of a token, or an empty text.

@@ -43,6 +43,23 @@ func TestCheckConnect(t *testing.T) {
 	}
 }
 
+func TestNullInClaimsMeansMissingUnlessThatAllowsMore(t *testing.T) {
+	for _, c := range []struct{ claims, passed, problem string }{
+		{`{"exp": null, "team":7}`, `{"team":7}`, ""},
+		{`{"sub":null,"nbf":null,"exp":5}`, `{"exp":5}`, ""},
+		{`{"team":null, "plan":{"exp":null}}`, `{"team":null, "plan":{"exp":null}}`, ""},
+		{`{"topics":null}`, `{"topics":null}`, "claims: claim topics: must be a list"},
+		{`{"push":null}`, `{"push":null}`, "claims: claim push: must be a list"},
+		{`{"exp":null`, `{"exp":null`, "claims: must be JSON text"},
+	} {
+		resp := &handlerv1.ConnectResponse{Claims: c.claims}
+		compare(t, checkConnect(&handlerv1.ConnectRequest{}, resp), c.problem)
+		if resp.GetClaims() != c.passed {
+			t.Errorf("%s: the edge gets %s, want %s", c.claims, resp.GetClaims(), c.passed)
+		}
+	}
+}
+
 func TestCheckJoin(t *testing.T) {
 	req := &handlerv1.JoinRequest{Caller: caller("room:1")}
 	for want, resp := range map[string]*handlerv1.JoinResponse{
