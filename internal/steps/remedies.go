@@ -14,56 +14,69 @@ var effects = [allSteps]string{ //nolint:gochecknoglobals // a constant table
 	Delivery: "Messages are published, but their subscribers do not receive them.",
 }
 
+// blame says what failures prove about the server.
+type blame int
+
+const (
+	anybody blame = iota // nothing, because a crawler, a probe or a foreign page can cause them
+	usual                // nothing, and the users of a correct application cause them too
+	server               // a fault of Skein, its settings or the backend
+)
+
 // remedy is the advice for some reasons of failures.
 type remedy struct {
 	step    Step   // allSteps for any
 	reasons string // their beginnings, separated by "|"
-	usual   bool   // a correct application also has such failures
+	blame   blame
 	text    string
 }
 
+const correctRequest = "Correct the request. Over HTTP, it is POST /v1/publish with JSON such as " +
+	`{"topic": "room:1", "event": "message", "payload": {}}.`
+
 // remedies is searched from the top.
 var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
-	{allSteps, "token_missing|token required", true, "Let the client send its token in the parameter that token_param names. With connect: open, an invalid token of a socket counts as none."},
-	{allSteps, "token_invalid|token invalid", false, "Sign tokens with a key of token_keys, and with the audience and the issuer that Skein expects."},
-	{allSteps, "token_expired|token expired|authorization expired", true, "Give clients a new token before the old one expires. The claim exp is in seconds since 1970; also check the clocks."},
-	{allSteps, "user_unexpected|another user|login required", true,
+	{allSteps, "token_missing|token required", usual, "Let the client send its token in the parameter that token_param names. With connect: open, an invalid token of a socket counts as none."},
+	{allSteps, "token_invalid|token invalid", anybody, "Sign tokens with a key of token_keys, and with the audience and the issuer that Skein expects."},
+	{allSteps, "token_expired|token expired|authorization expired", usual, "Give clients a new token before the old one expires. The claim exp is in seconds since 1970; also check the clocks."},
+	{allSteps, "user_unexpected|another user|login required", usual,
 		"Give the client its user exactly as the connect handler or the token names it. If tokens do not use the claim sub, set token_user_claim."},
-	{allSteps, "token_unavailable", false, "Check that Skein can load the keys for tokens. Its log has the error."},
-	{allSteps, "not allowed by token|private channel", true, "Add the topic to the claim topics, and for pushes to the claim push."},
-	{allSteps, "handler_overloaded|overloaded|the client has stopped", false, "Check why the handler is slow, or give it more workers."},
-	{allSteps, "handler_unavailable|unavailable|timeout|join crashed|handler crashed", false,
+	{allSteps, "token_unavailable", server, "Check that Skein can load the keys for tokens. Its log has the error."},
+	{allSteps, "not allowed by token|private channel", usual, "Add the topic to the claim topics, and for pushes to the claim push."},
+	{allSteps, "handler_overloaded|overloaded|the client has stopped", anybody, "Check why the handler is slow, or give it more workers."},
+	{allSteps, "handler_unavailable|unavailable|timeout|join crashed|handler crashed", server,
 		"Begin with the other findings. Check the URL of the handler, that the application has its routes and the same handler_secret, and the log of the application."},
 
-	{Connect, "origin_refused", false, "Add the origin of your page to check_origin, with its scheme and port. With check_origin: own, the proxy must pass the header Host."},
-	{Connect, "handler_refused", true, "If these users are logged in, check that the browser sends the session cookie to this host, that connect_cookies has its name, " +
+	{Connect, "origin_refused", anybody, "Add the origin of your page to check_origin, with its scheme and port. With check_origin: own, the proxy must pass the header Host."},
+	{Connect, "handler_refused", usual, "If these users are logged in, check that the browser sends the session cookie to this host, that connect_cookies has its name, " +
 		"and that the application has the same handler_secret."},
-	{Connect, "malformed", false, "Let the proxy pass WebSockets. nginx needs proxy_http_version 1.1, and proxy_set_header for Upgrade and Connection."},
-	{Connect, "path", false, `Give the client the path of the mount, as in new Socket("/socket"); it adds /websocket itself. The proxy must not change the path.`},
-	{Connect, "wrong_port", false, "Send clients to the address in the option listen."},
-	{Connect, "user_limit|address", true, "Let each page open only one socket, or raise this limit. Behind a proxy, all clients may seem to have one address."},
-	{Connect, "", false, "Correct the client, the proxy or the option that the cause names. docs/runbook.md#clients-cannot-connect explains each reason."},
+	{Connect, "malformed", anybody, "Let the proxy pass WebSockets. nginx needs proxy_http_version 1.1, and proxy_set_header for Upgrade and Connection."},
+	{Connect, "path", anybody, `Give the client the path of the mount, as in new Socket("/socket"); it adds /websocket itself. The proxy must not change the path.`},
+	{Connect, "wrong_port", anybody, "Send clients to the address in the option listen."},
+	{Connect, "user_limit|address", usual, "Let each page open only one socket, or raise this limit. Behind a proxy, all clients may seem to have one address."},
+	{Connect, "", anybody, "Correct the client, the proxy or the option that the cause names. docs/runbook.md#clients-cannot-connect explains each reason."},
 
-	{Join, "unmatched topic", false, `Correct the topic in the client, or add a namespace for it. A namespace for many topics ends with a star, as in "room:*".`},
-	{Join, "not allowed for this user", true, "The namespace binds the topic to a claim. Let the token or the connect reply have this claim, with the value that is in the topic. " +
+	{Join, "unmatched topic", anybody, `Correct the topic in the client, or add a namespace for it. A namespace for many topics ends with a star, as in "room:*".`},
+	{Join, "not allowed for this user", usual, "The namespace binds the topic to a claim. Let the token or the connect reply have this claim, with the value that is in the topic. " +
 		"If tokens name the user in another claim than sub, set token_user_claim."},
-	{Join, "refused by the handler", true, "Check the join route of the application: the user and the topic that it receives, and its handler_secret."},
+	{Join, "refused by the handler", usual, "Check the join route of the application: the user and the topic that it receives, and its handler_secret."},
 
-	{Push, "push not allowed", false, "Set push to relay or handler in the namespace of the topic. If the client has the claim push, that must include the topic."},
-	{Push, "event not allowed", false, "Correct the event in the client, or add it to client_events in the namespace."},
-	{Push, "refused by the handler", true, "Check the push route of the application, and the event and the payload that it expects."},
-	{Push, "unmatched topic|stale join_ref", true, "Let the client join the topic first, and send the join_ref of that join with each push."},
-	{Push, "payload must be", false, `Wrap the value in an object, as in channel.push("message", {text}).`},
-	{Push, "closed_too_big", false, "Send smaller messages, or raise the limit that the cause names."},
+	{Push, "push not allowed", anybody, "Set push to relay or handler in the namespace of the topic. If the client has the claim push, that must include the topic."},
+	{Push, "event not allowed", anybody, "Correct the event in the client, or add it to client_events in the namespace."},
+	{Push, "refused by the handler", usual, "Check the push route of the application, and the event and the payload that it expects."},
+	{Push, "unmatched topic|stale join_ref", usual, "Let the client join the topic first, and send the join_ref of that join with each push."},
+	{Push, "payload must be", anybody, `Wrap the value in an object, as in channel.push("message", {text}).`},
+	{Push, "closed_too_big", anybody, "Send smaller messages, or raise the limit that the cause names."},
 
-	{Publish, "no_receiver", false, "Publish to the exact topic that clients join, or add a namespace for it."},
-	{Publish, "wrong_port", false, "Let the backend call the address in the option http, which usually has port 5002."},
-	{Publish, "Unauthenticated", false, "Let the backend send the header Authorization: Bearer KEY. It needs the key itself, and api_keys needs its sha256."},
-	{Publish, "PermissionDenied", false, "Publish from a backend, with an API key that has the scope publish and allows the topic."},
-	{Publish, "InvalidArgument|NotFound|Unimplemented", false, `Correct the request. Over HTTP, it is POST /v1/publish with JSON such as {"topic": "room:1", "event": "message", "payload": {}}.`},
-	{Publish, "", false, "Correct what the cause names, and let the backend log the responses to its publishes."},
+	{Publish, "no_receiver", server, "Publish to the exact topic that clients join, or add a namespace for it."},
+	{Publish, "wrong_port", anybody, "Let the backend call the address in the option http, which usually has port 5002."},
+	{Publish, "Unauthenticated", anybody, "Let the backend send the header Authorization: Bearer KEY. It needs the key itself, and api_keys needs its sha256."},
+	{Publish, "PermissionDenied", anybody, "Publish from a backend, with an API key that has the scope publish and allows the topic."},
+	{Publish, "InvalidArgument", server, correctRequest},
+	{Publish, "NotFound|Unimplemented", anybody, correctRequest},
+	{Publish, "", server, "Correct what the cause names, and let the backend log the responses to its publishes."},
 
-	{Delivery, "binary_unfit", false, "Publish JSON, or let clients connect with a WebSocket and vsn=2.0.0."},
+	{Delivery, "binary_unfit", anybody, "Publish JSON, or let clients connect with a WebSocket and vsn=2.0.0."},
 }
 
 func remedyFor(step Step, reason string) remedy {

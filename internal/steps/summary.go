@@ -9,8 +9,11 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// Check is the kind of the finding about a step that only fails.
-const Check = "step-fails"
+// Kinds of findings about a step that only fails.
+const (
+	Check   = "step-fails"   // because of the server
+	Refuses = "step-refuses" // and any visitor can cause that
+)
 
 // LoggedOut is the reason for a client that has shown no login. Every correct server refuses it, so it
 // causes no finding.
@@ -110,11 +113,17 @@ func (s *Summary) OnlyLoggedOut() bool {
 
 // Fails returns the main cause if the step has repeated failures and no success. Once a step has
 // worked, the usual refusals of single clients do not count: at night, the tab of a user who has
-// logged out may be the only one that connects.
+// logged out may be the only one that connects. Faults of the server precede all refusals.
 func (s *Summary) Fails() (Cause, bool) {
-	causes := slices.DeleteFunc(slices.Clone(s.Causes), func(c Cause) bool {
-		return c.Reason == LoggedOut || s.hasWorked && remedyFor(s.step, c.Reason).usual
-	})
+	blamed := func(c Cause) blame { return remedyFor(s.step, c.Reason).blame }
+	if cause, fails := s.failsWithout(func(c Cause) bool { return blamed(c) != server }); fails {
+		return cause, true
+	}
+	return s.failsWithout(func(c Cause) bool { return c.Reason == LoggedOut || s.hasWorked && blamed(c) == usual })
+}
+
+func (s *Summary) failsWithout(ignored func(Cause) bool) (Cause, bool) {
+	causes := slices.DeleteFunc(slices.Clone(s.Causes), ignored)
 	var failed uint64
 	for _, c := range causes {
 		failed += c.Count
@@ -133,11 +142,14 @@ func (s *Summary) Finding() *adminv1.Finding {
 	}
 	fix := remedyFor(s.step, cause.Reason)
 	meaning := fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed)
-	if fix.usual {
-		meaning += " These refusals may be right, as for a user who has logged out. Try it as a user who should succeed: one success ends this finding."
+	check := Check
+	if fix.blame != server {
+		check = Refuses
+		meaning += " These refusals may be right, as for a crawler or a user who has logged out. " +
+			"Try it with your own app: one success ends this note."
 	}
 	return &adminv1.Finding{
-		Check: Check, Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
+		Check: check, Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
 		Meaning: meaning, Advice: fix.text,
 	}
 }

@@ -56,6 +56,32 @@ func TestAStepFailsWithRepeatedFailuresAndNoSuccess(t *testing.T) {
 	}
 }
 
+func TestOnlyFaultsOfTheServerAreFindings(t *testing.T) {
+	for _, c := range []struct {
+		step    Step
+		reasons []string // the most frequent first
+		want    string
+	}{
+		{Connect, []string{"origin_refused", "token_invalid", "malformed", "path", "handler_refused"}, Refuses},
+		{Join, []string{"unmatched topic", "closed_internal", "a reason of a later release"}, Refuses},
+		{Push, []string{"push not allowed", "refused by the handler", "closed_too_big", "overloaded"}, Refuses},
+		{Publish, []string{"wrong_port", "Unauthenticated", "PermissionDenied", "NotFound", "Unimplemented"}, Refuses},
+		{Delivery, []string{"binary_unfit"}, Refuses},
+		{Connect, []string{"origin_refused", "handler_unavailable"}, Check},
+		{Connect, []string{"token_unavailable"}, Check},
+		{Join, []string{"unmatched topic", "join crashed"}, Check},
+		{Publish, []string{"Unauthenticated", "no_receiver"}, Check},
+	} {
+		s := Summary{step: c.step}
+		for i, reason := range c.reasons {
+			s.Add(&adminv1.Step{Failures: []*adminv1.StepFailures{{Reason: reason, Count: uint64(100 - i)}}})
+		}
+		if got := s.Finding(); got.GetCheck() != c.want {
+			t.Errorf("%q: got %v, want %s", c.reasons, got, c.want)
+		}
+	}
+}
+
 func TestTextOfClientsCannotGrowOrBreakAReport(t *testing.T) {
 	var c Counter
 	c.Worked("\xff")

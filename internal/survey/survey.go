@@ -95,7 +95,7 @@ func Combine(r doctor.Responses) (doctor.Fleet, []steps.Summary) {
 	for _, step := range all {
 		if f := step.Finding(); f != nil {
 			fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.Finding{
-				Check: steps.Check, Subject: f.GetSubject(), Text: f.GetText(), Meaning: f.GetMeaning(), Do: f.GetAdvice(),
+				Check: doctor.Check(f.GetCheck()), Subject: f.GetSubject(), Text: f.GetText(), Meaning: f.GetMeaning(), Do: f.GetAdvice(),
 			}})
 		}
 	}

@@ -56,6 +56,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	NoPlanner:             {fleetv1.Level_LEVEL_NOTICE, 2 * usualDelay, "skeinnobodyplans"},
 	SingleRouter:          {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
 	SingleEdge:            {fleetv1.Level_LEVEL_NOTICE, usualDelay, "skeintoofewprocesses"},
+	steps.Refuses:         {fleetv1.Level_LEVEL_NOTICE, 0, "following-a-message"},
 	"handler-rejects-all": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"handler-saturated":   {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlersaturated"},
 	"handler-crashes":     {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlerfails"},

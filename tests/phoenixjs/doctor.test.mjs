@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
+import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
@@ -29,14 +30,14 @@ async function application(t, routes = {}) {
 }
 
 /** serve starts skein serve, and returns its addresses and a function that runs a command there. */
-async function serve(t, { namespace, routes, tokens }) {
+async function serve(t, { namespace, routes, tokens, options }) {
   const handler = await application(t, routes);
   const home = mkdtempSync(`${tmpdir()}/skein-doctor-`);
   const [listen, api, grpc, presence, admin, dashboard] = await addresses(6);
   writeFileSync(`${home}/token.key`, "a secret of the application, for tokens!");
   const login = tokens ? { connect: "token", token_keys: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
-    ...login, check_origin: [origin], rejection_delay: "0s",
+    ...login, check_origin: [origin], rejection_delay: "0s", ...options,
     namespaces: [{ topics: "room:*", join: "handler", push: "handler", handler, ...namespace }],
   }));
   const ports = ["--listen", listen, "--http", api, "--grpc", grpc, "--presence-grpc", presence, "--admin", admin, "--dashboard", dashboard];
@@ -48,7 +49,7 @@ async function serve(t, { namespace, routes, tokens }) {
   });
   await eventually("Skein is ready", () => fetch(`http://${admin}/readyz`).then(({ ok }) => ok, () => false));
   const command = (...args) => new Promise((resolve) => {
-    execFile(skein, [...args, "--router", grpc, "--presence", presence], { env: { HOME: home }, signal: t.signal }, (_, out, err) => resolve(out + err));
+    execFile(skein, [...args, "--router", grpc, "--presence", presence], { env: { HOME: home }, signal: t.signal }, (error, out, err) => resolve(`${out}${err}exit ${error?.code ?? 0}`));
   });
   return { listen, api, command };
 }
@@ -85,7 +86,13 @@ async function says(t, server, expected, traffic = () => {}) {
     return expected.test(text);
   }).catch((error) => assert.fail(`${error.message}\n${text}`));
   assert.doesNotMatch(text, /\b(edge|router|fleet)s?\b|private/i);
+  return text;
 }
+
+// A visitor of a correct server looks the same as all other cases, so doctor exits with 0 for them.
+const faults = [
+  "no join route", "a push route that crashes", "a form in place of JSON", "a batch without events", "a publish to a pattern",
+];
 
 const cases = [
   ["no mistake", {}, /^Nothing is wrong: checked Skein.*connect +1 +0.*join +1 +0.*push +[1-9]\d* +0.*publish +[1-9]\d* +0.*delivery +[1-9]/s],
@@ -118,14 +125,15 @@ describe("doctor follows a message", { concurrency: 2 }, () => {
   for (const [name, mistake, expected] of cases) {
     test(name, async (t) => {
       const server = await serve(t, mistake);
-      await says(t, server, expected, use(t, server, mistake));
+      const text = await says(t, server, expected, use(t, server, mistake));
+      assert.match(text, faults.includes(name) ? /exit 1$/ : /^Nothing is wrong.*exit 0$/s);
     });
   }
 
   test("a topic without a namespace fails over gRPC, until a backend subscribes", async (t) => {
     const server = await serve(t, {});
     const publish = () => server.command("publish", "jobs", "new");
-    await says(t, server, /every publish fails.*no namespace/, publish);
+    await says(t, server, /every publish fails.*no namespace.*exit 1$/s, publish);
     server.command("tail", "jobs");
     await says(t, server, /^Nothing is wrong/, publish);
   });
@@ -136,7 +144,16 @@ describe("doctor follows a message", { concurrency: 2 }, () => {
     await once(socket, "open");
     socket.send(JSON.stringify({ topic: "room:1", event: "phx_join", payload: {}, ref: "1" }));
     const body = JSON.stringify({ topic: "room:1", event: "news", binary: "AQID" });
-    await says(t, server, /every delivery fails: binary_unfit/, () => fetch(`http://${server.api}/v1/publish`, { method: "POST", body }));
+    await says(t, server, /every delivery fails: binary_unfit.*exit 0$/s, () => fetch(`http://${server.api}/v1/publish`, { method: "POST", body }));
+  });
+
+  test("a malformed publish without an API key is no fault of the backend", async (t) => {
+    const sha256 = createHash("sha256").update("secret").digest("hex");
+    const server = await serve(t, { options: { api_keys: [{ name: "app", sha256, scopes: ["admin"] }] } });
+    const doctor = { command: (...args) => server.command(...args, "--api-key", "secret") };
+    const publish = (headers) => () => fetch(`http://${server.api}/v1/publish`, { method: "POST", body: "?", headers });
+    await says(t, doctor, /every publish fails: Unauthenticated.*exit 0$/s, publish({}));
+    await says(t, doctor, /every publish fails: InvalidArgument.*exit 1$/s, publish({ authorization: "Bearer secret" }));
   });
 
   test("a scanner raises no alarm", async (t) => {

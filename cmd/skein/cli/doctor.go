@@ -26,9 +26,9 @@ func (a *app) doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check Skein for problems and suggest fixes",
 		Long: "Shows what has worked and failed in the last ten minutes at each step of a message: connect, join, push, publish and\n" +
-			"delivery. A step that only fails is a finding, with its cause and a fix. Doctor also checks handlers, settings and\n" +
-			"certificates, and whether several processes reach and agree with each other. Some problems are normal for a moment\n" +
-			"after a change, so they must last for --for.\n\n" +
+			"delivery. A step that only fails is a finding, with its cause and a fix, or a note if any visitor can cause it. Doctor\n" +
+			"also checks handlers, settings and certificates, and whether several processes reach and agree with each other. Some\n" +
+			"problems are normal for a moment after a change, so they must last for --for.\n\n" +
 			"Exit code 0 means that nothing is wrong. 1 means that there are findings, or that Skein does not respond.",
 		Example: "  skein doctor\n  skein doctor -o json --for 0s",
 		Args:    exactly(),
@@ -54,6 +54,7 @@ type diagnosis struct {
 	Presence int              `json:"presence"`
 	Edges    int              `json:"edges"`
 	Findings []doctor.Finding `json:"findings"`
+	Notes    []doctor.Finding `json:"notes,omitempty"`
 
 	Steps    []steps.Summary   `json:"steps,omitempty"`
 	Refusals []doctor.Refusals `json:"refusals"` // also of scanners and of other processes
@@ -77,10 +78,12 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 			found = doctor.Lasting(uncertain, found)
 		}
 		uncertain = found
-		findings := append(doctor.Reported(fleet), uncertain...)
+		all := append(doctor.Reported(fleet), uncertain...)
+		findings := slices.DeleteFunc(slices.Clone(all), isNote)
 		d = diagnosis{
 			Healthy: len(findings) == 0, Routers: len(fleet.Routers), Presence: len(fleet.Presence), Edges: len(fleet.Edges),
 			Findings: append([]doctor.Finding{}, findings...), Steps: summaries, Refusals: append([]doctor.Refusals{}, fleet.Refusals...),
+			Notes:  slices.DeleteFunc(all, func(f doctor.Finding) bool { return !isNote(f) }),
 			single: fleet.Local && len(fleet.Edges) <= 1,
 		}
 		if len(uncertain) == 0 || time.Since(began) >= duration {
@@ -92,6 +95,12 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 	}
 }
 
+// isNote reports whether a visitor can cause f on a correct server. Only the operator knows whose
+// clients were refused, so f does not change the exit code.
+func isNote(f doctor.Finding) bool {
+	return f.Check == steps.Refuses || f.Check == "handler-rejects-all"
+}
+
 func (d diagnosis) text() []any {
 	text := []any{}
 	for i, f := range d.Findings {
@@ -100,6 +109,8 @@ func (d diagnosis) text() []any {
 	found := "Nothing is wrong"
 	if len(d.Findings) > 0 {
 		found = counted(len(d.Findings), "finding")
+	} else if len(d.Notes) > 0 {
+		found += ", unless a note below concerns your own app"
 	}
 	checked := fmt.Sprintf("%s, %s and %s", counted(d.Routers, "router"), counted(d.Presence, "presence instance"), counted(d.Edges, "edge"))
 	refusals := d.Refusals
@@ -107,6 +118,9 @@ func (d diagnosis) text() []any {
 		checked, refusals = "Skein", ofOneProcess(refusals)
 	}
 	text = append(text, found+": checked "+checked+".")
+	for _, f := range d.Notes {
+		text = append(text, "", fmt.Sprintf("Note %s: %s", f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do)
+	}
 	text = append(text, stepsText(d.Steps)...)
 	if len(refusals) > 0 {
 		text = append(text, "", "Rejected in the last 10 minutes:", refusals)

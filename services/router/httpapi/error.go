@@ -51,16 +51,20 @@ func newErrorResponse(s *status.Status, httpStatus int) *errorResponse {
 }
 
 // fail responds to a request with an error, and counts it if it was meant as a step of a message.
-func fail(w http.ResponseWriter, r *http.Request, recent *steps.Recent, err error) {
+func (s *screen) fail(w http.ResponseWriter, r *http.Request, err error) {
 	httpStatus := 0
 	if e, ok := err.(httpError); ok { //nolint:errorlint // httpError is never wrapped
 		httpStatus, err = e.status, e.error
 	}
 	switch path := strings.ToLower(r.URL.Path); {
 	case strings.Contains(path, "publish") || strings.Contains(path, "broadcast"):
-		recent.At(steps.Publish).Failed(status.Code(err).String(), status.Convert(err).Message)
+		code := status.Code(err)
+		if !s.knows(r) { // Anybody can send a malformed request, so it proves no mistake of the backend.
+			code = codes.Unauthenticated
+		}
+		s.steps.At(steps.Publish).Failed(code.String(), status.Convert(err).Message)
 	case r.URL.Query().Has("vsn"):
-		recent.At(steps.Connect).Failed("wrong_port", func() string { return "the client arrived at the port of the API for backends" })
+		s.steps.At(steps.Connect).Failed("wrong_port", func() string { return "the client arrived at the port of the API for backends" })
 	}
 	response := newErrorResponse(status.Convert(err), httpStatus)
 	w.Header().Set("Content-Type", jsonType)

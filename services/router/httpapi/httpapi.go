@@ -143,10 +143,10 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 		runtime.WithOutgoingHeaderMatcher(noHeader),
 		runtime.WithOutgoingTrailerMatcher(noHeader),
 		runtime.WithErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
-			fail(w, r, s.services.Steps, err)
+			s.screen.fail(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(func(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, code int) {
-			fail(w, r, s.services.Steps, misrouted(r, code))
+			s.screen.fail(w, r, misrouted(r, code))
 		}),
 		runtime.WithDisableChunkedEncoding(), // net/http does it
 		runtime.WithDisableHTTPMethodOverride(),

@@ -15,14 +15,13 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/steps"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
 // PublishDirectly lets publishes call the service as a function, through checks in place of the
 // options of [New]. See [rpc.Security.Direct]. Call it before Run.
 func (s *Server) PublishDirectly(checks grpc.UnaryServerInterceptor) {
-	s.screen.next = traced(&publishes{steps: s.services.Steps, others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}, s.tel)
+	s.screen.next = traced(&publishes{screen: s.screen, others: s.routes, checks: checks, service: s.services.Router, codec: s.codec(lines())}, s.tel)
 	s.http.Handler, s.http.ConnContext = s.lanes, withStreak
 }
 
@@ -33,7 +32,7 @@ type publishes struct {
 	checks  grpc.UnaryServerInterceptor
 	service routerv1.RouterServiceServer
 	codec   *codec
-	steps   *steps.Recent
+	screen  *screen
 }
 
 // ServeHTTP implements [http.Handler].
@@ -67,7 +66,7 @@ func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, n
 		err = p.codec.Unmarshal(text, req)
 	}
 	if err != nil {
-		fail(w, r, p.steps, status.Error(codes.InvalidArgument, err.Error()))
+		p.screen.fail(w, r, status.Error(codes.InvalidArgument, err.Error()))
 		return
 	}
 	resp, err := p.checks(callerOf(r), req, &grpc.UnaryServerInfo{FullMethod: name}, func(ctx context.Context, _ any) (any, error) { return method(ctx, req) })
@@ -75,7 +74,7 @@ func call[Req, Resp any](p *publishes, w http.ResponseWriter, r *http.Request, n
 		text, err = p.codec.Marshal(resp)
 	}
 	if err != nil {
-		fail(w, r, p.steps, err)
+		p.screen.fail(w, r, err)
 		return
 	}
 	w.Header().Set("Content-Type", jsonType)

@@ -40,18 +40,18 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if fromPage(r) {
-		fail(w, r, s.steps, status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend"))
+		s.fail(w, r, status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend"))
 		return
 	}
 	if err := forwarded.Check(r.Header); err != nil && s.local && s.access.Open() {
-		fail(w, r, s.steps, status.Errorf(codes.Unauthenticated, "%v; %s", err, forwarded.NeedsKey))
+		s.fail(w, r, status.Errorf(codes.Unauthenticated, "%v; %s", err, forwarded.NeedsKey))
 		return
 	}
 	if err := s.hosts.Check(r.Host); err != nil && s.access.Open() {
-		fail(w, r, s.steps, status.Error(codes.PermissionDenied, err.Error()))
+		s.fail(w, r, status.Error(codes.PermissionDenied, err.Error()))
 		return
 	}
-	known := s.access.Open() || s.access.Knows(r.Header.Get("Authorization"))
+	known := s.knows(r)
 	limit, within := int64(MaxBody), bodyTime
 	claim := intake.Claim{Of: s.budget}
 	defer claim.Release()
@@ -63,7 +63,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err != nil && known:
 		claim.Release()
-		rejectBody(w, r, func() { fail(w, r, s.steps, err) })
+		rejectBody(w, r, func() { s.fail(w, r, err) })
 		return
 	case err != nil: // the caller needs to hear about its key first
 		empty := r.Clone(r.Context())
@@ -74,7 +74,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	release := claim.Release
 	if size := int64(len(body)); size > largeBody {
 		if err := s.large.Acquire(r.Context(), size); err != nil {
-			fail(w, r, s.steps, status.FromContextError(err).Err())
+			s.fail(w, r, status.FromContextError(err).Err())
 			return
 		}
 		release = sync.OnceFunc(func() {
@@ -85,6 +85,10 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	r.Body = wholeBody{bytes.NewBuffer(body)}
 	s.next.ServeHTTP(ignoreErrors{w, release}, r)
+}
+
+func (s *screen) knows(r *http.Request) bool {
+	return s.access.Open() || s.access.Knows(r.Header.Get("Authorization"))
 }
 
 // ignoreErrors ignores write errors, because the gateway would log each client that
