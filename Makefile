@@ -62,7 +62,7 @@ vuln: ## search the Go modules for known vulnerabilities; downloads their databa
 	@.ci/tool govulncheck $(ARGS) ./...
 
 race: ## run only the Go tests, with the race detector: make race PKG=./services/...
-	source .ci/lib.sh && CGO_ENABLED=1 go test -race $(or $(PKG),./...)
+	source .ci/lib.sh && CGO_ENABLED=1 go test -race $(or $(PKG),"$${go_packages[@]}")
 
 e2e: build ## run only the tests with real processes: make e2e ARGS="-run TestPhoenixJS -v"
 	$(go) test -tags e2e -count 1 ./tests/e2e/... $(ARGS)

@@ -2,6 +2,12 @@ module github.com/skein-mesh/skein
 
 go 1.26.0
 
+// go mod tidy does not look into .ci, so it would drop the modules that only these programs import.
+tool (
+	github.com/skein-mesh/skein/.ci/generate/draw
+	github.com/skein-mesh/skein/.ci/generate/metrics
+)
+
 require (
 	charm.land/bubbletea/v2 v2.4.1
 	charm.land/lipgloss/v2 v2.1.1

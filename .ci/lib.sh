@@ -11,6 +11,9 @@ version=$(<pkg/version/VERSION)
 # Programs and data of these commits must keep working: 0.1.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0.
 releases=(5d8c853 b7450d6 694d36f1 4bffea57 9ae30095)
 
+# All Go packages. The pattern ./... omits folders whose name begins with a dot.
+go_packages=(./... ./.ci/generate/...)
+
 # Tools and the builds of the released versions, for all checkouts.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skein-build
 

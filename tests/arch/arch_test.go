@@ -19,6 +19,8 @@ import (
 const (
 	module = "github.com/skein-mesh/skein"
 	root   = "../.."
+
+	generators = "./.ci/generate/..." // which ./... omits
 )
 
 // goPackage contains the fields of `go list -json` that these tests need.
@@ -114,5 +116,6 @@ func sources(t *testing.T) []source {
 }
 
 func skipped(folder string) bool {
-	return strings.HasPrefix(folder, ".") || folder == "node_modules" || folder == "testdata"
+	hidden := strings.HasPrefix(folder, ".") && folder != ".ci"
+	return hidden || folder == "node_modules" || folder == "testdata" || folder == "pinned"
 }

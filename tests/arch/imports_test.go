@@ -104,15 +104,15 @@ var layers = []struct {
 	{"client/", []string{"proto/gen/"}},
 	{"web/", nil},
 	{"examples/", []string{"proto/gen/"}},
-	{"docs/reference/closecodes/", []string{"pkg/phx/"}},
-	{"docs/reference/metrics/", nil},
-	{"docs/runbook/", nil},
-	{"docs/images/draw/", []string{"services/presence/balance/simulate/"}},
+	{".ci/generate/closecodes/", []string{"pkg/phx/"}},
+	{".ci/generate/metrics/", nil},
+	{".ci/generate/runbook/", nil},
+	{".ci/generate/draw/", []string{"services/presence/balance/simulate/"}},
 	{"tests/", []string{"cmd/skein/verify/", "services/", "pkg/", "proto/gen/", "web/", "client/"}},
 }
 
 func TestPackagesImportOnlyLowerLayers(t *testing.T) {
-	for _, p := range list(t, "./...") {
+	for _, p := range list(t, "./...", generators) {
 		row := slices.IndexFunc(layers, func(l struct {
 			from string
 			may  []string
@@ -148,7 +148,7 @@ var pure = []string{
 
 func TestPurePackagesDoNoIO(t *testing.T) {
 	outside := []string{"net/", "os/", "syscall/", "golang.org/x/sys/", "google.golang.org/grpc/", "github.com/gofiber/"}
-	for _, p := range list(t, "./...") {
+	for _, p := range list(t, "./...", generators) {
 		if !slices.Contains(pure, p.path()) {
 			continue
 		}
@@ -171,12 +171,12 @@ var heavy = []struct {
 	{"github.com/valyala/", []string{"services/edge/socket/"}},
 	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/", "dashboard/"}},
 	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
-	{"github.com/prometheus/", []string{"docs/reference/metrics/", "pkg/telemetry/"}},
+	{"github.com/prometheus/", []string{".ci/generate/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"pkg/telemetry/"}},
 	{"go.opentelemetry.io/contrib/", []string{"pkg/rpc/", "internal/tracing/", "services/router/httpapi/"}},
 	{"github.com/knadh/", []string{"pkg/conf/"}},
-	{"go.yaml.in/", []string{"docs/runbook/", "pkg/conf/"}},
+	{"go.yaml.in/", []string{".ci/generate/runbook/", "pkg/conf/"}},
 	{"github.com/spf13/cobra/", []string{"cmd/skein/"}},
 	{"github.com/spf13/pflag/", []string{"pkg/conf/", "cmd/skein/"}},
 	{"charm.land/", []string{"cmd/skein/"}},
@@ -192,7 +192,7 @@ var heavy = []struct {
 	{"github.com/jackc/", []string{"cmd/skein/internal/outbox/"}},
 	{module + "/cmd/skein/internal/outbox/", []string{"cmd/skein/cli/", "cmd/skein/internal/server/"}}, // services link no database driver
 	{"github.com/grpc-ecosystem/", []string{"services/router/httpapi/", "proto/gen/gateway/"}},
-	{"gonum.org/", []string{"docs/images/draw/"}},
+	{"gonum.org/", []string{".ci/generate/draw/"}},
 	{"k8s.io/", []string{"pkg/kube/", "services/presence/kubernetes/costs/"}},
 	{module + "/pkg/kube/client/", []string{"cmd/skein-edge/", "cmd/skein-router/", "cmd/skein-presence/", "services/presence/kubernetes/costs/"}},
 	{"github.com/envoyproxy/", []string{"services/presence/xds/"}},
@@ -201,7 +201,7 @@ var heavy = []struct {
 }
 
 func TestHeavyDependenciesHaveFewImporters(t *testing.T) {
-	for _, p := range list(t, "./...") {
+	for _, p := range list(t, "./...", generators) {
 		for _, imported := range p.Imports {
 			for _, h := range heavy {
 				if strings.HasPrefix(imported+"/", h.dependency) && !hasAnyPrefix(p.path(), h.importers) {
@@ -226,7 +226,7 @@ var replaced = map[string]struct {
 }
 
 func TestReplacedPackagesAreNotImported(t *testing.T) {
-	for _, p := range list(t, "./...") {
+	for _, p := range list(t, "./...", generators) {
 		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			if r, ok := replaced[imported]; ok && r.importer != p.path() {
 				t.Errorf("%s must not import %s: use %s", p.path(), imported, r.by)

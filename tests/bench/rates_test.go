@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-var linesFolder = flag.String("lines", "", "folder in which TestRates stores the input of docs/images/draw")
+var linesFolder = flag.String("lines", "", "folder in which TestRates stores the input of .ci/generate/draw")
 
 // TestRates repeats the row "rooms" at rising rates.
 func TestRates(t *testing.T) {

@@ -208,7 +208,7 @@ func joinAll(ctx context.Context, socket *wsclient.Conn, id int, back *atomic.In
 	}
 }
 
-// TestStorm stores the course of the row "storm" as the input of docs/images/draw.
+// TestStorm stores the course of the row "storm" as the input of .ci/generate/draw.
 func TestStorm(t *testing.T) {
 	type object = map[string]any
 	line := func(name string, values []float64) object {

@@ -125,7 +125,7 @@ bridge: redis://127.0.0.1:1
 }
 
 // absent matches the metrics that need a feature or an event that the fleet of the test lacks.
-// docs/reference/metrics checks that the sources create them.
+// .ci/generate/metrics checks that the sources create them.
 var absent = regexp.MustCompile(`^skein_(outbox_|tls_|token_|presence_(events|kubernetes)_|router_handler_tenant_calls$|rebalance_moves_total$|` +
 	`(presence_)?refused_total$|presence_slow_streams_total$|cluster_seeds_failures_total$)`)
 

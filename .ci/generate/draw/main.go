@@ -2,7 +2,7 @@
 // edge over time. The pictures of docs/rebalancing.md are made with it. It is not
 // installed, because compiling the plotting library takes long.
 //
-//	skein rebalance simulate --scenario roll -o json | go run ./docs/images/draw >roll.svg
+//	skein rebalance simulate --scenario roll -o json | go run ./.ci/generate/draw >roll.svg
 //
 // With -lines, it draws any [Picture], such as those of .ci/bench plots.
 package main

@@ -165,7 +165,7 @@ function write(file, source, title, introduction) {
   else if (readFileSync(file, "utf8") !== text) throw new Error(`docs/reference/${file} is out of date: run make gen and commit the result`);
 }
 
-process.chdir(fileURLToPath(new URL(".", import.meta.url)));
+process.chdir(fileURLToPath(new URL("../../docs/reference/", import.meta.url)));
 write("handler-fields.md", "../handlers.openapi.json", "Fields of handlers",
   `Routers send these requests to a backend whose handler is a URL. They append each path to that URL. [Handlers](../handlers.md) has examples, and explains the other statuses.
 To generate a server, use the [OpenAPI description](../handlers.openapi.json).

@@ -13,7 +13,7 @@ import (
 )
 
 // page contains the pictures. Above each picture is the command that creates it.
-const page = "../../rebalancing.md"
+const page = "../../../docs/rebalancing.md"
 
 var drawn = regexp.MustCompile("(?m)^skein (rebalance simulate .*)\n```\n\n!\\[[^]]+\\]\\((images/\\S+\\.svg)\\)$")
 

@@ -10,7 +10,7 @@ import (
 )
 
 func TestPageListsEveryEnding(t *testing.T) {
-	page, err := os.ReadFile("../close-codes.md")
+	page, err := os.ReadFile("../../../docs/reference/close-codes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
