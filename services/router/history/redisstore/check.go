@@ -41,6 +41,7 @@ func (s *Store) check(ctx context.Context, replicas int) error {
 			before = &scriptCall{}
 		}
 		c := appendCall(root, before.known, namespace.History{TTL: time.Minute}, []*meshv1.Publish{{}})
+		c.identify = true
 		s.send(ctx, replicas, c)
 		if c.code == "TRYAGAIN" { // only this slot is affected
 			continue

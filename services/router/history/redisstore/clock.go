@@ -3,7 +3,6 @@ package redisstore
 import (
 	"context"
 	"math"
-	"strconv"
 	"sync"
 	"time"
 )
@@ -34,12 +33,11 @@ func (r reading) at(t time.Time) int64 {
 	return r.server + t.Sub(r.local).Milliseconds()
 }
 
-// read records the time in a response, which is "" if the server forbids TIME.
-func (c *clock) read(text string) {
+// read records the time in a response, which is 0 if the server forbids TIME.
+func (c *clock) read(ms int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ms, err := strconv.ParseInt(text, 10, 64)
-	if c.forbidden = err != nil; c.forbidden {
+	if c.forbidden = ms == 0; c.forbidden {
 		return
 	}
 	now := time.Now()
@@ -58,16 +56,16 @@ func (c *clock) reset() {
 	c.forbidden = false
 }
 
-// deadline returns the last argument of a script. Before the first reading, there is no limit.
-func (c *clock) deadline(ctx context.Context) string {
+// deadline returns the deadline for a script, or 0 if TIME is forbidden. Before the first reading, there is no limit.
+func (c *clock) deadline(ctx context.Context) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	end, limited := ctx.Deadline()
 	switch {
 	case c.forbidden:
-		return ""
+		return 0
 	case !limited || c.began.IsZero():
-		return strconv.FormatInt(math.MaxInt64, 10)
+		return math.MaxInt64
 	}
-	return strconv.FormatInt(max(c.recent.at(end), c.older.at(end)), 10)
+	return max(c.recent.at(end), c.older.at(end))
 }

@@ -28,11 +28,11 @@ func TestCallAfterItsDeadlineAddsNothing(t *testing.T) {
 		return c
 	}
 	late := publish()
-	if err := late.parse(client.Do(t.Context(), s.command(client, late, "1000"))); errorCode(err) != "EXPIRED" {
+	if err := late.parse(client.Do(t.Context(), s.command(client, late, 1000))); errorCode(err) != "EXPIRED" {
 		t.Errorf("a call that was due in 1970: %v", err)
 	}
 
-	s.clock.read("1000") // as if the clock of the server had jumped since this reading
+	s.clock.read(1000) // as if the clock of the server had jumped since this reading
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c := publish()

@@ -14,6 +14,8 @@ type known struct {
 	head  string           // proves after a failover that the new server has the latest messages
 	at    channel.Position // of head
 	named bool             // the keys contain the name of the cluster
+	// generation is that of the store before the call. While it lasts, the history names the right server.
+	generation uint64
 }
 
 // heads has what is known about topics, until they were not used for [history.PositionTTL].

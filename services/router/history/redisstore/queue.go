@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"strconv"
 	"sync"
 	"time"
 
@@ -172,9 +171,12 @@ func (q *appendQueue) send(calls []*call) (stalled error) {
 // appendCall returns a call of append.lua.
 func appendCall(root string, k known, limits namespace.History, publishes []*meshv1.Publish) *scriptCall {
 	c := &scriptCall{script: appendScript, root: root, known: k, ttl: limits.TTL}
-	c.args = append(make([]string, 0, 3+4*len(publishes)), strconv.Itoa(limits.Size), strconv.Itoa(int(limits.Bytes)), milliseconds(history.KeyTime))
+	ttl := milliseconds(limits.TTL)
+	c.values = make(packed, 0, 48+32*len(publishes)).number(int64(limits.Size)).number(int64(limits.Bytes))
+	c.values = c.values.decimal(ttl).decimal(ttl + milliseconds(history.KeyTime))
+	c.bodies = make([]string, 0, len(publishes))
 	for _, p := range publishes {
-		b, key, origin := p.GetBroadcast(), string(p.GetKey()), ""
+		b, key := p.GetBroadcast(), string(p.GetKey())
 		if key != "" {
 			c.keys = append(c.keys, key)
 		}
@@ -182,8 +184,9 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 		if content != "" {
 			c.keys = append(c.keys, key+content)
 		}
+		var origin []byte
 		if p.GetSite() != "" {
-			origin = fmt.Sprintf("%d %d %d %s", b.GetEpoch(), b.GetOffset(), p.GetSiteOrder(), p.GetSite())
+			origin = fmt.Appendf(nil, "%d %d %d %s", b.GetEpoch(), b.GetOffset(), p.GetSiteOrder(), p.GetSite())
 		}
 		stored := history.Stamp(b, channel.Position{})
 		stored.Topic = "" // Read adds the topic and the position
@@ -191,7 +194,8 @@ func appendCall(root string, k known, limits namespace.History, publishes []*mes
 		if err != nil {
 			c.err = refusedError{fmt.Errorf("encode a message: %w", err)}
 		}
-		c.args = append(c.args, key, rueidis.BinaryString(body), origin, content)
+		c.values = c.values.bytes(p.GetKey()).bytes(p.GetContent()).bytes(origin)
+		c.bodies = append(c.bodies, rueidis.BinaryString(body))
 	}
 	return c
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -69,8 +70,8 @@ func covers(earlier, head channel.Position, req *meshv1.ReadHistoryRequest) bool
 
 // readCall returns a call of read.lua.
 func readCall(root string, k known, ttl time.Duration, req *meshv1.ReadHistoryRequest) *scriptCall {
-	return &scriptCall{script: readScript, root: root, known: k, ttl: ttl, args: []string{
-		strconv.FormatUint(req.GetEpoch(), 10), strconv.FormatUint(req.GetOffset(), 10),
-		strconv.FormatUint(uint64(req.GetLatest()), 10), strconv.Itoa(history.MaxRead),
-	}}
+	values := packed{}.text(strconv.FormatUint(req.GetEpoch(), 10))
+	values = values.number(int64(min(req.GetOffset(), math.MaxInt64))) //nolint:gosec // it is in range
+	values = values.number(int64(req.GetLatest())).number(history.MaxRead)
+	return &scriptCall{script: readScript, root: root, known: k, ttl: ttl, values: values}
 }

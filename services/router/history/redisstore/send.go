@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -95,7 +96,8 @@ func (s *Store) pipeline(ctx context.Context, client rueidis.CommandClient, call
 		if c.err = c.parse(results[i]); c.err == nil {
 			s.clock.read(c.clock)
 		} else if errorCode(c.err) == "EXPIRED" {
-			s.clock.read(strings.Fields(c.err.Error())[1])
+			ms, _ := strconv.ParseInt(strings.Fields(c.err.Error())[1], 10, 64) // the script has formatted it
+			s.clock.read(ms)
 		}
 	}
 }
