@@ -208,6 +208,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.AddCertificates(r.handlers.Certificates)
 	if deps.Histories != nil {
 		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
+		process.AddFindings(func() []*adminv1.Finding { return writerFindings(deps.Histories) })
 	}
 	return process
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
 	"github.com/skein-mesh/skein/services/router/internal/sites"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 // MemoryStore is the history-store that keeps histories in the memory of the routers.
@@ -29,11 +30,21 @@ type certified interface{ Certificates() []tlsfiles.Expiry }
 type completeStore interface {
 	history.Store
 	topiclog.Failover
+	topiclog.Registry
 	sites.Store
 	certified
 }
 
-var _ completeStore = (*redisstore.Store)(nil)
+var _ completeStore = redisStore{}
+
+// redisStore is a store with the list in which it records the routers that have registered.
+type redisStore struct {
+	*redisstore.Store
+	writers *writers.List
+}
+
+// Writers implements [topiclog.Registry].
+func (s redisStore) Writers() *writers.List { return s.writers }
 
 // Redis executes no append after its timeout. This compiles only while the router waits for longer.
 const _ = uint64(topiclog.LateTime - redis.CallTimeout)
@@ -47,11 +58,12 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store,
 	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
 		options.Cluster = c.Cluster
 	}
+	options.Writers = writers.New(c.Site)
 	store, err := redisstore.Open(options)
 	if err != nil {
 		return nil, fmt.Errorf("history-store: %w", err)
 	}
-	return store, nil
+	return redisStore{store, options.Writers}, nil
 }
 
 // redisWarnings lists the options that have no effect without Redis.
@@ -92,6 +104,25 @@ func storeFindings(s history.Store) []*adminv1.Finding {
 		Check: "history-store-down", Subject: "history-store", Text: "the history store is unusable: " + problem,
 		Meaning: "Publishes to topics with a history fail, and clients that resume cannot join them. Other topics are not affected.",
 		Advice:  "Check that the Redis server runs, has memory left, and permits the commands in docs/redis.md. Skein connects again within seconds.",
+	}}
+}
+
+// writerFindings names the routers that write to the same histories, although gossip does not list them.
+func writerFindings(s history.Store) []*adminv1.Finding {
+	registry, ok := s.(topiclog.Registry)
+	if !ok {
+		return nil
+	}
+	strangers := registry.Writers().Strangers()
+	if len(strangers) == 0 {
+		return nil
+	}
+	return []*adminv1.Finding{{
+		Check: "history-store-shared", Subject: "history-store",
+		Text:    fmt.Sprintf("routers outside this fleet write to the same histories: %q", strangers),
+		Meaning: "In topics with a history, the clients of this fleet also receive the messages of these routers.",
+		Advice: "If they belong to another fleet, give that fleet its own name in redis-fleet. " +
+			"If they belong to this one, repair the network between the routers, or correct their option join.",
 	}}
 }
 

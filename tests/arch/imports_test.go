@@ -54,7 +54,7 @@ var layers = []struct {
 	{"services/router/internal/sites/", []string{"pkg/", "proto/gen/"}},
 	{"services/router/internal/", []string{"services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}}, // not the exchange
 	{"services/router/exchange/", []string{"services/router/internal/", "services/router/history/", "pkg/ring/", "pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
-	{"services/router/history/redisstore/", []string{"services/router/history/", "pkg/", "proto/gen/skein/mesh/"}},
+	{"services/router/history/redisstore/", []string{"services/router/history/", "services/router/internal/writers/", "pkg/", "proto/gen/skein/mesh/"}},
 	{"services/router/history/", []string{"pkg/channel/", "pkg/namespace/", "proto/gen/skein/mesh/"}},
 	{"services/router/", []string{"pkg/", "proto/gen/"}},
 	{"services/presence/balance/simulate/", []string{"services/presence/balance/", "services/presence/load/", "pkg/conf/", "proto/gen/skein/fleet/", "proto/gen/skein/mesh/"}},
@@ -141,7 +141,7 @@ var pure = []string{
 	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",
-	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/",
+	"services/router/internal/route/", "services/router/internal/topiclog/", "services/router/internal/traffic/", "services/router/internal/writers/",
 	"services/presence/balance/", "services/presence/balance/simulate/", "services/presence/elect/", "services/presence/overrides/", "services/presence/overview/",
 	"internal/occupancy/", "internal/turns/", "services/router/internal/schedule/", "services/presence/internal/events/census/",
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -109,6 +110,7 @@ type size struct {
 	more   []namespace.Namespace
 	tune   func(*router.Config) // may be nil
 
+	log      io.Writer          // receives the logs of all processes; may be nil
 	tuneEdge func(*edge.Config) // may be nil
 
 	planning *balance.Settings // of presence instances; nil for the defaults
@@ -172,6 +174,9 @@ func (c *fleet) telemetry(id string) *telemetry.Telemetry {
 	tel := telemetry.Nop()
 	if *traced {
 		tel.Log = slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("process", c.size.site+"/"+id)
+	}
+	if c.size.log != nil {
+		tel.Log = slog.New(slog.NewTextHandler(c.size.log, nil))
 	}
 	return tel
 }

@@ -177,11 +177,35 @@ var losses = []struct {
 		here.openPage("websocket", rooms...)
 		w.verify()
 		r := here.owner(rooms[0])
-		near := here.addEdge("near")
-		near.awaitReady(w.t)
-		here.isolate(r, true)
-		w.network.cut(near.host, r.host, false)
-		time.Sleep(20 * time.Second) // virtual time
+		cutOffWithEdge(w, here, r)
+		here.through(r, func() { here.send(1) })
+		here.kill(r)
+	}},
+	{"a router is cut off with Redis, which returns with older data", withRedis, func(w *world, here, _ *site) {
+		here.openPage("websocket", rooms...)
+		here.send(1)
+		w.verify()
+		r, healthy := here.routers[0], here.routers[1]
+		w.redis[firstRedis].Save()
+		w.network.cut(healthy.host, firstRedis, true)
+		cutOffWithEdge(w, here, r)
+		here.through(r, func() { here.send(1) })
+		here.kill(r)
+		w.restartRedis(firstRedis)
+		w.network.cut(healthy.host, firstRedis, false)
+		time.Sleep(10 * time.Second) // virtual time
+		here.send(1)
+	}},
+	{"a router restarts while another one is cut off with Redis", withRedis, func(w *world, here, _ *site) {
+		here.openPage("websocket", rooms...)
+		w.verify()
+		r, other := here.routers[0], here.routers[1]
+		cutOffWithEdge(w, here, r)
+		here.kill(other)
+		next := here.addRouter(other.id)
+		here.partition([]*routerNode{r}, true)
+		here.network.name(here.seedName(), []string{next.grpc})
+		time.Sleep(time.Minute) // virtual time
 		here.through(r, func() { here.send(1) })
 		here.kill(r)
 	}},
@@ -222,6 +246,15 @@ func (s *site) through(r *routerNode, f func()) {
 	defer func() { s.backend = usual }()
 	s.backend = s.dialRouters("10.8.0.2", r.grpc)
 	f()
+}
+
+// cutOffWithEdge cuts a router off, together with a new edge. So it takes over all topics.
+func cutOffWithEdge(w *world, here *site, r *routerNode) {
+	near := here.addEdge("near")
+	near.awaitReady(w.t)
+	here.isolate(r, true)
+	w.network.cut(near.host, r.host, false)
+	time.Sleep(20 * time.Second) // virtual time
 }
 
 // overtakeOwner lets a recent owner pass on a publish of another site, while the owner waits for an earlier one.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,38 @@ func TestStoredHistoriesOpenWhole(t *testing.T) {
 				t.Errorf("got %s, want %s", frames[n], want)
 			}
 		}
+	})
+}
+
+// sharedHistories is in the log and the output of doctor if another fleet uses the same keys.
+const sharedHistories = "routers outside this fleet write to the same histories"
+
+func TestFleetsWithTheSameHistoriesAreReported(t *testing.T) {
+	t.Parallel()
+	config := withHistory + "history_store: " + redistest.Start(t).Address()
+	named := newServer(t, current(t), config, "--redis-fleet", "staging")
+	unnamed := []*server{newServer(t, current(t), config), newServer(t, current(t), config)}
+	for _, s := range []*server{named, unnamed[0], unnamed[1]} {
+		s.Start(t)
+	}
+	reported := func(s *server) (logged, diagnosed bool) {
+		doctor := exec.CommandContext(t.Context(), current(t)+"/skein", "doctor", "--router", s.grpc, "--for", "0s")
+		out, err := doctor.CombinedOutput()
+		return strings.Contains(s.Output.String(), sharedHistories), err != nil && strings.Contains(string(out), sharedHistories)
+	}
+	for _, s := range unnamed {
+		process.Eventually(t, time.Minute, "the other fleet is reported", func() bool {
+			logged, diagnosed := reported(s)
+			return logged && diagnosed
+		})
+	}
+	if logged, diagnosed := reported(named); logged || diagnosed {
+		t.Errorf("a fleet with its own name: in the log %v, by doctor %v", logged, diagnosed)
+	}
+	unnamed[1].Stop(t)
+	process.Eventually(t, time.Minute, "the report ends", func() bool {
+		_, diagnosed := reported(unnamed[0])
+		return !diagnosed
 	})
 }
 

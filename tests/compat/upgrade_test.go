@@ -30,6 +30,11 @@ func TestUpgradeLosesNoMessage(t *testing.T) {
 				}
 				r := tr.Finish(t)
 				traffic.MissedNothing(t, r, f.processes...)
+				for _, p := range f.processes {
+					if strings.Contains(p.Output.String(), sharedHistories) {
+						t.Errorf("%s has reported another fleet", p.ID)
+					}
+				}
 				if r.Lost > 0 || r.Reconnects < 2*len(r.Subscribers) {
 					t.Errorf("%s; %d clients had to reconnect only %d times", r.Summary, len(r.Subscribers), r.Reconnects)
 				}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 // known is the result of the latest call for a history.
@@ -14,8 +15,13 @@ type known struct {
 	head  string           // proves after a failover that the new server has the latest messages
 	at    channel.Position // of head
 	named bool             // the keys contain the name of the cluster
-	// generation is that of the store before the call. While it lasts, the history names the right server.
-	generation uint64
+	when  moment           // at which the call was sent
+}
+
+// moment says for how long the result of a call stays true.
+type moment struct {
+	generation uint64      // while it lasts, the history names the right server
+	era        writers.Era // while it lasts, no other router of this site has appended
 }
 
 // heads has what is known about topics, until they were not used for [history.PositionTTL].

@@ -98,7 +98,7 @@ if not (unchanged and proof == 'server' and seen_lua == lua) then
   -- Another server may have had more messages. Then only a caller that knows the latest ones
   -- can continue the history.
   local continues = epoch and has_known()
-  if epoch and (continues == nil or (continues and proof == 'site')) then continues = same_server() end
+  if epoch and (continues == nil or (continues and proof == 'own')) then continues = same_server() end
   if not continues then
     call('XLEN', KEYS[3]) -- fails if the key has another type
     epoch, last, at, bytes = new_epoch, 0, now_text, 0

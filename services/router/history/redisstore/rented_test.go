@@ -39,13 +39,19 @@ func certain(err error) bool {
 	return errors.As(err, &refusal) && refusal.NotAppended()
 }
 
-func TestNewRouterContinuesOnlyOnTheSameServer(t *testing.T) {
-	t.Parallel()
+// documentedRules returns the fewest rights that the manual asks for.
+func documentedRules(t *testing.T) string {
+	t.Helper()
 	page, err := os.ReadFile("../../../../docs/redis.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	documented := regexp.MustCompile(`SETUSER history on >PASSWORD (.*)`).FindStringSubmatch(string(page))[1]
+	return regexp.MustCompile(`SETUSER history on >PASSWORD (.*)`).FindStringSubmatch(string(page))[1]
+}
+
+func TestNewRouterContinuesOnlyOnTheSameServer(t *testing.T) {
+	t.Parallel()
+	documented := documentedRules(t)
 	for name, rules := range map[string]string{"all": "~* +@all", "usual": "~* +@all -@dangerous -time", "documented": documented} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 var (
@@ -50,10 +51,10 @@ type scriptCall struct {
 	keys     []string // idempotency keys
 	values   packed   // after those of open.lua
 	bodies   []string
-	whole    bool   // the server does not know the script
-	identify bool   // the server, even if it has probably not changed
-	sent     uint64 // the generation at that time
-	known           // the response updates it
+	whole    bool // the server does not know the script
+	identify bool // the server, even if it has probably not changed
+	sent     moment
+	known    // the response updates it
 
 	// The response.
 	err     error
@@ -107,8 +108,8 @@ const (
 	provesServer = "server"
 	// Nothing is missing, but the server may have changed since the last call.
 	provesMessages = "messages"
-	// No message of this site is missing. Others may have appended after them.
-	provesSite = "site"
+	// No message of this router is missing. Others may have appended after them.
+	provesOwn = "own"
 )
 
 // header returns the values that open.lua unpacks.
@@ -117,14 +118,14 @@ func (s *Store) header(c *scriptCall, deadline int64) packed {
 	if s.noInfo.Load() {
 		info = ""
 	}
-	generation := s.Generation()
+	c.sent = moment{s.Generation(), s.options.Writers.Era()}
+	alone := !s.options.Shared && c.when.era == c.sent.era && c.sent.era != writers.Contested
 	switch {
-	case s.options.Shared && s.options.Replicas == 0:
-		proof = provesSite
-	case c.generation == generation && !c.identify:
+	case !alone && s.options.Replicas == 0: // otherwise a replica has what others have acknowledged
+		proof = provesOwn
+	case c.when.generation == c.sent.generation && !c.identify:
 		proof = provesServer
 	}
-	c.sent = generation
 	now, headTTL := time.Now().UnixMicro(), milliseconds(c.ttl+history.PositionTTL)
 	p := make(packed, 0, 256+len(c.values))
 	p = p.number(now).decimal(now).number(milliseconds(c.ttl)).number(headTTL).decimal(headTTL).number(deadline)
@@ -189,7 +190,7 @@ func (c *scriptCall) parse(r rueidis.RedisResult) error {
 	c.server, errs[2] = values[2].ToString()
 	h, errs[3] = parseHead(c.head)
 	c.at.Epoch, errs[4] = strconv.ParseUint(h.epoch, 10, 64)
-	c.at.Offset, c.generation = uint64(h.offset), c.sent //nolint:gosec // never negative
+	c.at.Offset, c.when = uint64(h.offset), c.sent //nolint:gosec // never negative
 	c.offsets, c.texts = nil, nil
 	for _, v := range values[3:] {
 		if v.IsInt64() {

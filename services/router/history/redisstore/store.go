@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 const (
@@ -52,6 +54,8 @@ type Options struct {
 	// message, so a history survives a failover only with Replicas.
 	Shared bool
 	Dialer redis.Dialer // nil for TCP
+	// Writers is set by the router. Without it, the store assumes that nobody else appends to its topics.
+	Writers *writers.List
 }
 
 // Store implements [history.Store].
@@ -85,6 +89,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
+	o.Writers = cmp.Or(o.Writers, writers.New(""))
 	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), seed: maphash.MakeSeed(), probes: map[string]*scriptCall{}}
 	for i := range s.queues {
 		s.queues[i].store = s
@@ -116,6 +121,9 @@ func (s *Store) Run(ctx context.Context) error {
 			c.client.Close()
 		}
 	}()
+	var registering sync.WaitGroup
+	defer registering.Wait()
+	registering.Go(func() { s.keepRegistered(ctx) })
 	ticker := time.NewTicker(retryInterval)
 	defer ticker.Stop()
 	var checked time.Time

@@ -14,6 +14,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 const (
@@ -29,8 +30,8 @@ const (
 	LateTime = 1500 * time.Millisecond
 	// unreleasedTime is the time in which the calls of a previous owner end, if it has not released its topics.
 	unreleasedTime = 6 * time.Second
-	// A router that gossip has dropped may be cut off with some edges, and append for any time. The
-	// pause between two rounds is this fraction of the time since then.
+	// A router that gossip has dropped may be cut off with some edges, and append for any time. Up to
+	// 0.5.0, it does not register. The pause between two rounds is this fraction of the time since then.
 	lostFraction = 4
 )
 
@@ -42,14 +43,25 @@ type Failover interface {
 	Forget(matches func(topic string) bool)
 }
 
+// Registry is implemented by stores in which the routers that append register.
+type Registry interface{ Writers() *writers.List }
+
+func writersOf(s history.Store) *writers.List {
+	if r, ok := s.(Registry); ok {
+		return r.Writers()
+	}
+	return writers.New("")
+}
+
 // stored implements [Log] with a store. The store decides the order, and the owner delivers what
 // it has added. If two routers both act as the owner for a moment, each delivers only a part,
 // and subscribers read the rest.
 type stored struct {
-	c      *Config
-	heads  *heads
-	bypass *bypass
-	groups [ring.Groups]map[string]*calls
+	c       *Config
+	heads   *heads
+	bypass  *bypass
+	writers *writers.List
+	groups  [ring.Groups]map[string]*calls
 
 	checks     atomic.Int64 // in progress
 	failed     atomic.Bool  // a check has failed in this round
@@ -297,6 +309,10 @@ func (s *stored) appendGap(t *calls) {
 // Reassign implements [Log].
 func (s *stored) Reassign() {
 	view, self := s.c.Owners.Ring, s.c.Owners.Self
+	if !s.c.Members.Planned() {
+		s.writers.Interrupt()
+	}
+	s.compareWriters(s.c.Now())
 	if f, ok := s.c.Store.(Failover); ok {
 		f.Forget(func(topic string) bool { return view.Owner(topic) != self })
 	}
@@ -336,17 +352,37 @@ func (s *stored) Tick(now time.Time) {
 			s.check(t)
 		}
 	})
-	if s.othersAppend(now) && !s.heads.pending() {
+	s.compareWriters(now)
+	if !s.heads.pending() && (s.writers.Reread(now) || s.othersAppend(now)) {
 		s.reread = now
 		s.heads.outdateAll()
 	}
 }
 
+func (s *stored) compareWriters(now time.Time) {
+	members, owners := s.c.Members, s.c.Owners
+	fleet := writers.Fleet{Unsettled: s.unsettled(now), State: func(m ring.Member) meshv1.State {
+		if listed := members.Router(m.ID); listed.GetIncarnation() == m.Incarnation {
+			return listed.GetState()
+		}
+		return meshv1.State_STATE_UNSPECIFIED
+	}}
+	if s.c.Limits != nil && owners.Ring.Has(owners.Self) {
+		fleet.Self = ring.Member{ID: owners.Self, Incarnation: members.Router(owners.Self).GetIncarnation()}
+	}
+	s.writers.Compare(fleet, now)
+}
+
+// unsettled reports whether a router that gossip lists may order topics of this one.
+func (s *stored) unsettled(now time.Time) bool {
+	return len(s.c.Members.Suspects()) > 0 || now.Sub(s.c.Owners.Unreleased) < unreleasedTime
+}
+
 // othersAppend reports whether other routers may have appended unnoticed, so that the heads must be read again.
 func (s *stored) othersAppend(now time.Time) bool {
 	lost := s.c.Members.LostAt()
-	return s.c.Receives != nil && s.c.Sites == nil || len(s.c.Members.Suspects()) > 0 ||
-		!lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction || now.Sub(s.c.Owners.Unreleased) < unreleasedTime
+	return s.c.Receives != nil && s.c.Sites == nil || s.unsettled(now) ||
+		!lost.IsZero() && now.Sub(s.reread) >= now.Sub(lost)/lostFraction
 }
 
 // Saturated implements [Log].

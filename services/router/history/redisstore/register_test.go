@@ -1,0 +1,83 @@
+package redisstore_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/history/redisstore"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/tests/redistest"
+)
+
+// alone lets a router compare its list with a fleet in which it is the only one.
+func alone(l *writers.List, id string) {
+	unlisted := func(ring.Member) meshv1.State { return meshv1.State_STATE_UNSPECIFIED }
+	l.Compare(writers.Fleet{Self: ring.Member{ID: id, Incarnation: 1}, State: unlisted}, time.Now())
+}
+
+func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
+	t.Parallel()
+	for name, address := range map[string]func(*testing.T) string{
+		"least rights": func(t *testing.T) string { return restricted(t, redistest.Start(t), documentedRules(t)).Address },
+		"sentinel":     func(t *testing.T) string { _, _, address := sentinels(t); return address },
+		"cluster":      func(t *testing.T) string { a, _ := redistest.Cluster(t); return "redis+cluster://" + a.Host },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			routers := map[string]redisstore.Options{
+				"a": {}, "b": {}, "other fleet": {Fleet: "staging"}, "other cluster": {Cluster: "staging"},
+			}
+			server, lists := address(t), map[string]*writers.List{}
+			for id, o := range routers {
+				lists[id] = writers.New("")
+				o.Address, o.Writers = server, lists[id]
+				open(t, o)
+			}
+			eventually(t, "a and b report each other", func() bool {
+				for id, l := range lists {
+					alone(l, id)
+				}
+				return slices.Equal(lists["a"].Strangers(), []string{"b"}) && slices.Equal(lists["b"].Strangers(), []string{"a"})
+			})
+			if lists["other fleet"].Era() == writers.Contested || lists["other cluster"].Era() == writers.Contested {
+				t.Error("a router with histories of its own has found a stranger")
+			}
+		})
+	}
+}
+
+func TestPositionIsAProofOnlyInItsEra(t *testing.T) {
+	t.Parallel()
+	settle := func(l *writers.List, settled bool) { l.Compare(writers.Fleet{Unsettled: !settled}, time.Now()) }
+	for _, c := range []struct {
+		name      string
+		meanwhile func(l *writers.List, readHead func())
+		continues bool
+	}{
+		{"nothing happens", func(*writers.List, func()) {}, true},
+		{"the view changes unplanned", func(l *writers.List, _ func()) { l.Interrupt() }, false},
+		{"read during a contest", func(l *writers.List, read func()) { settle(l, false); read() }, false},
+		{"read before its end", func(l *writers.List, read func()) { settle(l, false); read(); settle(l, true) }, false},
+		{"read after its end", func(l *writers.List, read func()) { settle(l, false); settle(l, true); read() }, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s, list := redistest.Start(t), writers.New("")
+			store := open(t, redisstore.Options{Address: s.Address(), Writers: list})
+			before := add(t, store, publish("a", ""))
+			c.meanwhile(list, func() {
+				if at := last(t, store); at != before {
+					t.Errorf("without a restart, %+v follows %+v", at, before)
+				}
+			})
+			s.Do(t, "SAVE")
+			s.Restart(t)
+			if at := recovers(t, store); (at.Epoch == before.Epoch) != c.continues {
+				t.Errorf("%+v follows %+v", at, before)
+			}
+		})
+	}
+}
