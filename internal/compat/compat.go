@@ -11,11 +11,14 @@ import (
 // Level is the release whose behaviour a process keeps. Empty is the current one.
 type Level string
 
-const v03 Level = "0.3"
+const (
+	v03 Level = "0.3"
+	v04 Level = "0.4"
+)
 
 // Validate returns an error for an unknown level.
 func (l Level) Validate() error {
-	if slices.Contains([]Level{"", v03, "0.4", "0.5", "0.6"}, l) {
+	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6"}, l) {
 		return nil
 	}
 	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4, 0.5 and 0.6; use 0.3 for earlier releases too", string(l))
@@ -34,3 +37,7 @@ func (l Level) RejectsWholeBatch() bool { return l == v03 }
 
 // SpreadIsMaximum reports whether drain-spread only limits the time of a drain, also if it is set.
 func (l Level) SpreadIsMaximum() bool { return l == v03 }
+
+// StartsCautiously reports whether a burst of pushes waits for the responses of its handler, and is
+// refused when its wait ends. 0.3 had only a fixed ceiling, which the default is closer to.
+func (l Level) StartsCautiously() bool { return l == v04 }

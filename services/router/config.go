@@ -46,7 +46,7 @@ type Limits struct {
 	SubscriberBytes  conf.Size `conf:"subscriber-bytes" usage:"maximum size of the queue of messages for each subscription of a backend; above it, the subscription is closed"`
 	BufferBytes      conf.Size `conf:"buffer-bytes" usage:"maximum size of publishes that are buffered while the owner of their topic changes; further publishes are rejected"`
 	HistoryMemory    conf.Size `conf:"history-memory" usage:"maximum size of all histories in the memory of this process; above it, the topics that were quiet for the longest time lose their messages; 0 is half of the memory of the machine or container"`
-	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; the router finds the capacity of the handler below this ceiling by itself"`
+	HandlerCalls     int       `conf:"handler-calls" reload:"true" usage:"maximum number of concurrent calls to each handler; set it to the workers of your app divided by the number of routers, so that a burst waits in Skein"`
 	HandlerMinCalls  int       `conf:"handler-min-calls" reload:"true" usage:"number of concurrent calls that each handler gets from this process whatever its capacity seems to be; for backends that scale by themselves and get bursts of slow calls. 0 leaves it to Skein"`
 	HandlerWaitBytes conf.Size `conf:"handler-wait-bytes" reload:"true" usage:"maximum size of the calls that wait for one handler; above it, the calls of the largest sender are refused"`
 }

@@ -96,9 +96,9 @@ func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, 
 }
 
 // isNote reports whether a visitor can cause f on a correct server. Only the operator knows whose
-// clients were refused, so f does not change the exit code.
+// clients were refused or sent a burst, so f does not change the exit code.
 func isNote(f doctor.Finding) bool {
-	return f.Check == steps.Refuses || f.Check == "handler-rejects-all"
+	return f.Check == steps.Refuses || f.Check == "handler-rejects-all" || f.Check == "handler-queues"
 }
 
 func (d diagnosis) text() []any {

@@ -78,7 +78,7 @@ build compose_database compose_mesh event-source-polyfill full-handler full-hist
 certificate-rejected configuration-rejected reload-needed new-certs token-key-file
 channel_ended channel_left connection_rejected join_rejected socket_closed
 build-arg connection_limit search_path grace_ms new-ca trace_id
-handler-down handler-saturated phx_join phx_leave retry_after_ms stop_grace_period
+handler-down handler-queues handler-saturated phx_join phx_leave retry_after_ms stop_grace_period
 email_verified error_handler gossip_cluster gossip_key handle_errors handle_out http-api invalid_scope ip_local_port_range least_conn
 least_outstanding_requests maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
 peer_queue_full postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout replication_ready

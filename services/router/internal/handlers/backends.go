@@ -137,6 +137,9 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		if state := b.state(); state.GetCondition() == fleetv1.HandlerCondition_HANDLER_CONDITION_SATURATED {
 			all = append(all, saturated(state))
 		}
+		if s, limits := b.queue.state(); s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
+			all = append(all, queued(target, s.Workers))
+		}
 		if f := b.blocked(); f != nil {
 			all = append(all, f)
 		}

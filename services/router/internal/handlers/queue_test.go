@@ -51,10 +51,14 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 		if counted, _ := w.outcomes(); counted["join answered"] != int64(f.count("join")) || counted["join answered"] < 10 || counted["join answered"]+counted["join refused"] != 100 {
 			t.Errorf("counted %v, and the backend got %d calls", counted, f.count("join"))
 		}
-		if found := w.Findings(); len(found) != 1 || found[0].GetCheck() != "handler-saturated" || !strings.Contains(found[0].GetText(), `user "ann"`) {
+		if found := w.Findings(); len(found) != 2 || found[0].GetCheck() != "handler-saturated" || !strings.Contains(found[0].GetText(), `user "ann"`) {
 			t.Errorf("found %v", found)
 		}
 		time.Sleep(11 * time.Second) // virtual time
+		if found := w.Findings(); len(found) != 1 || !strings.HasPrefix(found[0].GetAdvice(), "Set handler_calls: 1.") {
+			t.Errorf("after the burst, found %v", found)
+		}
+		time.Sleep(10 * time.Minute) // virtual time
 		if found := w.Findings(); len(found) != 0 {
 			t.Errorf("still found %v", found)
 		}

@@ -52,7 +52,10 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	r := &Routes{
 		settings: cfg.Settings, topics: topics, patterns: map[string]bool{}, uses: cfg.uses(), metadata: metadataOf(headers),
 		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls},
-		limits:   schedule.Limits{Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes)},
+		limits: schedule.Limits{
+			Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
+			Cautious: cfg.Compatibility.StartsCautiously(),
+		},
 	}
 	for _, n := range topics.All() {
 		r.patterns[n.Topics] = true

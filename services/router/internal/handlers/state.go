@@ -84,6 +84,17 @@ func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 	return f
 }
 
+// queued names the value for handler_calls after a burst has waited inside a backend.
+func queued(target string, workers int) *adminv1.Finding {
+	return &adminv1.Finding{
+		Check: "handler-queues", Subject: target,
+		Text:    fmt.Sprintf("a burst has queued inside handler %s, which worked on about %d calls at a time", target, workers),
+		Meaning: "This was within the last 10 minutes. Pages that share these workers have waited too.",
+		Advice: fmt.Sprintf("Set handler_calls: %d. The estimate is low if calls differ much in duration, "+
+			"so prefer the number of your workers, divided by the number of routers.", workers),
+	}
+}
+
 // observe registers the metrics of the schedulers.
 func (p *Proxy) observe(meter metric.Meter) error {
 	all := gauges.New(meter)

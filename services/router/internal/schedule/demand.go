@@ -41,7 +41,7 @@ func (d *demand) backlog() bool { return d.waiting+d.deferred > d.load }
 // arrive counts a call. Only open shows the usual rate, and in a surge only the calls that need not wait.
 func (d *demand) arrive(in state, c *Call, waits bool) {
 	f := &d.others
-	if c.Live {
+	if c.live {
 		f, d.behind = &d.lives, max(d.behind-1, c.Behind)
 	}
 	f.excess++

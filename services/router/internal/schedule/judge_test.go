@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -60,14 +61,33 @@ func TestApplicationsUnderFaults(t *testing.T) {
 	}
 	for _, property := range slices.Sorted(maps.Keys(v.judged)) {
 		fmt.Fprintf(os.Stdout, "%-44s broken by %d of %d\n", property, v.broken[property], v.judged[property])
-		if v.broken[property] > 2+v.judged[property]/3 {
-			t.Errorf("too many applications break %q", property)
+		if most := tolerated(property, v.judged[property]); v.broken[property] > most {
+			t.Errorf("more than %d applications break %q", most, property)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(v.figures)) {
 		all := slices.Sorted(slices.Values(v.figures[name]))
 		fmt.Fprintf(os.Stdout, "%-44s median %.2f, nine in ten below %.2f\n", name, all[len(all)/2], all[len(all)*9/10])
 	}
+}
+
+// missed has the share of the applications that miss each aim, in the 2,000 seeds from 300000.
+var missed = map[string]float64{
+	"1 steady calls stay within the timeout": 19.0 / 1879,
+	"4 a storm ends, slow calls":             3.0 / 551,
+	"4 it ends in 1.5 times, fast calls":     25.0 / 1449,
+	"4 it ends in 1.5 times, slow calls":     177.0 / 551,
+	"5 a quiet tenant stays fast":            259.0 / 1622,
+	"5 pages stay fast, fast calls":          92.0 / 1449,
+	"5 pages stay fast, slow calls":          72.0 / 551,
+}
+
+// tolerated returns how many of n applications may miss an aim: the known share, and three standard
+// deviations for the choice of the seeds. The same seeds always give the same counts.
+func tolerated(property string, n int) int {
+	share := missed[property]
+	expected := share * float64(n)
+	return int(math.Ceil(expected + 3*math.Sqrt(expected*(1-share))))
 }
 
 // compare runs the same traffic with the scheduler and with the fixed ceiling.

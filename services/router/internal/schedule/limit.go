@@ -23,13 +23,14 @@ const (
 )
 
 const (
-	firstLimit = 8                      // concurrent calls that an open backend always gets
-	moment     = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
-	harmless   = moment / 4             // a shorter wait in the backend is no reason to hold calls back
-	rampTime   = 3 * moment             // in which an open limit doubles without responses
-	slowCall   = time.Second            // from which live calls cannot wait for several round trips
-	forgetTime = 5 * time.Minute        // in which an unused limit halves
-	minPeriod  = 4 * time.Second        // between two measurements
+	firstLimit    = 8                      // concurrent calls that an open backend always gets
+	cautiousLimit = 4                      // the same with [Limits.Cautious]
+	moment        = 100 * time.Millisecond // the shortest round; a shorter delay is a hiccup and no queue
+	harmless      = moment / 4             // a shorter wait in the backend is no reason to hold calls back
+	rampTime      = 3 * moment             // in which an open limit doubles without responses
+	slowCall      = time.Second            // from which live calls cannot wait for several round trips
+	forgetTime    = 5 * time.Minute        // in which an unused limit halves
+	minPeriod     = 4 * time.Second        // between two measurements
 )
 
 // limit finds the number of concurrent calls that a backend can work on.
@@ -42,8 +43,11 @@ type limit struct {
 	after    state   // follows stalled
 	draining bool    // no call of this state has been answered yet
 	calls    float64 // the limit
+	least    float64 // of an open limit
 	reduced  float64 // takes its place while checking or measuring
 	workers  float64 // according to the latest response
+
+	pool pool // only for operators
 
 	trend   trend     // since a surge of live calls has begun, or a queue was confirmed
 	overran time.Time // when the first call since then could wait no longer
@@ -62,7 +66,7 @@ type overload struct {
 }
 
 func newLimit() limit {
-	return limit{durations: durations{kinds: map[Kind]*kind{}}, calls: firstLimit}
+	return limit{durations: durations{kinds: map[Kind]*kind{}}}
 }
 
 func (l *limit) allowed() int {
@@ -81,7 +85,7 @@ func (l *limit) enter(next state) {
 	l.draining = true
 	l.endRound(l.now)
 	if next == open {
-		l.calls, l.overload = max(l.calls, firstLimit), overload{}
+		l.calls, l.overload = max(l.calls, l.least), overload{}
 	}
 }
 
@@ -98,12 +102,15 @@ func (l *limit) advance(now time.Time) {
 	if elapsed <= 0 {
 		return
 	}
+	if l.surge() {
+		l.pool.surge(now)
+	}
 	l.pass(l.state, elapsed)
 	if !l.lives.surge() && (!l.queues || l.live <= l.load) {
 		l.trend, l.overran = trend{}, time.Time{}
 		l.behind = 0
 	}
-	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.state == checking && l.waiting > 0 {
+	if l.backlog() || l.state == open || l.state == stalled && l.load+l.waiting+l.deferred > 0 || l.checkHoldsCalls() {
 		l.needed = now
 	}
 	switch {
@@ -117,6 +124,10 @@ func (l *limit) advance(now time.Time) {
 	}
 }
 
+// checkHoldsCalls reports whether calls wait for a check. It must then reach its result, although they
+// are too few for a backlog.
+func (l *limit) checkHoldsCalls() bool { return l.state == checking && l.waiting > 0 }
+
 // period returns the time between two measurements. They begin at its multiples on the wall clock, so
 // all routers step back together, and none takes the queue of the others for the baseline.
 func (l *limit) period() time.Duration {
@@ -128,7 +139,7 @@ func (l *limit) period() time.Duration {
 }
 
 // wanted returns the limit that open aims at.
-func (l *limit) wanted() float64 { return max(2*float64(l.load), firstLimit) }
+func (l *limit) wanted() float64 { return max(2*float64(l.load), l.least) }
 
 // ramp moves an open limit. All calls keep twice their usual rate, and beyond it they wait for responses.
 // Live calls do not wait for responses that are slow or late.

@@ -47,13 +47,18 @@ func (l *limit) utmost(timeout time.Duration) float64 {
 		return present
 	case l.queues && l.trend.rises() && passing > 2*l.typical.value && l.trend.rate() < l.lives.usual: // too slow for the usual calls
 		return l.trend.rate()
-	case l.lives.surge() && l.queues && passing > timeout: // any burst that fits would be over
+	case l.flooded(timeout):
 		return max(present, 2*l.lives.usual)
 	case l.lives.surge() && l.trend.rises():
 		return max(l.trend.rate(), 2*l.lives.usual)
 	default:
 		return math.Inf(1)
 	}
+}
+
+// flooded reports whether live calls have passed the limit for so long that any burst that fits would be over.
+func (l *limit) flooded(timeout time.Duration) bool {
+	return l.lives.surge() && l.queues && l.now.Sub(l.overran) > timeout
 }
 
 // hopeless reports whether the backend could not serve the demand within a timeout, even without a limit.

@@ -26,6 +26,7 @@ type State struct {
 	Deferred  int           // refused callers that have yet to return
 	Refused   uint64
 	Saturated bool
+	Workers   int // that the backend seemed to have when a burst queued in it lately; 0 if none did
 	Busiest   []turns.Tenant
 }
 
@@ -34,6 +35,7 @@ func (s *Scheduler) State(now time.Time) State {
 	state := State{
 		Capacity: s.capacity(), InFlight: s.flights.count, Rate: s.rate(), Latency: s.limit.typical.value,
 		Bytes: s.queue.Bytes(), Deferred: s.refusals.deferred(now), Refused: s.refusals.count, Busiest: s.callers.Busiest(now),
+		Workers: s.limit.pool.size(now),
 	}
 	for class := range turns.Classes {
 		n, since := s.queue.Waiting(class)

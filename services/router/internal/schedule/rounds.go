@@ -16,12 +16,13 @@ const (
 // cached reports whether a call was so fast that it has passed any queue of the others. Work of two
 // speeds looks the same, so only a surge of calls that can wait goes by the ratio alone.
 func (l *limit) cached(c *Call, took time.Duration) bool {
-	return took < l.typical.value/8 && (took < 2*jitter || !c.Live && l.others.surge())
+	return took < l.typical.value/8 && (took < 2*jitter || !c.live && l.others.surge())
 }
 
 // answered learns from a response, and decides if it completes a round.
 func (l *limit) answered(f *flight, took time.Duration) {
 	l.trend.add(f.batch.load.value, took.Seconds())
+	l.pool.answered(l.now, f, took, l.noise.value)
 	if earlier := f.sent.Before(l.entered); earlier && !l.draining {
 		return
 	} else if !earlier && l.draining { // the calls of the previous state are a round of their own
@@ -52,29 +53,43 @@ func (l *limit) answered(f *flight, took time.Duration) {
 func (l *limit) watch() {
 	l.round.took.value = max(l.round.took.value, l.typical.value) // the fast calls of a burst end first
 	r, moving := l.round, l.now.Before(l.moves)
-	// A queue needs many calls, and leaves the workers as busy as before.
-	few, slower := r.load.value <= firstLimit/2 && !r.held, r.stretch() > 2 && r.workers() < l.last.workers()/2
+	few := r.load.value <= firstLimit/2 && !r.held // a queue needs many calls
 	// A check would delay slow calls for seconds, so it is spared a backend that keeps up with their rate.
 	slow := r.took.value > slowCall && r.stretch() > faster && !l.surge() && faster*r.load.value > l.steady()*r.took.value.Seconds()
-	if !l.last.held && (few || slower && !moving) || slow {
+	if !l.last.held && (few || l.workSlowed() && !moving) || slow {
 		l.learn()
 	}
 	r.wait.value = l.certain(l.round.wait.value, r.wait.n)
 	l.endRound(l.now)
 	switch {
 	case l.last.wait.value < harmless:
-	case r.held && r.stretch() > queued && (l.surge() || l.live == 0 && r.took.value < rampTime), // for these, a mistake is soon corrected
-		moving && r.stretch() > queued && l.load > firstLimit:
+	case r.held && r.stretch() > queued && l.surge(), moving && r.stretch() > queued && l.load > firstLimit:
 		l.reduce(measuring, max(r.workers()/queued, float64(l.load)/4))
 	case r.held && r.stretch() > queued, l.load > firstLimit && r.stretch() > 2 && r.wait.value > moment:
 		l.reduce(checking, (min(r.load.value, float64(l.load))+float64(l.load))/4) // half of what the calls in flight have met
 	}
 }
 
+// workSlowed reports whether the calls have become slower without a queue, which would leave the
+// workers as busy as before.
+func (l *limit) workSlowed() bool {
+	return l.round.stretch() > 2 && l.round.workers() < l.last.workers()/2
+}
+
+// bypassed reports whether live calls have passed the limit of a measurement. Their queue must not
+// become the baseline.
+func (l *limit) bypassed() bool {
+	return l.queues && l.round.load.value > 2*l.reduced && l.round.stretch() > queued
+}
+
+// shortRounds reports whether a queue may count as confirmed without a measurement, because many
+// rounds will soon have corrected a mistake.
+func (l *limit) shortRounds() bool { return l.typical.value < 2*moment }
+
 // measure ends a round that had fewer calls than the one before it.
 func (l *limit) measure() {
-	if l.state == measuring && l.queues && l.round.load.value > 2*l.reduced && l.round.stretch() > queued {
-		l.enter(measuring) // live calls have passed the limit, and their queue must not become the baseline
+	if l.state == measuring && l.bypassed() {
+		l.enter(measuring)
 		return
 	}
 	gain := l.gain()
@@ -86,20 +101,16 @@ func (l *limit) measure() {
 		l.reduce(measuring, l.reduced/2)
 		return
 	}
-	next := limited
 	found := l.queues && l.settled == 0                         // by this first measurement; slower work can cause a queue
 	if l.round.stretch() > faster && gain <= faster && !found { // the work has become slower, and the limit has fallen for nothing
 		l.calls, l.queues = max(l.calls, l.settled), false
-		if l.round.took.value > rampTime && !l.surge() && !l.timedOut {
-			next = open
-		}
 	}
 	if (l.live > 0 || l.typical.value > slowCall) && !l.queues && !l.timedOut { // these cannot wait for many rounds
 		l.calm = 2 * calmRounds
 	}
 	l.learn()
 	l.settled = l.calls
-	l.enter(next)
+	l.enter(limited)
 }
 
 // adjust ends a round of limited. The target is higher for a small limit, so that a router with a small
@@ -109,7 +120,7 @@ func (l *limit) adjust() {
 	l.calm++
 	if l.last.stretch() > prompt {
 		l.calm = 0
-		l.queues = l.queues || l.typical.value < 2*moment // many rounds will soon have corrected a mistake
+		l.queues = l.queues || l.shortRounds()
 	}
 	target := prompt + 0.2/math.Sqrt(l.calls) + float64(max(l.calm-calmRounds+1, 0))/8
 	l.calls = max(min(l.calls*math.Sqrt(target/l.last.stretch()), max(l.calls, l.wanted())), 1)

@@ -8,6 +8,8 @@
 //	overload.go   whether the backend cannot serve them, so that live calls are refused
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
+//	rests.go      which places stay empty after the backend has refused a push
+//	pool.go       how many workers the backend seems to have
 //	report.go     what refused callers and operators are told
 //
 // Package turns orders the calls that wait. docs/decisions/0038-scheduling-calls.md has the reasons.
@@ -24,6 +26,8 @@ type Limits struct {
 	Calls    int // ceiling of the limit
 	MinCalls int // floor of the limit; may be 0
 	Bytes    int // of the calls that wait; together with the calls in flight, twice as much
+
+	Cautious bool // an open limit begins with cautiousLimit, and no call counts as live
 }
 
 // Kind names calls that take about equally long.
@@ -43,6 +47,7 @@ type Call struct {
 
 	entry  *turns.Entry[*Call] // nil unless it has waited
 	flight flight
+	live   bool // Live, unless the limits are cautious
 }
 
 // Outcome is the way in which a call that was sent has ended.
@@ -53,7 +58,7 @@ const (
 	Answered  Outcome = iota // the backend has worked on it
 	TimedOut                 // the backend may still work on it
 	Abandoned                // the caller has left, and the backend may still work on it
-	Busy                     // the backend has refused it, which concerns no other call
+	Busy                     // the backend has refused it, which changes no limit
 	Failed                   // its duration says nothing about the load
 )
 
@@ -70,17 +75,26 @@ type Scheduler struct {
 	limit     limit
 	flights   flights
 	refusals  refusals
+	rests     rests
 	callers   turns.Census
 	decisions []Decision
 }
 
 // New returns a scheduler that knows nothing about its backend. seed spreads the times of retries.
 func New(limits Limits, seed uint64) *Scheduler {
-	return &Scheduler{limits: limits, limit: newLimit(), refusals: newRefusals(seed)}
+	s := &Scheduler{limit: newLimit(), refusals: newRefusals(seed)}
+	s.SetLimits(limits)
+	s.limit.calls = s.limit.least
+	return s
 }
 
 // SetLimits replaces the limits. Calls that wait or are in flight stay.
-func (s *Scheduler) SetLimits(limits Limits) { s.limits = limits }
+func (s *Scheduler) SetLimits(limits Limits) {
+	s.limits, s.limit.least = limits, firstLimit
+	if limits.Cautious {
+		s.limit.least = cautiousLimit
+	}
+}
 
 // ExpectMoves reports that edges move clients until a time. Slower calls then mean a queue, which a check
 // would not find while other routers keep it full.
@@ -88,6 +102,7 @@ func (s *Scheduler) ExpectMoves(until time.Time) { s.limit.moves = until }
 
 // Submit adds a call, and reports whether it is sent at once. Otherwise a decision follows.
 func (s *Scheduler) Submit(now time.Time, c *Call) bool {
+	c.live = c.Live && !s.limits.Cautious
 	s.callers.Count(now, c.Caller)
 	s.advance(now)
 	// Small calls need no room, so that a few large ones that hang do not block the handler.
@@ -104,7 +119,7 @@ func (s *Scheduler) Submit(now time.Time, c *Call) bool {
 	}
 	c.entry = &turns.Entry[*Call]{Value: c, Class: c.Class, Caller: c.Caller, Bytes: c.Bytes, Arrived: now, Latest: c.Latest}
 	s.queue.Add(c.entry)
-	if c.Live {
+	if c.live {
 		s.limit.live++
 	}
 	for s.queue.Len() > 1 && s.queue.Bytes() > s.limits.Bytes {
@@ -125,7 +140,7 @@ func (s *Scheduler) Withdraw(c *Call) bool {
 
 // left returns the call of an entry that has left the queue.
 func (s *Scheduler) left(e *turns.Entry[*Call]) *Call {
-	if e.Value.Live {
+	if e.Value.live {
 		s.limit.live--
 	}
 	return e.Value
@@ -156,6 +171,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 			took = min(took, 4*overdue(s.limit.typical.value))
 		}
 		s.limit.typical.follow(took, max(memory, f.load))
+		s.rests.answered(f, s.flights.scouts > 0)
 		if !s.limit.cached(c, took) || s.flights.scouts > 0 { // any response to a scout frees the places of calls that hang
 			s.limit.answered(f, took)
 			s.flights.answered(now, f, s.limit.typical.value)
@@ -166,6 +182,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		}
 	case Busy:
 		retryAfter = s.retryAfter(now, c)
+		s.rests.refused(now, c, s.queue.Len() > 0)
 	case Abandoned, Failed:
 	}
 	if outcome != TimedOut && outcome != Abandoned {
@@ -193,6 +210,7 @@ func (s *Scheduler) Decide(now time.Time) (_ []Decision, wake time.Time) {
 }
 
 func (s *Scheduler) advance(now time.Time) {
+	s.rests.advance(now)
 	s.limit.load, s.limit.waiting = s.flights.load(), s.queue.Len()
 	s.limit.deferred, s.limit.silence = s.refusals.deferred(now), s.flights.silence(now)
 	s.limit.advance(now)
@@ -201,7 +219,7 @@ func (s *Scheduler) advance(now time.Time) {
 
 // places returns the number of concurrent calls that the backend gets now.
 func (s *Scheduler) places() int {
-	return min(max(s.limit.allowed(), s.limits.MinCalls), s.limits.Calls)
+	return min(max(s.rests.usable(s.limit.allowed()), s.limits.MinCalls), s.limits.Calls)
 }
 
 func (s *Scheduler) admits(now time.Time) bool {
@@ -215,7 +233,7 @@ func (s *Scheduler) endWait(now time.Time, c *Call) {
 	if now.Before(c.Latest) { // the queue is full
 		calls += s.queue.Len()
 	}
-	if c.Live && calls < s.limits.Calls && !s.limit.hopeless(c.Timeout) {
+	if c.live && calls < s.limits.Calls && !s.limit.hopeless(c.Timeout) {
 		s.send(now, c)
 	} else {
 		s.refuse(now, c)

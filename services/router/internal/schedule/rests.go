@@ -1,0 +1,66 @@
+package schedule
+
+import (
+	"time"
+
+	"github.com/skein-mesh/skein/internal/turns"
+)
+
+// rests keeps the place of a refused push empty for maxSilence. A refusal takes no time, so one free
+// place would otherwise pass the whole queue to a backend that is full or down.
+type rests struct {
+	ends []time.Time // of the places that rest, the earliest first
+
+	caller        turns.Caller // of the latest refused push, without the user if it has a tenant
+	began, latest time.Time    // of the refusals that follow each other without a pause
+	served        time.Time    // when the latest of the successful calls was sent
+}
+
+// refused notes that the backend has refused a call. The place does not rest in these cases:
+//
+//   - The previous refusal had the same tenant or user, whose own limit concerns no other caller.
+//   - The refusals have lasted for a timeout. They are then no burst, and rests would delay every push.
+func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
+	caller := c.Caller
+	if caller.Tenant != "" {
+		caller = turns.Caller{Tenant: caller.Tenant}
+	}
+	if c.Class != turns.Push || caller == r.caller {
+		return
+	}
+	if now.Sub(r.latest) > maxSilence {
+		r.began = now
+	}
+	r.caller, r.latest = caller, now
+	if othersWait && now.Sub(r.began) < c.Timeout {
+		r.ends = append(r.ends, now.Add(maxSilence))
+	}
+}
+
+func (r *rests) advance(now time.Time) {
+	for len(r.ends) > 0 && !now.Before(r.ends[0]) {
+		r.ends = r.ends[1:]
+	}
+}
+
+// answered notes a success. That of a scout ends all rests.
+func (r *rests) answered(f *flight, scout bool) {
+	if f.sent.After(r.served) {
+		r.served = f.sent
+	}
+	if scout {
+		r.ends = nil
+	}
+}
+
+// usable returns how many of the allowed places do not rest.
+func (r *rests) usable(allowed int) int {
+	usable := allowed - len(r.ends)
+	if r.stillServes() { // a backend without calls cannot be full
+		return max(usable, min(allowed, 1))
+	}
+	return usable
+}
+
+// stillServes reports whether the backend has served a call since its refusals began, so it is not down.
+func (r *rests) stillServes() bool { return r.served.After(r.began) }
