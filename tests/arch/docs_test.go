@@ -99,6 +99,7 @@ func TestReleasedLinksWork(t *testing.T) {
 		"never-miss-a-message.md#sending", "never-miss-a-message.md#start-from-a-snapshot", "outbox.md", "react.md", "rebalancing.md",
 		"redis.md", "reference/client-messages.md#error-reasons", "reload.md", "runbook.md", "tokens.md#renewal", "upgrading.md",
 		"reference/reliable-client.md#errors-of-send", "reference/reliable-client.md#pauses", "runbook.md#clients-cannot-connect",
+		"reference/reloading.md#while-processes-differ",
 	} {
 		page, anchor, _ := strings.Cut(target, "#")
 		text := pageText(t, "docs/"+page)
