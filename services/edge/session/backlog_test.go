@@ -156,7 +156,9 @@ func TestABacklogStopsNeitherHeartbeatsNorOtherChannels(t *testing.T) {
 		"a pause after each message":    {load{pushes: 60, bytes: 300 << 10, every: 200 * ms, work: 500 * ms}, true},
 		"a flood of small pushes":       {load{pushes: 12_000, work: 5 * ms}, true},
 		"a flood with keys":             {load{pushes: 3000, bytes: 2000, work: 20 * ms, keyed: true}, true},
-		"an edge without memory":        {load{pushes: 300, bytes: 1000, every: 50 * ms, work: 200 * ms, crowded: true}, true},
+		"an edge without memory": {
+			load{pushes: 300, bytes: 1000, every: 50 * ms, work: 200 * ms, crowded: true}, true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -187,7 +189,8 @@ func TestABacklogStopsNeitherHeartbeatsNorOtherChannels(t *testing.T) {
 func TestRefusalsThatWaitAreBounded(t *testing.T) {
 	for crowded, most := range map[bool]int{false: 16_000, true: 130} {
 		bubble.Test(t, func(t *testing.T) {
-			tr := load{pushes: 2 * most, work: 5*time.Second/time.Duration(most/8) + loadStep, keyed: true, crowded: crowded}.run(t)
+			work := 5*time.Second/time.Duration(most/8) + loadStep
+			tr := load{pushes: 2 * most, work: work, keyed: true, crowded: crowded}.run(t)
 			if tr.mostPending > most || !slices.IsSorted(tr.replied) {
 				t.Errorf("crowded: %t: %d messages have waited, or their replies are out of order", crowded, tr.mostPending)
 			}
