@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 )
 
 // alias is an earlier form of a command. Help and completion omit it.
@@ -55,7 +57,7 @@ func resolveAliases(root *cobra.Command, args []string) ([]string, error) {
 			continue
 		}
 		if a.advice != "" {
-			return nil, usageError{root.Name(), fmt.Errorf("%s was removed; %s", strings.TrimSpace(a.command+" "+a.flag), a.advice)}
+			return nil, command.Usage(root, fmt.Errorf("%s was removed; %s", strings.TrimSpace(a.command+" "+a.flag), a.advice))
 		}
 		args = a.rewrite(args, words, flags)
 	}

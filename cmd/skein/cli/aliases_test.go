@@ -27,7 +27,7 @@ func TestEarlierCommands(t *testing.T) {
 		"tail -- --prefix":      "tail -- --prefix",
 		"topic conn":            "topic conn",
 	} {
-		root := newRoot(&app{common: defaults()})
+		root := idleRoot()
 		got, err := resolveAliases(root, strings.Fields(line))
 		if err != nil || strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, %v", line, got, err)

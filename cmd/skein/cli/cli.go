@@ -1,6 +1,6 @@
 // Package cli is the command line of skein. It converts arguments to calls of routers and
 // presence instances, and prints the responses as tables or JSON. Each command has its own
-// file.
+// file, and receives what it needs of an [output.Printer], a [remote.Client] and a [command.Env].
 package cli
 
 import (
@@ -8,16 +8,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/keys"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/rebalance"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -44,9 +45,11 @@ type Env struct {
 // Main runs one command until it is done or ctx ends and returns the exit code:
 // 0 for success, 1 for failure, 2 for wrong usage.
 func Main(ctx context.Context, env Env) int {
-	a := &app{Env: env, common: defaults()}
-	defer a.flush()
-	root := newRoot(a)
+	out := &output.Printer{Stdout: env.Stdout, Stderr: env.Stderr}
+	defer out.Flush()
+	api := &remote.Client{Dial: env.Dial, Getenv: env.Getenv, Note: func(line string) { fmt.Fprintln(out.Stderr, line) }}
+	read := &command.Env{Getenv: env.Getenv, Environ: env.Environ, Stdin: env.Stdin}
+	root := newRoot(out, api, read)
 	root.SetIn(env.Stdin)
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
@@ -56,56 +59,25 @@ func Main(ctx context.Context, env Env) int {
 		err = root.ExecuteContext(ctx)
 	}
 	if err == nil {
-		err = a.helpError
+		err = read.HelpError
 	}
-	var usage usageError
+	var usage command.UsageError
 	var bad *conf.Error
 	switch {
 	case err == nil:
 		return 0
-	case errors.Is(err, errFindings):
+	case errors.Is(err, output.ErrFindings):
 		return exitFailed
 	case errors.As(err, &usage):
-		a.note("skein: " + err.Error())
-		fmt.Fprintf(a.Stderr, "See: %s --help\n", usage.command)
+		out.Note("skein: " + err.Error())
+		fmt.Fprintf(out.Stderr, "See: %s --help\n", usage.Command)
 		return exitUsage
 	case errors.As(err, &bad):
-		a.note("skein: " + err.Error())
+		out.Note("skein: " + err.Error())
 		return exitUsage
 	}
-	a.note("skein: " + err.Error())
+	out.Note("skein: " + err.Error())
 	return exitFailed
-}
-
-// app contains the state that all commands share.
-type app struct {
-	Env
-	common  *common
-	resolve func() error // fills common from flags and the environment
-	secure  secure
-
-	pipes []*proc.Output // see [app.serve]
-
-	helpError error // of a request for help about an unknown command
-
-	fallback sync.Once // reports that another member than the configured ones is called
-}
-
-// serve makes the output of a command that runs a server independent of its reader. Other
-// commands wait for their reader, and end with it.
-func (a *app) serve() {
-	for _, w := range []*io.Writer{&a.Stdout, &a.Stderr} {
-		if file, ok := (*w).(*os.File); ok {
-			pipe := proc.OpenOutput(file)
-			*w, a.pipes = pipe, append(a.pipes, pipe)
-		}
-	}
-}
-
-func (a *app) flush() {
-	for _, pipe := range a.pipes {
-		pipe.Flush()
-	}
 }
 
 // common are the flags of every command.
@@ -138,7 +110,13 @@ func (c *common) Validate() error {
 
 func (c *common) json() bool { return c.Output == "json" }
 
-func newRoot(a *app) *cobra.Command {
+func (c *common) remote() remote.Options {
+	return remote.Options{
+		Routers: c.Router, PresenceInstances: c.Presence, Timeout: c.Timeout, APIKey: c.APIKey, Insecure: c.Insecure, TLS: c.TLS,
+	}
+}
+
+func newRoot(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	cobra.EnableCommandSorting = false // the most important command of a group comes first
 	root := &cobra.Command{
 		Use:     "skein",
@@ -148,53 +126,60 @@ func newRoot(a *app) *cobra.Command {
 		SilenceErrors:              true,
 		SilenceUsage:               true,
 		SuggestionsMinimumDistance: 2,
-		Args:                       unknownCommand,
+		Args:                       command.Unknown,
 		RunE:                       func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n") // the format of the services
 	cobra.AddTemplateFunc("flagUsages", conf.FlagUsages)
 	root.SetUsageTemplate(regexp.MustCompile(`\.(\w+)\.FlagUsages`).ReplaceAllString(root.UsageTemplate(), "flagUsages .$1"))
-	load := a.addFlags(root.PersistentFlags(), a.common)
+	flags := defaults()
+	load := env.AddFlags(root.PersistentFlags(), flags)
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
-	a.resolve = func() error { return load(root.Name()) }
-	root.PersistentPreRunE = func(*cobra.Command, []string) error { return a.resolve() }
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError{cmd.CommandPath(), err} })
+	root.PersistentPreRunE = func(*cobra.Command, []string) error {
+		err := load(root.Name())
+		out.JSON, api.Options = flags.json(), flags.remote()
+		return err
+	}
+	root.SetFlagErrorFunc(command.Usage)
 	for _, group := range []struct {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Run Skein", []*cobra.Command{a.devCommand(), a.serveCommand(), a.outboxCommand(), a.configCommand()}},
+		{"Run Skein", []*cobra.Command{devCommand(out, env), serveCommand(out, env), outboxCommand(out, api, env), configCommand(out, api, env)}},
 		{"Inspect a fleet", []*cobra.Command{
-			a.doctorCommand(), a.dashboardCommand(), a.membersCommand(), a.topCommand(), a.topicCommand(), a.logLevelCommand(), a.traceCommand(),
+			doctorCommand(out, api), dashboardCommand(out, api), membersCommand(out, api), topCommand(out, api, env),
+			topicCommand(out, api), logLevelCommand(out, api), traceCommand(out, api),
 		}},
 		{"Messages and clients", []*cobra.Command{
-			a.publishCommand(), a.tailCommand(), a.presenceCommand(), a.connsCommand(), a.kickCommand(),
+			publishCommand(out, api, env), tailCommand(out, api), presenceCommand(out, api), connsCommand(out, api), kickCommand(out, api),
 		}},
-		{"Move clients between edges", []*cobra.Command{a.rebalanceCommand(), a.drainCommand(), a.rolloutCommand()}},
-		{"Keys and tokens", []*cobra.Command{a.keysCommand(), a.tokenCommand()}},
-		{"Test a fleet", []*cobra.Command{a.verifyCommand(), a.benchCommand()}},
+		{"Move clients between edges", []*cobra.Command{
+			rebalance.Command(out, api, env), rebalance.DrainCommand(out, api), rebalance.RolloutCommand(out, api),
+		}},
+		{"Keys and tokens", []*cobra.Command{keys.Command(out, api), keys.TokenCommand(out, api, env)}},
+		{"Test a fleet", []*cobra.Command{verifyCommand(out, api, env), benchCommand(out, api, env)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title + ":"})
-		for _, command := range group.commands {
-			command.GroupID = group.title
-			root.AddCommand(command)
+		for _, cmd := range group.commands {
+			cmd.GroupID = group.title
+			root.AddCommand(cmd)
 		}
 	}
-	root.AddCommand(a.versionCommand())
-	readLikeServices(root)
-	a.checkHelp(root)
+	root.AddCommand(versionCommand(out))
+	command.ReadLikeServices(root)
+	checkHelp(env, root)
 	return root
 }
 
 // checkHelp makes help of an unknown command an error. Cobra shows the help of the
 // nearest known command instead.
-func (a *app) checkHelp(root *cobra.Command) {
+func checkHelp(env *command.Env, root *cobra.Command) {
 	show := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd.HasSubCommands() {
-			a.helpError = unknownCommand(cmd, cmd.Flags().Args())
+			env.HelpError = command.Unknown(cmd, cmd.Flags().Args())
 		}
-		if a.helpError == nil {
+		if env.HelpError == nil {
 			show(cmd, args)
 		}
 	})
@@ -207,61 +192,12 @@ func (a *app) checkHelp(root *cobra.Command) {
 	help.RunE = func(_ *cobra.Command, args []string) error {
 		cmd, rest, err := root.Find(args)
 		if err == nil {
-			err = unknownCommand(cmd, rest)
+			err = command.Unknown(cmd, rest)
 		}
 		if err != nil {
 			return err
 		}
 		cmd.InitDefaultHelpFlag() // as cobra does
 		return cmd.Help()
-	}
-}
-
-// withoutFile hides the configuration file of services from the common flags.
-func (a *app) withoutFile(name string) string {
-	if name == "SKEIN_CONFIG" {
-		return ""
-	}
-	return a.Getenv(name)
-}
-
-// usageError is a mistake on the command line.
-type usageError struct {
-	command string
-	err     error
-}
-
-// Error implements error.
-func (e usageError) Error() string { return e.err.Error() }
-
-// Unwrap allows [errors.Is] and [errors.As].
-func (e usageError) Unwrap() error { return e.err }
-
-// unknownCommand rejects arguments of the root command as misspelled commands.
-func unknownCommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	text := fmt.Sprintf("unknown command %q", args[0])
-	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-		text += " (did you mean " + strings.Join(similar, " or ") + "?)"
-	}
-	return usageError{cmd.CommandPath(), errors.New(text)}
-}
-
-// exactly requires the named arguments. The last one is optional if its name ends in "?".
-func exactly(names ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		minDistance := len(names)
-		if minDistance > 0 && strings.HasSuffix(names[minDistance-1], "?") {
-			minDistance--
-		}
-		switch {
-		case len(args) < minDistance:
-			return usageError{cmd.CommandPath(), fmt.Errorf("missing argument: %s", names[len(args)])}
-		case len(args) > len(names):
-			return usageError{cmd.CommandPath(), fmt.Errorf("unexpected argument %q", args[len(names)])}
-		}
-		return nil
 	}
 }

@@ -7,7 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge"
@@ -46,30 +49,30 @@ func configNames() []string {
 	return names
 }
 
-func (a *app) configCommand() *cobra.Command {
+func configCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Reload the configuration of a fleet, or print that of a service",
-		Args:  unknownCommand,
+		Args:  command.Unknown,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.configReloadCommand(), a.configShowCommand(), &cobra.Command{
+	cmd.AddCommand(configReloadCommand(out, api), configShowCommand(out, env), &cobra.Command{
 		Use:   "docs",
 		Short: "Print the reference of all options as Markdown",
-		Args:  exactly(),
-		RunE:  a.printing(configDocs),
+		Args:  command.Exactly(),
+		RunE:  out.Printing(configDocs),
 	}, &cobra.Command{
 		Use:    "keys",
 		Short:  "Print the YAML keys of all services, for pkg/conf/keys.txt",
 		Hidden: true, // for make gen
-		Args:   exactly(),
-		RunE:   a.printing(configKeys),
+		Args:   command.Exactly(),
+		RunE:   out.Printing(configKeys),
 	}, &cobra.Command{
 		Use:    "options",
 		Short:  "Print which options each program reloads, for the Helm chart",
 		Hidden: true, // for make gen
-		Args:   exactly(),
-		RunE:   a.printing(chartOptions),
+		Args:   command.Exactly(),
+		RunE:   out.Printing(chartOptions),
 	})
 	return cmd
 }
@@ -106,7 +109,7 @@ func chartOptions() string {
 	return b.String()
 }
 
-func (a *app) configShowCommand() *cobra.Command {
+func configShowCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	file := ""
 	cmd := &cobra.Command{
 		Use:   "show SERVICE",
@@ -114,15 +117,15 @@ func (a *app) configShowCommand() *cobra.Command {
 		Long: "Prints the options that a service would use, from the environment, the file --config and the defaults. Use it to write\n" +
 			"a new file, or to check one. SERVICE is " + strings.Join(configNames(), ", ") + ".",
 		Example:   "  skein config show edge >edge.yaml\n  skein config show router --config router.yaml",
-		Args:      exactly("SERVICE"),
+		Args:      command.Exactly("SERVICE"),
 		ValidArgs: configNames(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all := configurations()
 			i := slices.IndexFunc(all, func(c configured) bool { return c.name == args[0] || c.command == args[0] })
 			if i < 0 {
-				return usageError{cmd.CommandPath(), fmt.Errorf("unknown service %q; use %s", args[0], strings.Join(configNames(), ", "))}
+				return command.Usage(cmd, fmt.Errorf("unknown service %q; use %s", args[0], strings.Join(configNames(), ", ")))
 			}
-			source := conf.Source{Name: all[i].command, Getenv: a.Getenv, Environ: a.Environ, Alone: strings.HasPrefix(all[i].command, "skein "), Stderr: a.Stderr}
+			source := conf.Source{Name: all[i].command, Getenv: env.Getenv, Environ: env.Environ, Alone: strings.HasPrefix(all[i].command, "skein "), Stderr: out.Stderr}
 			if file != "" {
 				source.Args = []string{"--config", file}
 			}
@@ -130,13 +133,13 @@ func (a *app) configShowCommand() *cobra.Command {
 				return err
 			}
 			for _, w := range conf.Warnings(all[i].config) {
-				a.note("warning: " + w.String())
+				out.Note("warning: " + w.String())
 			}
 			values, err := conf.Values(all[i].config)
 			if err != nil {
 				return err
 			}
-			return a.print(values, text(conf.YAML(all[i].config)))
+			return out.Print(values, output.Verbatim(conf.YAML(all[i].config)))
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "YAML file of the service to check")

@@ -13,13 +13,16 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func (a *app) configReloadCommand() *cobra.Command {
+func configReloadCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "reload [NODE...]",
 		Short: "Make all processes of the fleet read their configuration again",
@@ -28,13 +31,13 @@ func (a *app) configReloadCommand() *cobra.Command {
 			"Exit code 0 means that each process runs what its file contains. 1 means that a process has rejected its file, needs a\n" +
 			"restart, is too old to reload, or is unreachable.",
 		Example:           "  skein config reload\n  skein config reload edge-1 -o json",
-		ValidArgsFunction: a.complete(a.offerNodes),
+		ValidArgsFunction: complete.Any(api, complete.Nodes),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			r, err := a.reload(cmd.Context(), ids)
+			r, err := reloadFleet(cmd.Context(), out, api, ids)
 			if err != nil {
 				return err
 			}
-			return a.printVerdict(r.OK, r, r.text()...)
+			return out.PrintVerdict(r.OK, r, r.text()...)
 		},
 	}
 }
@@ -67,10 +70,10 @@ type reloaded struct {
 	Problem      string   `json:"problem,omitempty"`
 }
 
-// reload reloads the processes with these ids, or all. Edges come last, because clients cannot
+// reloadFleet reloads the processes with these ids, or all. Edges come last, because clients cannot
 // use a new namespace before its router knows it.
-func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
-	x := &examination{app: a}
+func reloadFleet(ctx context.Context, out *output.Printer, api *remote.Client, ids []string) (reloadView, error) {
+	x := &examination{api: api}
 	defer x.close()
 	fleet, err := x.run(ctx)
 	if err != nil {
@@ -111,8 +114,8 @@ func (a *app) reload(ctx context.Context, ids []string) (reloadView, error) {
 	}
 	r := reloadView{Processes: slices.Concat(members, edges), Differences: []doctor.Comparison{}}
 	r.OK = !slices.ContainsFunc(r.Processes, func(p *reloaded) bool { return p.Result != reloadApplied && p.Result != reloadUnchanged })
-	if fleet, _, err = a.examine(ctx); err != nil {
-		a.note("warning: cannot compare the processes afterwards: " + err.Error())
+	if fleet, _, err = examine(ctx, api); err != nil {
+		out.Note("warning: cannot compare the processes afterwards: " + err.Error())
 	}
 	r.Differences = append(r.Differences, slices.DeleteFunc(doctor.Compare(fleet.Rules), func(c doctor.Comparison) bool { return len(c.Keys) == 0 })...)
 	return r, nil
@@ -146,7 +149,7 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 		p.Result, p.Problem = reloadUnreachable, problem
 		return
 	}
-	ctx, cancel := x.app.callContext(ctx)
+	ctx, cancel := x.api.CallContext(ctx)
 	defer cancel()
 	resp, err := adminv1.NewConfigServiceClient(conn).Reload(ctx, &adminv1.ReloadRequest{Node: p.Node})
 	result := resp.GetResult()
@@ -155,9 +158,9 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 	case code == codes.Unimplemented:
 		p.Result, p.Problem = reloadTooOld, old
 	case code == codes.PermissionDenied, code == codes.Unauthenticated:
-		p.Result, p.Problem = reloadDenied, plain(err).Error()
+		p.Result, p.Problem = reloadDenied, remote.Plain(err).Error()
 	case err != nil:
-		p.Result, p.Problem = reloadUnreachable, plain(err).Error()
+		p.Result, p.Problem = reloadUnreachable, remote.Plain(err).Error()
 	case result.GetProblem() != "":
 		p.Result, p.Problem = reloadRejected, result.GetProblem()
 	case len(p.NeedsRestart) > 0:

@@ -76,7 +76,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	}
 	reference, _ := filepath.Glob("../../../docs/reference/*.md") // Only a malformed pattern is an error.
 	pages = append(pages, reference...)
-	root := newRoot(&app{common: defaults()})
+	root := idleRoot()
 	named := regexp.MustCompile("(?:`|^|bin/)skein ([a-z][a-z-]*)(?: ([a-z][a-z-]*))?(?:[^/a-z]|$)")
 	for _, page := range append(pages, "../../../README.md") {
 		text, err := os.ReadFile(page)

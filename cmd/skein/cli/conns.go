@@ -9,14 +9,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
-
-// maxConns is the maximum page size of ListConnections.
-const maxConns = 1000
 
 // connFilter contains the flags that select connections.
 type connFilter struct {
@@ -25,9 +26,9 @@ type connFilter struct {
 	limit             uint32
 }
 
-func (a *app) connsCommand() *cobra.Command {
+func connsCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	f := connFilter{limit: 100}
-	var w watcher
+	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:   "conns [ID]",
 		Short: "Find client connections by topic, user or queue size",
@@ -38,13 +39,13 @@ func (a *app) connsCommand() *cobra.Command {
 			"  skein conns --user 42\n" +
 			"  skein conns --slow=64KiB --watch\n" +
 			"  skein conns edge-1/mjd1q2k8/1009",
-		Args: exactly("ID?"), ValidArgsFunction: a.completeFirst(a.offerConns),
+		Args: command.Exactly("ID?"), ValidArgsFunction: complete.First(api, complete.Conns),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query, err := a.connsQuery(f, args, cmd.Flags().Changed("limit"))
+			query, err := connsQuery(api, f, args, cmd.Flags().Changed("limit"))
 			if err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
-			return a.show(cmd.Context(), w, query)
+			return out.Show(cmd.Context(), w, query)
 		},
 	}
 	cmd.Flags().StringVar(&f.topic, "topic", "", "only connections that joined this topic")
@@ -52,33 +53,35 @@ func (a *app) connsCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.edge, "edge", "", "only connections of this edge")
 	cmd.Flags().TextVar(&f.slow, "slow", conf.Size(0), "only connections with a send queue of at least this size; 1B without a value")
 	cmd.Flags().Lookup("slow").NoOptDefVal = "1B"
-	cmd.Flags().Uint32Var(&f.limit, "limit", f.limit, fmt.Sprintf("maximum number of connections to list, up to %d", maxConns))
-	_ = cmd.RegisterFlagCompletionFunc("edge", a.completeFirst(a.offerEdges)) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeFirst(a.offerTopics))
-	w.flags(cmd)
+	cmd.Flags().Uint32Var(&f.limit, "limit", f.limit, fmt.Sprintf("maximum number of connections to list, up to %d", remote.MaxConns))
+	_ = cmd.RegisterFlagCompletionFunc("edge", complete.First(api, complete.Edges)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("topic", complete.First(api, complete.Topics))
+	w.Flags(cmd)
 	return cmd
 }
 
 // connsQuery checks the command line. It returns a function that fetches one connection,
 // or all that match the filter.
-func (a *app) connsQuery(f connFilter, args []string, limited bool) (func(context.Context) (report, error), error) {
+func connsQuery(
+	api *remote.Client, f connFilter, args []string, limited bool,
+) (func(context.Context) (output.Report, error), error) {
 	if len(args) > 0 {
 		err := validateConnection(args[0])
 		if f.topic+f.user+f.edge != "" || f.slow > 0 || limited {
 			err = errors.Join(err, errors.New("a connection and a filter: use either ID or flags"))
 		}
-		return func(ctx context.Context) (report, error) { return a.conn(ctx, args[0]) }, err
+		return func(ctx context.Context) (output.Report, error) { return getConn(ctx, api, args[0]) }, err
 	}
 	var p conf.Problems
-	p.Check(f.limit >= 1 && f.limit <= maxConns, "limit: must be 1 to %d, got %d", maxConns, f.limit)
+	p.Check(f.limit >= 1 && f.limit <= remote.MaxConns, "limit: must be 1 to %d, got %d", remote.MaxConns, f.limit)
 	if f.topic != "" {
 		p.Add(channel.ValidateTopic(f.topic))
 	}
-	return func(ctx context.Context) (report, error) {
-		list, err := a.conns(ctx, &adminv1.ListConnectionsRequest{
+	return func(ctx context.Context) (output.Report, error) {
+		list, err := listConns(ctx, api, &adminv1.ListConnectionsRequest{
 			Topic: f.topic, User: f.user, MinQueueBytes: uint64(f.slow), Edge: f.edge, PageSize: f.limit, //nolint:gosec // never negative
 		})
-		return report{list, list.text()}, err
+		return output.Report{Value: list, Text: list.text()}, err
 	}, p.Err()
 }
 
@@ -90,20 +93,20 @@ func validateConnection(id string) error {
 	return nil
 }
 
-// conn fetches one connection with its topics.
-func (a *app) conn(ctx context.Context, id string) (report, error) {
+// getConn fetches one connection with its topics.
+func getConn(ctx context.Context, api *remote.Client, id string) (output.Report, error) {
 	var c conn
-	err := a.withAdmin(ctx, func(client adminv1.AdminServiceClient) error {
+	err := api.WithAdmin(ctx, func(client adminv1.AdminServiceClient) error {
 		resp, err := client.GetConnection(ctx, &adminv1.GetConnectionRequest{ConnectionId: id})
 		c = newConn(resp.GetConnection())
 		return err
 	})
-	return report{conns{1, 1, []conn{c}, []unresponsiveEdge{}, nil}, []any{c}}, err
+	return output.Report{Value: conns{1, 1, []conn{c}, []unresponsiveEdge{}, nil}, Text: []any{c}}, err
 }
 
-func (a *app) conns(ctx context.Context, req *adminv1.ListConnectionsRequest) (conns, error) {
+func listConns(ctx context.Context, api *remote.Client, req *adminv1.ListConnectionsRequest) (conns, error) {
 	var list conns
-	err := a.withAdmin(ctx, func(c adminv1.AdminServiceClient) error {
+	err := api.WithAdmin(ctx, func(c adminv1.AdminServiceClient) error {
 		resp, err := c.ListConnections(ctx, req)
 		list = newConns(resp)
 		if req.GetUser() != "" {
@@ -129,18 +132,18 @@ type unresponsiveEdge struct {
 }
 
 type conn struct {
-	Connection    string       `json:"connection"       col:"connection"` // its id
-	User          string       `json:"user"             col:"user"`
-	Transport     string       `json:"transport"        col:"transport"`
-	Mount         string       `json:"mount"            col:"mount,detail"`
-	Address       string       `json:"address"          col:"address"`
-	AgeMs         milliseconds `json:"age_ms"           col:"age"`
-	IdleMs        milliseconds `json:"idle_ms"          col:"idle"` // time since its last frame
-	ChannelCount  uint32       `json:"channels"         col:"channels"`
-	QueueBytes    uint64       `json:"queue_bytes"      col:"queued bytes"`
-	PendingPushes uint32       `json:"pending_pushes"     col:"pending pushes,detail"`
-	Closing       bool         `json:"closing"          col:"closing,detail"`
-	Topics        []string     `json:"topics,omitempty" col:"topics,detail"`
+	Connection    string              `json:"connection"       col:"connection"` // its id
+	User          string              `json:"user"             col:"user"`
+	Transport     string              `json:"transport"        col:"transport"`
+	Mount         string              `json:"mount"            col:"mount,detail"`
+	Address       string              `json:"address"          col:"address"`
+	AgeMs         output.Milliseconds `json:"age_ms"           col:"age"`
+	IdleMs        output.Milliseconds `json:"idle_ms"          col:"idle"` // time since its last frame
+	ChannelCount  uint32              `json:"channels"         col:"channels"`
+	QueueBytes    uint64              `json:"queue_bytes"      col:"queued bytes"`
+	PendingPushes uint32              `json:"pending_pushes"     col:"pending pushes,detail"`
+	Closing       bool                `json:"closing"          col:"closing,detail"`
+	Topics        []string            `json:"topics,omitempty" col:"topics,detail"`
 }
 
 func newConns(resp *adminv1.ListConnectionsResponse) conns {
@@ -157,15 +160,15 @@ func newConns(resp *adminv1.ListConnectionsResponse) conns {
 func newConn(c *adminv1.ConnectionInfo) conn {
 	return conn{
 		Connection: c.GetConnectionId(), User: c.GetUser(), Transport: c.GetTransport(), Mount: c.GetMount(),
-		Address: c.GetAddress(), AgeMs: inMilliseconds(c.GetAge()), IdleMs: inMilliseconds(c.GetIdleTime()), QueueBytes: c.GetQueueBytes(),
+		Address: c.GetAddress(), AgeMs: output.InMilliseconds(c.GetAge()), IdleMs: output.InMilliseconds(c.GetIdleTime()), QueueBytes: c.GetQueueBytes(),
 		PendingPushes: c.GetPendingPushes(), Closing: c.GetClosing(), ChannelCount: c.GetChannels(), Topics: c.GetTopics(),
 	}
 }
 
 func (l conns) text() []any {
-	sum := counted(l.Matched, "connection") + " on " + counted(l.Edges, "edge")
+	sum := output.Counted(l.Matched, "connection") + " on " + output.Counted(l.Edges, "edge")
 	if shown := uint64(len(l.Connections)); l.Matched > shown {
-		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, maxConns)
+		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, remote.MaxConns)
 	}
 	text := []any{l.Connections, sum + "."}
 	for _, s := range l.Unresponsive {

@@ -11,13 +11,16 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/dashboard"
 	"github.com/skein-mesh/skein/dashboard/settings"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 )
 
-func (a *app) dashboardCommand() *cobra.Command {
+func dashboardCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	var f dashboardFlags
 	cmd := &cobra.Command{
 		Use:   "dashboard",
@@ -26,8 +29,8 @@ func (a *app) dashboardCommand() *cobra.Command {
 			"certificate of this command, so the browser needs no login. The printed URL works once.",
 		Example: "  skein dashboard\n" +
 			"  skein dashboard --no-browser --listen 127.0.0.1:6002",
-		Args: exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.dashboard(cmd.Context(), f) },
+		Args: command.Exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return runDashboard(cmd.Context(), out, api, f) },
 	}
 	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:0", "host:port of the dashboard; port 0 chooses a free one, and other addresses than loopback need --insecure")
 	cmd.Flags().BoolVar(&f.noBrowser, "no-browser", false, "only print the URL")
@@ -40,8 +43,8 @@ type dashboardFlags struct {
 	noBrowser, noLogin bool
 }
 
-func (a *app) dashboard(ctx context.Context, f dashboardFlags) error {
-	conn, err := a.presence(ctx)
+func runDashboard(ctx context.Context, out *output.Printer, api *remote.Client, f dashboardFlags) error {
+	conn, err := api.Presence(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,11 +53,11 @@ func (a *app) dashboard(ctx context.Context, f dashboardFlags) error {
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
-	if !a.common.Insecure && !cluster.Loopback(listener.Addr().String()) {
+	if !api.Insecure && !cluster.Loopback(listener.Addr().String()) {
 		_ = listener.Close() // not used
 		return fmt.Errorf("listen: %s: other machines would connect without TLS; use a loopback address such as 127.0.0.1:6002, or --insecure if you trust the network", f.listen)
 	}
-	a.serve()
+	out.Detach()
 	ticket, path := "", "/dashboard/"
 	if !f.noLogin {
 		ticket = dashboard.NewTicket()
@@ -63,20 +66,20 @@ func (a *app) dashboard(ctx context.Context, f dashboardFlags) error {
 	page, err := dashboard.New(settings.Dashboard{}, dashboard.Deps{
 		Listener: listener, Ticket: ticket, Name: conn.Target(),
 		Fleet: dashboard.Fleet{
-			Presence: a.presence, Router: a.router,
-			Dial: func(address string) (*grpc.ClientConn, error) { return a.connect(ctx, address) },
+			Presence: api.Presence, Router: api.Router,
+			Dial: func(address string) (*grpc.ClientConn, error) { return api.Connect(ctx, address) },
 		},
-		Log: slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Log: slog.New(slog.NewTextHandler(out.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return err
 	}
 	url := "http://" + listener.Addr().String() + path
 	greet := lifecycle.Func(func(ctx context.Context) error {
-		fmt.Fprintln(a.Stdout, url)
+		fmt.Fprintln(out.Stdout, url)
 		if !f.noBrowser {
 			if err := openBrowser(ctx, url); err != nil {
-				fmt.Fprintf(a.Stderr, "skein: cannot open a browser (%v); open the URL yourself\n", err)
+				fmt.Fprintf(out.Stderr, "skein: cannot open a browser (%v); open the URL yourself\n", err)
 			}
 		}
 		<-ctx.Done()

@@ -30,7 +30,7 @@ func TestCommandsOfTheDashboardAreValid(t *testing.T) {
 			t.Fatal(err)
 		}
 		missing = slices.DeleteFunc(missing, func(name string) bool { return strings.Contains(request, `"`+name+`"`) })
-		cmd, rest, err := newRoot(&app{common: defaults()}).Find(args)
+		cmd, rest, err := idleRoot().Find(args)
 		if err == nil {
 			err = cmd.ParseFlags(rest)
 		}

@@ -2,13 +2,15 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -17,10 +19,7 @@ import (
 // examineInterval is the time between two examinations of the fleet.
 const examineInterval = time.Second
 
-// errFindings ends a command with exit code 1 after it has printed its findings.
-var errFindings = errors.New("there are findings")
-
-func (a *app) doctorCommand() *cobra.Command {
+func doctorCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	duration := 5 * time.Second
 	cmd := &cobra.Command{
 		Use:   "doctor",
@@ -31,16 +30,16 @@ func (a *app) doctorCommand() *cobra.Command {
 			"problems are normal for a moment after a change, so they must last for --for.\n\n" +
 			"Exit code 0 means that nothing is wrong. 1 means that there are findings, or that Skein does not respond.",
 		Example: "  skein doctor\n  skein doctor -o json --for 0s",
-		Args:    exactly(),
+		Args:    command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if duration < 0 {
-				return usageError{cmd.CommandPath(), fmt.Errorf("for: must not be negative, got %s", duration)}
+				return command.Usage(cmd, fmt.Errorf("for: must not be negative, got %s", duration))
 			}
-			d, err := a.diagnose(cmd.Context(), duration)
+			d, err := diagnose(cmd.Context(), api, duration)
 			if err != nil {
 				return err
 			}
-			return a.printVerdict(d.Healthy, d, d.text()...)
+			return out.PrintVerdict(d.Healthy, d, d.text()...)
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", duration, "time that a finding must last, such as 5s; 0s reports all immediately")
@@ -64,12 +63,12 @@ type diagnosis struct {
 
 // diagnose examines the fleet, and repeats this for the duration while it has findings that
 // may be temporary. Findings that the processes report themselves are not repeated.
-func (a *app) diagnose(ctx context.Context, duration time.Duration) (diagnosis, error) {
+func diagnose(ctx context.Context, api *remote.Client, duration time.Duration) (diagnosis, error) {
 	began := time.Now()
 	var d diagnosis
 	var uncertain []doctor.Finding
 	for first := true; ; first = false {
-		fleet, summaries, err := a.examine(ctx)
+		fleet, summaries, err := examine(ctx, api)
 		if err != nil {
 			return d, err
 		}
@@ -108,11 +107,11 @@ func (d diagnosis) text() []any {
 	}
 	found := "Nothing is wrong"
 	if len(d.Findings) > 0 {
-		found = counted(len(d.Findings), "finding")
+		found = output.Counted(len(d.Findings), "finding")
 	} else if len(d.Notes) > 0 {
 		found += ", unless a note below concerns your own app"
 	}
-	checked := fmt.Sprintf("%s, %s and %s", counted(d.Routers, "router"), counted(d.Presence, "presence instance"), counted(d.Edges, "edge"))
+	checked := fmt.Sprintf("%s, %s and %s", output.Counted(d.Routers, "router"), output.Counted(d.Presence, "presence instance"), output.Counted(d.Edges, "edge"))
 	refusals := d.Refusals
 	if d.single {
 		checked, refusals = "Skein", ofOneProcess(refusals)

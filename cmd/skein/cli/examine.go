@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -14,7 +15,7 @@ import (
 
 // examination collects what doctor needs from a whole fleet.
 type examination struct {
-	app       *app
+	api       *remote.Client
 	responses doctor.Responses
 	steps     []steps.Summary
 	first     *grpc.ClientConn            // to the router that lists the members
@@ -23,17 +24,17 @@ type examination struct {
 
 // examine calls every process of the fleet. The result includes those that do not
 // respond. It fails only if no router returns the list of members.
-func (a *app) examine(ctx context.Context) (doctor.Fleet, []steps.Summary, error) {
-	x := &examination{app: a}
+func examine(ctx context.Context, api *remote.Client) (doctor.Fleet, []steps.Summary, error) {
+	x := &examination{api: api}
 	defer x.close()
 	fleet, err := x.run(ctx)
 	return fleet, x.steps, err
 }
 
-// run is [app.examine], but leaves the connections open.
+// run is [examine], but leaves the connections open.
 func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
-	a := x.app
-	first, resp, err := a.listMembers(ctx)
+	api := x.api
+	first, resp, err := api.ListMembers(ctx)
 	if err != nil {
 		return doctor.Fleet{}, err
 	}
@@ -46,13 +47,13 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 		if m.GetId() == resp.GetSelf() {
 			return first, nil
 		}
-		return a.connect(ctx, m.GetAddress())
-	}, a.common.Timeout, func(err error) string { return plain(err).Error() })
+		return api.Connect(ctx, m.GetAddress())
+	}, api.Timeout, func(err error) string { return remote.Plain(err).Error() })
 	x.members = all.Members
 	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
 	for id, conn := range all.Members {
 		if members[id].GetRole() == adminv1.Role_ROLE_PRESENCE && all.Processes[id].Problem == "" {
-			x.loads(ctx, id, a.remote(conn))
+			x.loads(ctx, id, api.Bounded(conn))
 		}
 	}
 	all.CallEdges(ctx)
@@ -72,7 +73,7 @@ func (x *examination) close() {
 
 // loads fetches the load reports of the edges and the status of the planner from a
 // presence instance.
-func (x *examination) loads(ctx context.Context, id string, conn remote) {
+func (x *examination) loads(ctx context.Context, id string, conn remote.Conn) {
 	resp, err := fleetv1.NewFleetServiceClient(conn).List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
 		return

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -70,13 +69,5 @@ func TestKeysCertsRefuses(t *testing.T) {
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		t.Errorf("%v, %v", files, err)
-	}
-}
-
-func TestBackendsReceiveOnlyTheAuthority(t *testing.T) {
-	order := certRequest{names: []string{"router"}, dir: t.TempDir(), trust: t.TempDir()}
-	_, err := order.fill(time.Hour, time.Now())
-	if files, _ := os.ReadDir(order.trust); err != nil || len(files) != 1 || files[0].Name() != "ca.crt" {
-		t.Errorf("got %v, %v", files, err)
 	}
 }

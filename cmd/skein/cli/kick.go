@@ -8,6 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -18,7 +22,7 @@ type target struct {
 	allUsers                        bool
 }
 
-func (a *app) kickCommand() *cobra.Command {
+func kickCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	var t target
 	cmd := &cobra.Command{
 		Use:   "kick",
@@ -30,12 +34,12 @@ func (a *app) kickCommand() *cobra.Command {
 			"  skein kick --topic room:lobby --user 42\n" +
 			"  skein kick --topic 'room:7:*' --user 42\n" +
 			"  skein kick --topic room:lobby --all-users",
-		Args: exactly(),
+		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := t.validate(); err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
-			return a.with(cmd.Context(), a.router, func(router remote) error { return a.kick(cmd.Context(), router, t) })
+			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error { return kick(cmd.Context(), out, router, t) })
 		},
 	}
 	cmd.Flags().StringVar(&t.user, "user", "", "user, named as in the token or by the connect handler")
@@ -43,8 +47,8 @@ func (a *app) kickCommand() *cobra.Command {
 	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic, or of a prefix such as room:*, instead of connections")
 	cmd.Flags().StringVar(&t.reason, "reason", "", "reason that the clients receive, at most 123 bytes")
 	cmd.Flags().BoolVar(&t.allUsers, "all-users", false, "close the channels of all clients in --topic")
-	_ = cmd.RegisterFlagCompletionFunc("topic", a.completeFirst(a.offerTopics)) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("connection", a.completeFirst(a.offerConns))
+	_ = cmd.RegisterFlagCompletionFunc("topic", complete.First(api, complete.Topics)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("connection", complete.First(api, complete.Conns))
 	return cmd
 }
 
@@ -74,10 +78,10 @@ func (t target) validate() error {
 	return errors.Join(errs...)
 }
 
-func (a *app) kick(ctx context.Context, router remote, t target) error {
+func kick(ctx context.Context, out *output.Printer, router remote.Conn, t target) error {
 	client := routerv1.NewRouterServiceClient(router)
 	if t.topic != "" {
-		return a.closeChannels(ctx, client, t)
+		return closeChannels(ctx, out, client, t)
 	}
 	req := &routerv1.DisconnectRequest{Target: &routerv1.DisconnectRequest_User{User: t.user}, Reason: t.reason}
 	if t.connection != "" {
@@ -87,10 +91,10 @@ func (a *app) kick(ctx context.Context, router remote, t target) error {
 	if err != nil {
 		return fmt.Errorf("disconnect: %w", err)
 	}
-	return a.printClosed("connection", resp.GetConnections(), resp.GetEdges())
+	return printClosed(out, "connection", resp.GetConnections(), resp.GetEdges())
 }
 
-func (a *app) closeChannels(ctx context.Context, client routerv1.RouterServiceClient, t target) error {
+func closeChannels(ctx context.Context, out *output.Printer, client routerv1.RouterServiceClient, t target) error {
 	req := &routerv1.CloseChannelsRequest{Topic: t.topic, Reason: t.reason}
 	switch {
 	case t.allUsers:
@@ -107,11 +111,11 @@ func (a *app) closeChannels(ctx context.Context, client routerv1.RouterServiceCl
 	if strings.HasSuffix(t.topic, "*") && !resp.GetPrefix() {
 		return errors.New("close channels: the router is too old to close channels by prefix; name each topic, or update it")
 	}
-	return a.printClosed("channel", resp.GetChannels(), resp.GetEdges())
+	return printClosed(out, "channel", resp.GetChannels(), resp.GetEdges())
 }
 
 // printClosed prints the number of closed connections or channels.
-func (a *app) printClosed(noun string, closed, edges uint32) error {
-	return a.print(map[string]uint32{noun + "s": closed, "edges": edges},
-		fmt.Sprintf("Closed %s on %s.", counted(closed, noun), counted(edges, "edge")))
+func printClosed(out *output.Printer, noun string, closed, edges uint32) error {
+	return out.Print(map[string]uint32{noun + "s": closed, "edges": edges},
+		fmt.Sprintf("Closed %s on %s.", output.Counted(closed, noun), output.Counted(edges, "edge")))
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -31,7 +35,7 @@ func checkFor(d time.Duration) error {
 // logReset restores the configured level.
 const logReset = "reset"
 
-func (a *app) logLevelCommand() *cobra.Command {
+func logLevelCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	d := 5 * time.Minute
 	cmd := &cobra.Command{
 		Use:   "log-level NODE [LEVEL]",
@@ -41,29 +45,29 @@ func (a *app) logLevelCommand() *cobra.Command {
 		Example: "  skein log-level edge-1 debug --for 5m\n" +
 			"  skein log-level edge-1\n" +
 			"  skein log-level edge-1 reset",
-		Args: exactly("NODE", "LEVEL?"),
+		Args: command.Exactly("NODE", "LEVEL?"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 			if len(args) == 1 {
 				return logLevels(), cobra.ShellCompDirectiveNoFileComp
 			}
-			return a.completeFirst(a.offerNodes)(cmd, args, begun)
+			return complete.First(api, complete.Nodes)(cmd, args, begun)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
-				return a.logLevel(cmd.Context(), args[0], nil)
+				return logLevel(cmd.Context(), out, api, args[0], nil)
 			}
 			args[1] = strings.Replace(strings.ToLower(args[1]), "warning", "warn", 1)
 			var p conf.Problems
 			p.Check(slices.Contains(logLevels(), args[1]), "level: %q is unknown; use debug, info, warn, error or reset", args[1])
 			p.Add(checkFor(d))
 			if err := p.Err(); err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
 			change := &adminv1.SetLogLevelRequest{Node: args[0], Level: args[1], Duration: durationpb.New(d)}
 			if args[1] == logReset {
 				change.Level = ""
 			}
-			return a.logLevel(cmd.Context(), args[0], change)
+			return logLevel(cmd.Context(), out, api, args[0], change)
 		},
 	}
 	cmd.Flags().DurationVar(&d, "for", d, "time after which the configured level applies again")
@@ -73,13 +77,15 @@ func (a *app) logLevelCommand() *cobra.Command {
 func logLevels() []string { return []string{"debug", "info", "warn", "error", logReset} }
 
 // logLevel applies a change unless it is nil, and prints the level of the node.
-func (a *app) logLevel(ctx context.Context, id string, change *adminv1.SetLogLevelRequest) error {
-	conn, err := a.nodeConn(ctx, id)
+func logLevel(
+	ctx context.Context, out *output.Printer, api *remote.Client, id string, change *adminv1.SetLogLevelRequest,
+) error {
+	conn, err := api.NodeConn(ctx, id)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	client := adminv1.NewAdminServiceClient(a.remote(conn))
+	client := adminv1.NewAdminServiceClient(api.Bounded(conn))
 	var level *adminv1.LogLevel
 	if change == nil {
 		var resp *adminv1.GetNodeResponse
@@ -98,7 +104,7 @@ func (a *app) logLevel(ctx context.Context, id string, change *adminv1.SetLogLev
 		until := level.GetUntil().AsTime().Local()
 		now.Until = &until
 	}
-	return a.print(now, now.String())
+	return out.Print(now, now.String())
 }
 
 // logView is the log level of a node, in JSON output.

@@ -11,30 +11,33 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func (a *app) membersCommand() *cobra.Command {
-	var w watcher
+func membersCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:     "members",
 		Aliases: []string{"status"},
 		Short:   "List all routers, presence instances and edges",
 		Long: "Lists all processes of the fleet, and reports whether all routers have the same view, which decides who owns a topic.\n" +
 			"SYNCED counts the routers that know all topics of an edge; the others also send it messages that it may not need.",
-		Args: exactly(),
+		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
-				fleet, err := a.fleet(ctx)
+			return out.Show(cmd.Context(), w, func(ctx context.Context) (output.Report, error) {
+				fleet, err := listFleet(ctx, api)
 				if err != nil {
-					return report{}, err
+					return output.Report{}, err
 				}
-				return report{fleet, fleet.text()}, nil
+				return output.Report{Value: fleet, Text: fleet.text()}, nil
 			})
 		},
 	}
-	w.flags(cmd)
+	w.Flags(cmd)
 	return cmd
 }
 
@@ -81,24 +84,24 @@ type edgeLine struct {
 	Topics      uint64 `json:"topics"      col:"topics"`  // registered, over all routers
 }
 
-// fleet calls the first router that responds, then all routers that it lists.
-func (a *app) fleet(ctx context.Context) (*fleet, error) {
-	conn, first, err := a.listMembers(ctx)
+// listFleet calls the first router that responds, then all routers that it lists.
+func listFleet(ctx context.Context, api *remote.Client) (*fleet, error) {
+	conn, first, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	f := &fleet{Router: first.GetSelf(), Routers: []routerLine{}, Presence: []presenceLine{}, Edges: []edgeLine{}}
 	for _, m := range first.GetMembers() {
-		line := member{words(m.GetState(), "STATE_"), version.Display(m.GetVersion()), m.GetAddress(), m.GetIncarnation(), uptime(m.GetIncarnation(), time.Now())}
+		line := member{output.Words(m.GetState(), "STATE_"), version.Display(m.GetVersion()), m.GetAddress(), m.GetIncarnation(), output.Uptime(m.GetIncarnation(), time.Now())}
 		if m.GetRole() == adminv1.Role_ROLE_ROUTER {
 			f.Routers = append(f.Routers, routerLine{ID: m.GetId(), member: line})
 		} else {
 			f.Presence = append(f.Presence, presenceLine{m.GetId(), line})
 		}
 	}
-	responses, errs := askEach(ctx, a, conn, routersOf(first), func(p process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
-		if p.address == "" {
+	responses, errs := remote.AskEach(ctx, api, conn, remote.RoutersOf(first), func(p remote.Process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
+		if p.Address == "" {
 			return first, nil
 		}
 		return c.ListMembers(ctx, &adminv1.ListMembersRequest{})
@@ -117,12 +120,12 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 			views["?"+f.Routers[i].ID] = true
 			continue
 		}
-		f.Routers[i].View, f.Routers[i].Edges = view(response.GetView()), len(response.GetEdges())
+		f.Routers[i].View, f.Routers[i].Edges = output.View(response.GetView()), len(response.GetEdges())
 		views[f.Routers[i].View] = true
 		for _, e := range response.GetEdges() {
 			line := edges[e.GetId()]
 			if line == nil {
-				line = &edgeLine{ID: e.GetId(), Version: version.Display(e.GetVersion()), Incarnation: e.GetIncarnation(), Up: uptime(e.GetIncarnation(), time.Now())}
+				line = &edgeLine{ID: e.GetId(), Version: version.Display(e.GetVersion()), Incarnation: e.GetIncarnation(), Up: output.Uptime(e.GetIncarnation(), time.Now())}
 				edges[e.GetId()] = line
 			}
 			line.Attached++
@@ -142,8 +145,8 @@ func (f *fleet) gather(responses []*adminv1.ListMembersResponse, errs []error) {
 func (f *fleet) text() []any {
 	return []any{
 		f.Routers, f.agreement(), "",
-		rowsOr(f.Presence, "No presence instances."), "",
-		rowsOr(f.Edges, "No edges."),
+		output.RowsOr(f.Presence, "No presence instances."), "",
+		output.RowsOr(f.Edges, "No edges."),
 	}
 }
 

@@ -11,7 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -19,7 +22,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
-func (a *app) outboxCommand() *cobra.Command {
+func outboxCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	cfg := outbox.Default()
 	cmd := &cobra.Command{
 		Use:   "outbox",
@@ -28,14 +31,14 @@ func (a *app) outboxCommand() *cobra.Command {
 			"order. In a topic with a history, each row arrives once. The readers of one fleet share a table, and others wait.",
 		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'\n" +
 			"  skein outbox --database 'postgres://localhost/app?schema=skein' --router 127.0.0.1:5000",
-		Args: unknownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.outbox(cmd.Context(), cfg) },
+		Args: command.Unknown,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runOutbox(cmd.Context(), out, api, cfg) },
 	}
-	a.bind(cmd, &cfg)
+	env.Bind(cmd, &cfg)
 	check := &cobra.Command{
 		Use:     healthcheck.Command,
 		Short:   "Check whether the process with this admin port is ready, for containers",
-		Args:    exactly(),
+		Args:    command.Exactly(),
 		PreRunE: cmd.PreRunE,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return healthcheck.Check(cmd.Context(), cfg.Admin) },
 	}
@@ -46,42 +49,42 @@ func (a *app) outboxCommand() *cobra.Command {
 		Long: "Creates the table skein_outbox, or brings it to the current format. Run it as the owner of the table. Inserts pause\n" +
 			"until the open transactions with rows have ended, for at most 5s at a time. It can run again after any failure.",
 		Example: "  skein outbox migrate --database 'postgres://localhost/app?schema=skein'",
-		Args:    exactly(),
+		Args:    command.Exactly(),
 		PreRunE: cmd.PreRunE,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return outbox.Migrate(cmd.Context(), cfg.Database, a.Stdout)
+			return outbox.Migrate(cmd.Context(), cfg.Database, out.Stdout)
 		},
 	}
 	migrate.Flags().AddFlag(cmd.Flag("database"))
 	cmd.AddCommand(&cobra.Command{
 		Use:   "schema",
 		Short: "Print the SQL that creates the table",
-		Args:  exactly(),
-		RunE:  a.printing(func() string { return outbox.Schema }),
+		Args:  command.Exactly(),
+		RunE:  out.Printing(func() string { return outbox.Schema }),
 	}, migrate, check)
 	return cmd
 }
 
-func (a *app) outbox(ctx context.Context, cfg outbox.Config) error {
-	a.serve()
+func runOutbox(ctx context.Context, out *output.Printer, api *remote.Client, cfg outbox.Config) error {
+	out.Detach()
 	signal.Ignore(syscall.SIGHUP) // it reads its files again without a signal
 	host, _ := os.Hostname()      // only a label
-	tel, err := telemetry.New(ctx, cfg.Telemetry(), telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, a.Stderr)
+	tel, err := telemetry.New(ctx, cfg.Telemetry(), telemetry.Identity{Service: "skein-outbox", ID: host, Version: version.Version}, out.Stderr)
 	if err != nil {
 		return err
 	}
-	secure, err := a.common.protection(tel, cfg.APIKeyFile)
+	secure, err := api.Protection(tel, cfg.APIKeyFile)
 	if err != nil {
 		return err
 	}
-	deps := outbox.Deps{Timeout: a.common.Timeout, Telemetry: tel, Restartable: true}
+	deps := outbox.Deps{Timeout: api.Timeout, Telemetry: tel, Restartable: true}
 	defer func() {
 		for _, conn := range deps.Routers {
 			_ = conn.Close() // the calls are complete
 		}
 	}()
-	for _, address := range a.common.Router {
-		conn, err := rpc.Dial(address, slices.Concat(secure, a.Dial)...)
+	for _, address := range api.Routers {
+		conn, err := rpc.Dial(address, slices.Concat(secure, api.Dial)...)
 		if err != nil {
 			return err
 		}

@@ -13,11 +13,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
-func (a *app) presenceCommand() *cobra.Command {
+func presenceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	var users []string
 	count, watch := false, false
 	cmd := &cobra.Command{
@@ -28,22 +32,22 @@ func (a *app) presenceCommand() *cobra.Command {
 		Example: "  skein presence presence:lobby\n" +
 			"  skein presence presence:lobby --watch\n" +
 			"  skein presence --user ada --user bob",
-		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
+		Args: command.Exactly("TOPIC?"), ValidArgsFunction: complete.First(api, complete.Topics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPresence(args, users, count, watch); err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
-			return a.with(cmd.Context(), a.router, func(router remote) error {
+			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error {
 				c := presenceClient{presencev1.NewPresenceServiceClient(router), router.Target()}
 				switch {
 				case len(users) > 0:
-					return a.online(cmd.Context(), c, users)
+					return online(cmd.Context(), out, c, users)
 				case watch:
-					return a.watchPresence(cmd.Context(), c, args[0])
+					return watchPresence(cmd.Context(), out, c, args[0])
 				case count:
-					return a.countPresence(cmd.Context(), c, args[0])
+					return countPresence(cmd.Context(), out, c, args[0])
 				}
-				return a.listPresence(cmd.Context(), c, args[0])
+				return listPresence(cmd.Context(), out, c, args[0])
 			})
 		},
 	}
@@ -92,7 +96,7 @@ func newUsers(all []*presencev1.Presence) []user {
 	return users
 }
 
-func (a *app) listPresence(ctx context.Context, c presenceClient, topic string) error {
+func listPresence(ctx context.Context, out *output.Printer, c presenceClient, topic string) error {
 	var users []user
 	for token, more := "", true; more; {
 		page, err := c.List(ctx, &presencev1.ListRequest{Topic: topic, PageToken: token})
@@ -103,20 +107,20 @@ func (a *app) listPresence(ctx context.Context, c presenceClient, topic string) 
 		token = page.GetNextPageToken()
 		more = token != ""
 	}
-	return a.print(append([]user{}, users...), rowsOr(users, fmt.Sprintf("No user is online in %q. Only namespaces with presence.key list their users.", topic)))
+	return out.Print(append([]user{}, users...), output.RowsOr(users, fmt.Sprintf("No user is online in %q. Only namespaces with presence.key list their users.", topic)))
 }
 
-func (a *app) countPresence(ctx context.Context, c presenceClient, topic string) error {
+func countPresence(ctx context.Context, out *output.Printer, c presenceClient, topic string) error {
 	resp, err := c.Count(ctx, &presencev1.CountRequest{Topics: []string{topic}})
 	if err != nil {
 		return fmt.Errorf("count the users in %q through %s: %w", topic, c.target, err)
 	}
 	if len(resp.GetCounts()) != 1 {
-		return fmt.Errorf("count the users in %q through %s: the response has %s", topic, c.target, counted(len(resp.GetCounts()), "count"))
+		return fmt.Errorf("count the users in %q through %s: the response has %s", topic, c.target, output.Counted(len(resp.GetCounts()), "count"))
 	}
 	n := resp.GetCounts()[0]
-	return a.print(map[string]any{"topic": topic, "users": n.GetKeys(), "channels": n.GetPresences()},
-		fmt.Sprintf("%s with %s in %q.", counted(n.GetKeys(), "user"), counted(n.GetPresences(), "channel"), topic))
+	return out.Print(map[string]any{"topic": topic, "users": n.GetKeys(), "channels": n.GetPresences()},
+		fmt.Sprintf("%s with %s in %q.", output.Counted(n.GetKeys(), "user"), output.Counted(n.GetPresences(), "channel"), topic))
 }
 
 // onlineUser reports whether a user is online in any topic.
@@ -140,7 +144,7 @@ func splitUsers(values, online []string) []string {
 	return users
 }
 
-func (a *app) online(ctx context.Context, c presenceClient, values []string) error {
+func online(ctx context.Context, out *output.Printer, c presenceClient, values []string) error {
 	const maxKey = 255 // bytes; a longer value can only be a list
 	users := splitUsers(values, nil)
 	for _, value := range values {
@@ -156,7 +160,7 @@ func (a *app) online(ctx context.Context, c presenceClient, values []string) err
 	for _, user := range splitUsers(values, found.GetOnline()) {
 		rows = append(rows, onlineUser{user, slices.Contains(found.GetOnline(), user)})
 	}
-	return a.print(rows)
+	return out.Print(rows)
 }
 
 // presenceChange is one change of a topic.
@@ -167,7 +171,7 @@ type presenceChange struct {
 	Leaves []user    `json:"leaves"`
 }
 
-func (a *app) watchPresence(ctx context.Context, c presenceClient, topic string) error {
+func watchPresence(ctx context.Context, out *output.Printer, c presenceClient, topic string) error {
 	stream, err := c.Watch(ctx, &presencev1.WatchRequest{Topic: topic})
 	for err == nil {
 		var r *presencev1.WatchResponse
@@ -175,7 +179,7 @@ func (a *app) watchPresence(ctx context.Context, c presenceClient, topic string)
 			break
 		}
 		change := presenceChange{time.Now(), r.GetState(), newUsers(r.GetJoins()), newUsers(r.GetLeaves())}
-		if err := a.printEach(change, change.text()...); err != nil {
+		if err := out.PrintEach(change, change.text()...); err != nil {
 			return err
 		}
 	}
@@ -185,7 +189,7 @@ func (a *app) watchPresence(ctx context.Context, c presenceClient, topic string)
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%s ended the stream; it may be restarting, try again", c.target)
 	}
-	return fmt.Errorf("watch %q through %s: %w", topic, c.target, plain(err))
+	return fmt.Errorf("watch %q through %s: %w", topic, c.target, remote.Plain(err))
 }
 
 // text returns a line for each user: = for the initial list, + for joins and - for leaves.

@@ -12,6 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -20,7 +24,7 @@ import (
 // maxPayload is the maximum number of bytes that publish reads from its standard input.
 const maxPayload = 8 << 20
 
-func (a *app) publishCommand() *cobra.Command {
+func publishCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	binary, options := false, &routerv1.PublishRequest{}
 	cmd := &cobra.Command{
 		Use:   "publish TOPIC EVENT [JSON]",
@@ -28,14 +32,14 @@ func (a *app) publishCommand() *cobra.Command {
 		Long:  "Sends a message to all subscribers of a topic. The payload is a JSON object, by default {}. \"-\" reads it from standard input.",
 		Example: "  skein publish room:lobby new_msg '{\"body\":\"hello\"}'\n" +
 			"  jq -c . message.json | skein publish room:lobby new_msg -",
-		Args: exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
+		Args: command.Exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: complete.First(api, complete.Topics),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			message, err := a.message(args, binary)
+			message, err := messageOf(env, args, binary)
 			if err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
 			proto.Merge(message, options)
-			return a.with(cmd.Context(), a.router, func(router remote) error { return a.publish(cmd.Context(), router, message) })
+			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error { return publish(cmd.Context(), out, router, message) })
 		},
 	}
 	cmd.Flags().BoolVar(&binary, "binary", false, "send the payload unchanged as binary data")
@@ -47,7 +51,7 @@ func (a *app) publishCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) publish(ctx context.Context, router remote, message *routerv1.PublishRequest) error {
+func publish(ctx context.Context, out *output.Printer, router remote.Conn, message *routerv1.PublishRequest) error {
 	resp, err := routerv1.NewRouterServiceClient(router).Publish(ctx, message)
 	if err != nil {
 		return fmt.Errorf("publish %q on %q: %w", message.GetEvent(), message.GetTopic(), err)
@@ -58,18 +62,18 @@ func (a *app) publish(ctx context.Context, router remote, message *routerv1.Publ
 	}
 	if warning := resp.GetWarning(); warning != "" {
 		published["warning"] = warning
-		a.note("warning: " + warning)
+		out.Note("warning: " + warning)
 	}
-	return a.print(published,
+	return out.Print(published,
 		fmt.Sprintf("Published %q to %q through its owner %s.", message.GetEvent(), message.GetTopic(), resp.GetOwner()))
 }
 
-// message checks all arguments before the first call.
-func (a *app) message(args []string, binary bool) (*routerv1.PublishRequest, error) {
+// messageOf checks all arguments before the first call.
+func messageOf(env *command.Env, args []string, binary bool) (*routerv1.PublishRequest, error) {
 	message := &routerv1.PublishRequest{Topic: args[0], Event: args[1]}
 	errs := []error{channel.ValidateTopic(args[0]), channel.ValidateEvent(args[1])}
 	if len(args) > 2 {
-		payload, err := a.payload(args[2])
+		payload, err := readPayload(env, args[2])
 		if err == nil && !binary {
 			payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
 			err = checkObject(payload)
@@ -84,11 +88,11 @@ func (a *app) message(args []string, binary bool) (*routerv1.PublishRequest, err
 	return message, errors.Join(errs...)
 }
 
-func (a *app) payload(arg string) ([]byte, error) {
+func readPayload(env *command.Env, arg string) ([]byte, error) {
 	if arg != "-" {
 		return []byte(arg), nil
 	}
-	payload, err := io.ReadAll(io.LimitReader(a.Stdin, maxPayload+1))
+	payload, err := io.ReadAll(io.LimitReader(env.Stdin, maxPayload+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the payload: %w", err)
 	}

@@ -8,15 +8,17 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
 )
 
-func (a *app) devCommand() *cobra.Command {
+func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.Default()
-	return a.serverCommand(&cfg, &cfg.Admin, server.Load, &cobra.Command{
+	return serverCommand(out, env, &cfg, &cfg.Admin, server.Load, &cobra.Command{
 		Use:   "dev",
 		Short: "Run Skein for development and tests, with a demo page",
 		Long:  "Runs Skein for development and tests. It opens only the port for clients, unless you enable more ports.",
@@ -28,9 +30,9 @@ func (a *app) devCommand() *cobra.Command {
 	})
 }
 
-func (a *app) serveCommand() *cobra.Command {
+func serveCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.DefaultProduction()
-	return a.serverCommand(&cfg, &cfg.Admin, server.LoadProduction, &cobra.Command{
+	return serverCommand(out, env, &cfg, &cfg.Admin, server.LoadProduction, &cobra.Command{
 		Use:   "serve",
 		Short: "Run Skein in one process, for one production server",
 		Long: "Runs Skein with defaults for production. Clients can join only the topics of your namespaces, and other machines\n" +
@@ -43,7 +45,10 @@ func (a *app) serveCommand() *cobra.Command {
 }
 
 // serverCommand completes a command that runs all services. cfg has its defaults, and admin is a field of cfg.
-func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command) *cobra.Command {
+func serverCommand(
+	out *output.Printer, env *command.Env, cfg conf.Config, admin *string,
+	load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command,
+) *cobra.Command {
 	cmd.DisableFlagParsing = true // conf parses the flags, because it reports all problems and not only the first
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) (flags []string, _ cobra.ShellCompDirective) {
 		conf.Flags(cfg).VisitAll(func(f *pflag.Flag) {
@@ -59,11 +64,11 @@ func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Sourc
 		args, check := reload.CutCheck(args)
 		args, request := reload.CutRequest(args)
 		source := conf.Source{
-			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: a.Getenv, Environ: a.Environ, Alone: true,
-			Stderr: a.Stdout, // receives the help
+			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: env.Getenv, Environ: env.Environ, Alone: true,
+			Stderr: out.Stdout, // receives the help
 		}
 		if check {
-			source.Stderr = a.Stderr // receives the warnings
+			source.Stderr = out.Stderr // receives the warnings
 		}
 		if probe {
 			return probeServer(cmd.Context(), cfg, admin, source)
@@ -77,17 +82,17 @@ func (a *app) serverCommand(cfg conf.Config, admin *string, load func(conf.Sourc
 		case check:
 			return fleet.Check(cmd.Context())
 		case request:
-			return reload.Request(cmd.Context(), a.Getenv, fleet.Admin())
+			return reload.Request(cmd.Context(), env.Getenv, fleet.Admin())
 		}
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()
-		if terminal(a.Stdout) {
-			hangups = whileTerminalIsOpen(ctx, hangups, a.Stdout, stop)
+		if output.Terminal(out.Stdout) {
+			hangups = whileTerminalIsOpen(ctx, hangups, out.Stdout, stop)
 		}
-		a.serve()
-		return fleet.Run(ctx, hangups, a.Stdout, a.Stderr)
+		out.Detach()
+		return fleet.Run(ctx, hangups, out.Stdout, out.Stderr)
 	}
-	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { a.helpError = cmd.RunE(cmd, []string{"--help"}) })
+	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { env.HelpError = cmd.RunE(cmd, []string{"--help"}) })
 	return cmd
 }
 
@@ -109,7 +114,7 @@ func probeServer(ctx context.Context, cfg conf.Config, admin *string, source con
 
 // whileTerminalIsOpen passes signals on. A terminal sends SIGHUP when its window closes; that one
 // calls stop, so that no forgotten process keeps the port.
-func whileTerminalIsOpen(ctx context.Context, hangups <-chan os.Signal, output any, stop func()) <-chan os.Signal {
+func whileTerminalIsOpen(ctx context.Context, hangups <-chan os.Signal, stream any, stop func()) <-chan os.Signal {
 	reloads := make(chan os.Signal, 1)
 	go func() {
 		for {
@@ -117,7 +122,7 @@ func whileTerminalIsOpen(ctx context.Context, hangups <-chan os.Signal, output a
 			case <-ctx.Done():
 				return
 			case signal := <-hangups:
-				if !terminal(output) {
+				if !output.Terminal(stream) {
 					stop()
 				} else if len(reloads) == 0 {
 					reloads <- signal

@@ -13,13 +13,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/pkg/channel"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-func (a *app) tailCommand() *cobra.Command {
+func tailCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	var count, last int
 	cmd := &cobra.Command{
 		Use:   "tail TOPIC...",
@@ -36,15 +40,15 @@ func (a *app) tailCommand() *cobra.Command {
 				err = checkLast(args, last)
 			}
 			if err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
 			return nil
 		},
-		ValidArgsFunction: a.completeFirst(a.offerTopics),
+		ValidArgsFunction: complete.First(api, complete.Topics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := subscription(args)
 			if err == nil {
-				err = a.tail(cmd.Context(), request, last, count)
+				err = tail(cmd.Context(), out, api, request, last, count)
 			}
 			if cmd.Context().Err() != nil {
 				return nil //nolint:nilerr // ctrl-C ends the command
@@ -89,22 +93,24 @@ func subscription(patterns []string) (*routerv1.SubscribeRequest, error) {
 	return request, errors.Join(errs...)
 }
 
-func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last, count int) error {
-	conn, err := a.router(ctx)
+func tail(
+	ctx context.Context, out *output.Printer, api *remote.Client, request *routerv1.SubscribeRequest, last, count int,
+) error {
+	conn, err := api.Router(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	client := routerv1.NewRouterServiceClient(a.remote(conn))
+	client := routerv1.NewRouterServiceClient(api.Bounded(conn))
 	printed := 0
 	if last > 0 {
-		if printed, err = a.printHistories(ctx, client, request, last); err != nil {
+		if printed, err = printHistories(ctx, out, client, request, last); err != nil {
 			return fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
 	}
 	stream, err := client.Subscribe(ctx, request)
 	if err != nil {
-		return fmt.Errorf("subscribe through %s: %w", conn.Target(), plain(err))
+		return fmt.Errorf("subscribe through %s: %w", conn.Target(), remote.Plain(err))
 	}
 	for count == 0 || printed < count {
 		step, err := stream.Recv()
@@ -112,18 +118,18 @@ func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last
 			return fmt.Errorf("%s ended the subscription: it may be restarting", conn.Target())
 		}
 		if err != nil {
-			return fmt.Errorf("subscription through %s: %w", conn.Target(), plain(err))
+			return fmt.Errorf("subscription through %s: %w", conn.Target(), remote.Plain(err))
 		}
 		switch kind := step.GetKind().(type) {
 		case *routerv1.SubscribeResponse_Subscribed:
-			fmt.Fprintf(a.Stderr, "Listening through %s; ctrl-C ends.\n", kind.Subscribed.GetRouter())
+			fmt.Fprintf(out.Stderr, "Listening through %s; ctrl-C ends.\n", kind.Subscribed.GetRouter())
 		case *routerv1.SubscribeResponse_Resumed:
 			if !kind.Resumed.GetRecovered() {
-				fmt.Fprintf(a.Stderr, "Messages of %s are lost: its history was interrupted.\n", display.Text(kind.Resumed.GetTopic()))
+				fmt.Fprintf(out.Stderr, "Messages of %s are lost: its history was interrupted.\n", display.Text(kind.Resumed.GetTopic()))
 			}
 		case *routerv1.SubscribeResponse_Message:
 			printed++
-			if err := a.printMessage(kind.Message); err != nil {
+			if err := printMessage(out, kind.Message); err != nil {
 				return err
 			}
 		}
@@ -133,14 +139,17 @@ func (a *app) tail(ctx context.Context, request *routerv1.SubscribeRequest, last
 
 // printHistories prints the latest messages of each topic, and lets the request continue
 // after them. It returns their number.
-func (a *app) printHistories(ctx context.Context, client routerv1.RouterServiceClient, request *routerv1.SubscribeRequest, last int) (printed int, err error) {
+func printHistories(
+	ctx context.Context, out *output.Printer, client routerv1.RouterServiceClient, request *routerv1.SubscribeRequest,
+	last int,
+) (printed int, err error) {
 	for _, topic := range request.GetTopics() {
 		resp, err := client.History(ctx, &routerv1.HistoryRequest{Topic: topic.GetPattern(), PageSize: uint32(last)}) //nolint:gosec // checkLast limits it
 		if err != nil {
 			return printed, err
 		}
 		for _, m := range resp.GetMessages() {
-			if err := a.printMessage(m); err != nil {
+			if err := printMessage(out, m); err != nil {
 				return printed, err
 			}
 		}
@@ -162,7 +171,7 @@ type tailLine struct {
 	Traceparent string `json:"traceparent,omitempty"`
 }
 
-func (a *app) printMessage(m *routerv1.Message) error {
+func printMessage(out *output.Printer, m *routerv1.Message) error {
 	published := time.Now()
 	if m.GetPublished() != nil {
 		published = m.GetPublished().AsTime().Local()
@@ -171,9 +180,9 @@ func (a *app) printMessage(m *routerv1.Message) error {
 	text := cmp.Or(m.GetPayload().GetJson(), "{}")
 	if payload, ok := m.GetPayload().GetKind().(*payloadv1.Payload_Binary); ok {
 		line.Binary = payload.Binary
-		text = fmt.Sprintf("(%s) %s", counted(len(payload.Binary), "byte"), base64.StdEncoding.EncodeToString(payload.Binary))
+		text = fmt.Sprintf("(%s) %s", output.Counted(len(payload.Binary), "byte"), base64.StdEncoding.EncodeToString(payload.Binary))
 	} else {
 		line.Payload = json.RawMessage(text)
 	}
-	return a.printEach(line, fmt.Sprintf("%s %s %s %s", published.Format("15:04:05.000"), m.GetTopic(), m.GetEvent(), text))
+	return out.PrintEach(line, fmt.Sprintf("%s %s %s %s", published.Format("15:04:05.000"), m.GetTopic(), m.GetEvent(), text))
 }

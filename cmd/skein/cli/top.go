@@ -4,15 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
-	"github.com/charmbracelet/x/term"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/top"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -21,26 +22,26 @@ import (
 // membersEvery is the time between two lists of members.
 const membersEvery = 2 * time.Second
 
-func (a *app) topCommand() *cobra.Command {
+func topCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	once, interval := false, time.Second
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Show connections, load and message rates of all edges, live",
 		Long: "Shows the connections, load, message rates and load-balancer weight of each edge, the other members, and the state of\n" +
 			"rebalancing. Without a terminal, it prints lines.",
-		Args: exactly(),
+		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case a.common.json():
-				return a.withFleet(cmd.Context(), func(c fleetClient) error { return a.fleetJSON(cmd.Context(), c) })
+			case out.JSON:
+				return api.WithFleet(cmd.Context(), func(c remote.Fleet) error { return fleetJSON(cmd.Context(), out, c) })
 			case once:
-				ctx, cancel := context.WithTimeout(cmd.Context(), max(a.common.Timeout, 3*interval))
+				ctx, cancel := context.WithTimeout(cmd.Context(), max(api.Timeout, 3*interval))
 				defer cancel()
-				return top.Plain(ctx, a.feed(interval), a.Stdout, true)
-			case !terminal(a.Stdout) || !terminal(a.Stdin):
-				return top.Plain(cmd.Context(), a.feed(interval), a.Stdout, false)
+				return top.Plain(ctx, newFeed(api, interval), out.Stdout, true)
+			case !output.Terminal(out.Stdout) || !output.Terminal(env.Stdin):
+				return top.Plain(cmd.Context(), newFeed(api, interval), out.Stdout, false)
 			}
-			return top.Live(cmd.Context(), a.feed(interval), a.Stdin, a.Stdout)
+			return top.Live(cmd.Context(), newFeed(api, interval), env.Stdin, out.Stdout)
 		},
 	}
 	cmd.Flags().BoolVar(&once, "once", false, "print the fleet once")
@@ -48,27 +49,22 @@ func (a *app) topCommand() *cobra.Command {
 	return cmd
 }
 
-func terminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && term.IsTerminal(f.Fd())
-}
-
 // fleetJSON prints the state of the fleet once.
-func (a *app) fleetJSON(ctx context.Context, c fleetClient) error {
+func fleetJSON(ctx context.Context, out *output.Printer, c remote.Fleet) error {
 	resp, err := c.List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
-		return fmt.Errorf("list the edges through %s: %w", c.target, err)
+		return fmt.Errorf("list the edges through %s: %w", c.Target, err)
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}.Marshal(resp.GetFleet())
 	if err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
-	return a.print(json.RawMessage(text))
+	return out.Print(json.RawMessage(text))
 }
 
-// feed shows the fleet and its members as they change. It reports a lost connection and
+// newFeed shows the fleet and its members as they change. It reports a lost connection and
 // reconnects. It returns an error only if the first connection fails.
-func (a *app) feed(interval time.Duration) top.Feed {
+func newFeed(api *remote.Client, interval time.Duration) top.Feed {
 	return func(ctx context.Context, show func(top.Sample)) error {
 		var mu sync.Mutex
 		serial := func(s top.Sample) {
@@ -77,16 +73,16 @@ func (a *app) feed(interval time.Duration) top.Feed {
 			show(s)
 		}
 		group, ctx := errgroup.WithContext(ctx)
-		group.Go(func() error { return a.watchFleet(ctx, interval, serial) })
-		a.watchMembers(ctx, serial)
+		group.Go(func() error { return watchFleet(ctx, api, interval, serial) })
+		watchMembers(ctx, api, serial)
 		return group.Wait()
 	}
 }
 
-func (a *app) watchFleet(ctx context.Context, interval time.Duration, show func(top.Sample)) error {
+func watchFleet(ctx context.Context, api *remote.Client, interval time.Duration, show func(top.Sample)) error {
 	for worked := false; ; {
-		err := a.withFleet(ctx, func(c fleetClient) error {
-			return c.watchOnce(ctx, interval, func(s top.Sample) { worked = true; show(s) })
+		err := api.WithFleet(ctx, func(c remote.Fleet) error {
+			return watchOnce(ctx, c, interval, func(s top.Sample) { worked = true; show(s) })
 		})
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -102,16 +98,16 @@ func (a *app) watchFleet(ctx context.Context, interval time.Duration, show func(
 }
 
 // watchOnce follows one presence instance until it ends the stream.
-func (c fleetClient) watchOnce(ctx context.Context, interval time.Duration, show func(top.Sample)) error {
+func watchOnce(ctx context.Context, c remote.Fleet, interval time.Duration, show func(top.Sample)) error {
 	request := &fleetv1.WatchRequest{IntervalMs: uint32(interval.Milliseconds())} //nolint:gosec // a few seconds
 	stream, err := c.Watch(ctx, request)
 	if err != nil {
-		return fmt.Errorf("watch the fleet: %w", plain(err))
+		return fmt.Errorf("watch the fleet: %w", remote.Plain(err))
 	}
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
-			return fmt.Errorf("watch the fleet: %w", plain(err))
+			return fmt.Errorf("watch the fleet: %w", remote.Plain(err))
 		}
 		show(top.Sample{Fleet: resp.GetFleet()})
 	}
@@ -119,10 +115,10 @@ func (c fleetClient) watchOnce(ctx context.Context, interval time.Duration, show
 
 // watchMembers calls the routers and the planner periodically. The view works without
 // them.
-func (a *app) watchMembers(ctx context.Context, show func(top.Sample)) {
+func watchMembers(ctx context.Context, api *remote.Client, show func(top.Sample)) {
 	for {
-		sample := top.Sample{Members: []top.Member{}, Phase: a.phase(ctx)}
-		if f, err := a.fleet(ctx); err == nil {
+		sample := top.Sample{Members: []top.Member{}, Phase: phaseOf(ctx, api)}
+		if f, err := listFleet(ctx, api); err == nil {
 			sample.Agreement = f.agreement()
 			for _, m := range f.Routers {
 				sample.Members = append(sample.Members, top.Member{Role: "routers", ID: m.ID, State: m.State})
@@ -138,13 +134,13 @@ func (a *app) watchMembers(ctx context.Context, show func(top.Sample)) {
 	}
 }
 
-// phase returns the phase of the planner. The view works without it.
-func (a *app) phase(ctx context.Context) string {
+// phaseOf returns the phase of the planner. The view works without it.
+func phaseOf(ctx context.Context, api *remote.Client) string {
 	phase := ""
-	_ = a.withFleet(ctx, func(c fleetClient) error { // watchFleet reports an unreachable presence
-		s, err := c.status(ctx)
+	_ = api.WithFleet(ctx, func(c remote.Fleet) error { // watchFleet reports an unreachable presence
+		s, err := c.PlannerStatus(ctx)
 		if err == nil {
-			phase = words(s.GetPhase(), "PHASE_")
+			phase = output.Words(s.GetPhase(), "PHASE_")
 		}
 		return err
 	})

@@ -6,35 +6,39 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func (a *app) topicCommand() *cobra.Command {
-	var w watcher
+func topicCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:   "topic TOPIC",
 		Short: "Show the owner of a topic and the receivers of its messages",
 		Long: "Shows the router that owns a topic, the edges and routers that would receive a message now, why, and the number\n" +
 			"of joined channels on each of them. It publishes nothing.",
 		Example: "  skein topic room:lobby",
-		Args:    exactly("TOPIC"), ValidArgsFunction: a.completeFirst(a.offerTopics),
+		Args:    command.Exactly("TOPIC"), ValidArgsFunction: complete.First(api, complete.Topics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := channel.ValidateTopic(args[0]); err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
-			return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
+			return out.Show(cmd.Context(), w, func(ctx context.Context) (output.Report, error) {
 				var t topic
-				err := a.withAdmin(ctx, func(c adminv1.AdminServiceClient) error {
+				err := api.WithAdmin(ctx, func(c adminv1.AdminServiceClient) error {
 					resp, err := c.TracePublish(ctx, &adminv1.TracePublishRequest{Topic: args[0]})
 					t = newTopic(resp)
 					return err
 				})
-				return report{t, t.text()}, err
+				return output.Report{Value: t, Text: t.text()}, err
 			})
 		},
 	}
-	w.flags(cmd)
+	w.Flags(cmd)
 	return cmd
 }
 
@@ -57,9 +61,9 @@ type receiver struct {
 }
 
 func newTopic(resp *adminv1.TracePublishResponse) topic {
-	t := topic{Topic: resp.GetTopic(), Owner: resp.GetOwner(), View: view(resp.GetView()), Receivers: []receiver{}, Missed: []receiver{}}
+	t := topic{Topic: resp.GetTopic(), Owner: resp.GetOwner(), View: output.View(resp.GetView()), Receivers: []receiver{}, Missed: []receiver{}}
 	for _, r := range resp.GetReceivers() {
-		reason := words(r.GetReason(), "TRACE_REASON_")
+		reason := output.Words(r.GetReason(), "TRACE_REASON_")
 		receiver := receiver{r.GetId(), reason, r.GetChannels(), meaningOfReason(r.GetReason()), r.GetProblem()}
 		if r.GetReason() == adminv1.TraceReason_TRACE_REASON_MISSED {
 			t.Missed = append(t.Missed, receiver)
@@ -88,12 +92,12 @@ func (t topic) text() []any {
 	if len(t.Receivers) == 0 {
 		text = append(text, "It has no subscribers.")
 	} else {
-		sum := fmt.Sprintf("A message would reach %s through %s:", counted(t.Channels, "channel"), counted(len(t.Receivers), "receiver"))
+		sum := fmt.Sprintf("A message would reach %s through %s:", output.Counted(t.Channels, "channel"), output.Counted(len(t.Receivers), "receiver"))
 		text = append(text, sum, "", t.Receivers)
 	}
 	for _, r := range t.Missed {
 		text = append(text, "", fmt.Sprintf("%s on %s would MISS it: %s does not know these subscribers. This is normal for a moment after a join.",
-			counted(r.Channels, "channel"), r.ID, t.Owner))
+			output.Counted(r.Channels, "channel"), r.ID, t.Owner))
 	}
 	return text
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -24,8 +28,8 @@ type tracing struct {
 	reset bool
 }
 
-func (a *app) traceCommand() *cobra.Command {
-	var w watcher
+func traceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var w output.Watcher
 	f := tracing{ratio: 1, span: 5 * time.Minute}
 	cmd := &cobra.Command{
 		Use:   "trace [TOPIC]",
@@ -37,35 +41,35 @@ func (a *app) traceCommand() *cobra.Command {
 			"  skein trace 'room:*' --ratio 0.1 --for 1h\n" +
 			"  skein trace room:lobby --reset\n" +
 			"  skein trace",
-		Args: exactly("TOPIC?"), ValidArgsFunction: a.completeFirst(a.offerTopics),
+		Args: command.Exactly("TOPIC?"), ValidArgsFunction: complete.First(api, complete.Topics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				for _, flag := range []string{"for", "ratio", "reset"} {
 					if cmd.Flags().Changed(flag) {
-						return usageError{cmd.CommandPath(), errors.New("missing argument: TOPIC")}
+						return command.Usage(cmd, errors.New("missing argument: TOPIC"))
 					}
 				}
-				return a.show(cmd.Context(), w, func(ctx context.Context) (report, error) {
-					s, err := a.sampling(ctx, f.node, currentSampling)
-					return report{s, s.text()}, err
+				return out.Show(cmd.Context(), w, func(ctx context.Context) (output.Report, error) {
+					s, err := askSampling(ctx, api, f.node, currentSampling)
+					return output.Report{Value: s, Text: s.text()}, err
 				})
 			}
 			change, err := f.change(args[0])
-			if w.watch {
+			if w.Watch {
 				err = errors.Join(err, errors.New("watch: works without a topic only"))
 			}
 			if err != nil {
-				return usageError{cmd.CommandPath(), err}
+				return command.Usage(cmd, err)
 			}
-			return a.setSampling(cmd.Context(), f.node, change)
+			return setSampling(cmd.Context(), out, api, f.node, change)
 		},
 	}
 	cmd.Flags().DurationVar(&f.span, "for", f.span, "time after which the configured share applies again")
 	cmd.Flags().Float64Var(&f.ratio, "ratio", f.ratio, "share of the messages to trace, such as 0.1 for 10 %")
 	cmd.Flags().BoolVar(&f.reset, "reset", false, "apply the configured share now")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this router or edge")
-	_ = cmd.RegisterFlagCompletionFunc("node", a.complete(a.offerNodes))
-	w.flags(cmd)
+	_ = cmd.RegisterFlagCompletionFunc("node", complete.Any(api, complete.Nodes))
+	w.Flags(cmd)
 	return cmd
 }
 
@@ -88,8 +92,10 @@ func currentSampling(ctx context.Context, c adminv1.AdminServiceClient, id strin
 }
 
 // setSampling changes the sampling and shows the result.
-func (a *app) setSampling(ctx context.Context, node string, change *adminv1.SetSamplingRequest) error {
-	s, err := a.sampling(ctx, node, func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error) {
+func setSampling(
+	ctx context.Context, out *output.Printer, api *remote.Client, node string, change *adminv1.SetSamplingRequest,
+) error {
+	s, err := askSampling(ctx, api, node, func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error) {
 		resp, err := c.SetSampling(ctx, &adminv1.SetSamplingRequest{
 			Node: id, Topics: change.GetTopics(), Ratio: change.Ratio, Duration: change.GetDuration(),
 		})
@@ -99,26 +105,28 @@ func (a *app) setSampling(ctx context.Context, node string, change *adminv1.SetS
 		return err
 	}
 	failed := slices.ContainsFunc(s.Nodes, func(n nodeSampling) bool { return n.Problem != "" })
-	return a.printVerdict(!failed, s, s.text()...)
+	return out.PrintVerdict(!failed, s, s.text()...)
 }
 
-// sampling calls every router and edge, or one node, for its sampling.
-func (a *app) sampling(
-	ctx context.Context, node string, call func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error),
+// askSampling calls every router and edge, or one node, for its sampling.
+func askSampling(
+	ctx context.Context, api *remote.Client, node string, call func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error),
 ) (sampling, error) {
 	s := sampling{}
-	conn, list, err := a.listMembers(ctx)
+	conn, list, err := api.ListMembers(ctx)
 	if err != nil {
 		return s, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	all, err := choose(processesOf(list), node)
+	all, err := choose(remote.ProcessesOf(list), node)
 	if err != nil {
 		return s, err
 	}
-	current, errs := askEach(ctx, a, conn, all, func(p process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) { return call(ctx, c, p.id) })
+	current, errs := remote.AskEach(ctx, api, conn, all, func(p remote.Process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) {
+		return call(ctx, c, p.ID)
+	})
 	for i, p := range all {
-		n := newNodeSampling(p.id, current[i])
+		n := newNodeSampling(p.ID, current[i])
 		if errs[i] != nil {
 			n.Problem = errs[i].Error()
 		} else if current[i] == nil {
@@ -131,15 +139,15 @@ func (a *app) sampling(
 
 // choose returns the named process, or all edges and routers. It treats an unknown name as
 // an edge of another router.
-func choose(all []process, node string) ([]process, error) {
+func choose(all []remote.Process, node string) ([]remote.Process, error) {
 	if node == "" {
-		return slices.DeleteFunc(all, func(p process) bool { return p.role == adminv1.Role_ROLE_PRESENCE }), nil
+		return slices.DeleteFunc(all, func(p remote.Process) bool { return p.Role == adminv1.Role_ROLE_PRESENCE }), nil
 	}
-	i := slices.IndexFunc(all, func(p process) bool { return p.id == node })
+	i := slices.IndexFunc(all, func(p remote.Process) bool { return p.ID == node })
 	switch {
 	case i < 0:
-		return []process{{id: node}}, nil
-	case all[i].role == adminv1.Role_ROLE_PRESENCE:
+		return []remote.Process{{ID: node}}, nil
+	case all[i].Role == adminv1.Role_ROLE_PRESENCE:
 		return nil, fmt.Errorf("%s is a presence instance; traces begin at routers and edges", node)
 	}
 	return all[i : i+1], nil

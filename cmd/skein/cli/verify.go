@@ -13,11 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/verify"
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
-func (a *app) verifyCommand() *cobra.Command {
+func verifyCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
 	options := verify.Default()
 	cmd := &cobra.Command{
 		Use:   "verify",
@@ -33,79 +36,80 @@ func (a *app) verifyCommand() *cobra.Command {
 			"  skein verify --edge wss://chat.example.com/socket --router r1:5000,r2:5000 --rate 500\n" +
 			"  skein verify --resume --topic-prefix room:verify-\n" +
 			"  skein verify --topic-prefix room:verify- --join-params '{\"token\":\"...\"}' --via socket -o json",
-		Args: exactly(),
+		Args: command.Exactly(),
 	}
-	a.bind(cmd, &options)
+	env.Bind(cmd, &options)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.verify(cmd.Context(), options)
+		return runVerify(cmd.Context(), out, api, options)
 	}
 	return cmd
 }
 
-func (a *app) verify(ctx context.Context, options verify.Options) error {
-	config, err := a.publicTLS()
+func runVerify(ctx context.Context, out *output.Printer, api *remote.Client, options verify.Options) error {
+	config, err := publicTLS(api)
 	if err != nil {
 		return err
 	}
-	line := progress{out: a.Stderr, width: width(a.Stderr)}
-	result, err := verify.Run(ctx, options, verify.Deps{TLS: config, Backend: a.backend, Started: func() {
-		fmt.Fprintf(a.Stderr, "All clients have joined, publishing for %s; ctrl-C ends it with the result.\n", span(options.Duration))
+	backend := func(ctx context.Context) (*client.Client, error) { return newBackend(ctx, api) }
+	line := output.NewProgress(out.Stderr, false)
+	result, err := verify.Run(ctx, options, verify.Deps{TLS: config, Backend: backend, Started: func() {
+		fmt.Fprintf(out.Stderr, "All clients have joined, publishing for %s; ctrl-C ends it with the result.\n", output.Span(options.Duration))
 	}, Progress: func(p verify.Progress) {
-		if line.width > 0 { // a log needs the result only
-			line.show(progressUpdate{line: fmt.Sprintf("%s of %s   %d of %d clients connected   %d published   %d received   %d lost",
-				span(p.Elapsed), span(options.Duration), p.Connected, p.Clients, p.Published, p.Received, p.Lost)})
+		if output.Terminal(out.Stderr) { // a log needs the result only
+			line.Show(output.Update{Line: fmt.Sprintf("%s of %s   %d of %d clients connected   %d published   %d received   %d lost",
+				output.Span(p.Elapsed), output.Span(options.Duration), p.Connected, p.Clients, p.Published, p.Received, p.Lost)})
 		}
 	}})
-	line.end("")
+	line.End("")
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	return a.printVerdict(result.OK, result, verified(result)...)
+	return out.PrintVerdict(result.OK, result, verified(result)...)
 }
 
 // publicTLS trusts the authorities of the system and those of --tls-ca. Its name is
 // for edges that are named by an address.
-func (a *app) publicTLS() (*tls.Config, error) {
-	if a.common.CA == "" {
+func publicTLS(api *remote.Client) (*tls.Config, error) {
+	if api.TLS.CA == "" {
 		return nil, nil //nolint:nilnil // no configuration means the system's
 	}
 	authorities, err := x509.SystemCertPool()
 	if err != nil {
 		return nil, fmt.Errorf("read the authorities of the system: %w", err)
 	}
-	text, err := keyfile.PEM(a.common.CA)
+	text, err := keyfile.PEM(api.TLS.CA)
 	if err != nil {
 		return nil, fmt.Errorf("tls-ca: %w", err)
 	}
 	if !authorities.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("tls-ca: %s contains no certificate", a.common.CA)
+		return nil, fmt.Errorf("tls-ca: %s contains no certificate", api.TLS.CA)
 	}
-	return &tls.Config{RootCAs: authorities, ServerName: a.common.Name, MinVersion: tls.VersionTLS12}, nil
+	return &tls.Config{RootCAs: authorities, ServerName: api.TLS.Name, MinVersion: tls.VersionTLS12}, nil
 }
 
-// backend returns a client of all routers that are reachable, so that each of them
+// newBackend returns a client of all routers that are reachable, so that each of them
 // may restart.
-func (a *app) backend(ctx context.Context) (*client.Client, error) {
-	conn, list, err := a.listMembers(ctx)
+func newBackend(ctx context.Context, api *remote.Client) (*client.Client, error) {
+	conn, list, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	addresses := []string{conn.Target()}
-	for _, p := range routersOf(list) {
-		if p.address == "" {
+	for _, p := range remote.RoutersOf(list) {
+		if p.Address == "" {
 			continue
 		}
-		if conn, err := a.connect(ctx, p.address); err == nil {
+		if conn, err := api.Connect(ctx, p.Address); err == nil {
 			addresses = append(addresses, conn.Target())
 			_ = conn.Close() // the client opens its own
 		}
 	}
-	secure, err := a.secure.options(a.common)
+	options, err := api.DialOptions()
 	if err != nil {
 		return nil, err
 	}
-	return client.New(addresses, client.Options{Dial: slices.Concat(secure, a.Dial)})
+	return client.New(addresses, client.Options{Dial: options})
 }
 
 // maxVerifiedRows bounds the table; JSON output has all subscribers.
@@ -119,10 +123,10 @@ func verified(r *verify.Result) []any {
 	shown := subscribers[:min(len(subscribers), maxVerifiedRows)]
 	text := []any{shown}
 	if more := len(subscribers) - len(shown); more > 0 {
-		text = append(text, fmt.Sprintf("and %s; -o json lists all.", counted(more, "more client")))
+		text = append(text, fmt.Sprintf("and %s; -o json lists all.", output.Counted(more, "more client")))
 	}
 	text = append(text, "", fmt.Sprintf("%s published in %s, %d acknowledged.",
-		counted(r.Published, "message"), time.Duration(r.Seconds*float64(time.Second)), r.Acknowledged))
+		output.Counted(r.Published, "message"), time.Duration(r.Seconds*float64(time.Second)), r.Acknowledged))
 	text = append(text, losses(subscribers)...)
 	text = append(text, resumes(r)...)
 	for _, reason := range slices.Sorted(maps.Keys(r.Errors)) {
@@ -150,7 +154,7 @@ func resumes(r *verify.Result) []any {
 	}
 	if len(topics) > 0 {
 		text = append(text, fmt.Sprintf("Reloads: %s of %s with recovered: false. The history was lost, or too short.",
-			counted(r.Reloads, "join"), counted(len(topics), "topic")))
+			output.Counted(r.Reloads, "join"), output.Counted(len(topics), "topic")))
 	}
 	return text
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/verify"
 )
 
@@ -35,7 +36,7 @@ func TestPrintVerified(t *testing.T) {
 		},
 	} {
 		var out strings.Builder
-		if err := (&app{common: defaults()}).write(&out, report{result, verified(result)}, ""); err != nil {
+		if err := (&output.Printer{Stdout: &out}).Print(result, verified(result)...); err != nil {
 			t.Fatal(err)
 		}
 		compare(t, "verify-"+name+".txt", out.String())

@@ -6,16 +6,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
-func (a *app) versionCommand() *cobra.Command {
+func versionCommand(out *output.Printer) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Args:  exactly(),
+		Args:  command.Exactly(),
 		RunE: func(*cobra.Command, []string) error {
-			return a.print(
+			return out.Print(
 				map[string]string{"version": version.Version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH},
 				fmt.Sprintf("skein %s (%s %s/%s)", version.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
 		},

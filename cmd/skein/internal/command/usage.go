@@ -1,0 +1,54 @@
+// Package command has what all commands need to read their arguments, flags and environment.
+package command
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// UsageError is a mistake on the command line.
+type UsageError struct {
+	Command string // with its parents
+	err     error
+}
+
+// Usage returns a [UsageError] of a command.
+func Usage(cmd *cobra.Command, err error) error { return UsageError{cmd.CommandPath(), err} }
+
+// Error implements error.
+func (e UsageError) Error() string { return e.err.Error() }
+
+// Unwrap allows [errors.Is] and [errors.As].
+func (e UsageError) Unwrap() error { return e.err }
+
+// Unknown rejects arguments of the root command as misspelled commands.
+func Unknown(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("unknown command %q", args[0])
+	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
+		text += " (did you mean " + strings.Join(similar, " or ") + "?)"
+	}
+	return Usage(cmd, errors.New(text))
+}
+
+// Exactly requires the named arguments. The last one is optional if its name ends in "?".
+func Exactly(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		minDistance := len(names)
+		if minDistance > 0 && strings.HasSuffix(names[minDistance-1], "?") {
+			minDistance--
+		}
+		switch {
+		case len(args) < minDistance:
+			return Usage(cmd, fmt.Errorf("missing argument: %s", names[len(args)]))
+		case len(args) > len(names):
+			return Usage(cmd, fmt.Errorf("unexpected argument %q", args[len(names)]))
+		}
+		return nil
+	}
+}

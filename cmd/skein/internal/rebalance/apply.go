@@ -1,0 +1,91 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+func applyCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var f follower
+	cmd := &cobra.Command{
+		Use:   "apply",
+		Short: "Balance the fleet now, even if few connections would move",
+		Long: "Starts a plan that is too small to start automatically, and shows its progress until the fleet is balanced. The usual\n" +
+			"rates apply. Ctrl-C ends the command but not the plan; skein rebalance pause stops the plan.",
+		Example: "  skein rebalance apply\n" +
+			"  skein rebalance apply --detach",
+		Args: command.Exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return apply(cmd.Context(), out, api, f) },
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+// planContinues is printed if the command ends before the plan.
+const planContinues = "The plan continues. Check it with: skein rebalance status"
+
+func apply(ctx context.Context, out *output.Printer, api *remote.Client, f follower) error {
+	var plan planView
+	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+		resp, err := c.Apply(ctx, &fleetv1.ApplyRequest{})
+		if err != nil {
+			return fmt.Errorf("apply: %w", err)
+		}
+		plan = newPlan(resp.GetPlan(), resp.GetGates())
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	text := plan.text()
+	switch {
+	case f.detach && plan.Moves > 0:
+		text = append(text, "", planContinues)
+	case plan.Moves > 0:
+		text = append(text, "")
+	}
+	if err := out.Print(plan, text...); err != nil || plan.Moves == 0 || f.detach {
+		return err
+	}
+	var w planWatch
+	return follow(ctx, out, api, f.interval, planContinues, w.update)
+}
+
+// planWatch stores the latest plan.
+type planWatch struct {
+	number      uint64
+	withoutPlan int // consecutive updates without a plan
+}
+
+// update returns the progress. It is done when the plan has ended, or if no plan begins.
+func (w *planWatch) update(ctx context.Context, c remote.Fleet) (output.Update, error) {
+	s, err := c.PlannerStatus(ctx)
+	if err != nil {
+		return output.Update{}, err
+	}
+	view := newStatus(s, time.Now())
+	l := output.Update{Line: view.line(), View: view}
+	if s.GetCurrent() != nil || s.GetPhase() != fleetv1.Phase_PHASE_BALANCED {
+		w.number, w.withoutPlan = max(s.GetCurrent().GetNumber(), w.number), 0
+		return unlessStalled(l, s), nil
+	}
+	records, err := history(ctx, c)
+	if err != nil {
+		return output.Update{}, err
+	}
+	w.withoutPlan++
+	ended := len(records) > 0 && records[0].Number == w.number
+	if ended {
+		l.Line = "Done: " + records[0].String()
+	}
+	l.Done = ended || w.withoutPlan >= confirmations
+	return l, nil
+}

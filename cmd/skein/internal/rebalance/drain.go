@@ -1,0 +1,126 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// DrainCommand returns skein drain.
+func DrainCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var f follower
+	undo := false
+	cmd := &cobra.Command{
+		Use:   "drain EDGE",
+		Short: "Move all clients away from an edge",
+		Long: "Makes an edge reject new clients and close its connections one after the other, so that the clients reconnect to the\n" +
+			"other edges. The command ends when the edge has no connections left. Then stop the edge, or let it accept clients\n" +
+			"again with --undo. The drain survives a restart of presence, and ends with a restart of the edge.\n\n" +
+			"Clients move only as fast as your handlers admit them again, as far as drain-deadline of the edge allows. The\n" +
+			"progress says what limits the speed.",
+		Example: "  skein drain edge-3\n" +
+			"  skein drain edge-3 --undo",
+		Args:              command.Exactly("EDGE"),
+		ValidArgsFunction: complete.First(api, complete.Edges),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if undo {
+				return undrain(cmd.Context(), out, api, args[0])
+			}
+			return drain(cmd.Context(), out, api, args[0], f)
+		},
+	}
+	cmd.Flags().BoolVar(&undo, "undo", false, "cancel the drain: the edge accepts clients again")
+	f.flags(cmd)
+	return cmd
+}
+
+func undrain(ctx context.Context, out *output.Printer, api *remote.Client, edge string) error {
+	return api.WithFleet(ctx, func(c remote.Fleet) error {
+		return override(ctx, out, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}}, edge+" accepts clients again.")
+	})
+}
+
+func drain(ctx context.Context, out *output.Printer, api *remote.Client, edge string, f follower) error {
+	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}})
+		if err != nil || !f.detach {
+			return err
+		}
+		return out.Print(newOverrides(resp.GetOverrides()), edge+" drains. Check it with: skein top")
+	})
+	if err != nil || f.detach {
+		return err
+	}
+	missed := 0
+	return follow(ctx, out, api, f.interval, edge+" continues to drain.", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+		edges, err := c.Edges(ctx)
+		if err != nil {
+			return output.Update{}, err
+		}
+		if l, reports := draining(edges, edge); reports {
+			missed = 0
+			return l, nil
+		}
+		if missed++; missed < confirmations {
+			return output.Update{Line: edge + " does not report to presence.", View: drainView{Edge: edge, State: "missing"}}, nil
+		}
+		return output.Update{Line: edge + " has left the fleet.", View: drainView{Edge: edge, State: "gone"}, Done: true}, nil
+	})
+}
+
+// drainView is the progress of a drain.
+type drainView struct {
+	Edge        string `json:"edge"`
+	State       string `json:"state"` // "missing" if it does not report, later "gone"
+	Connections uint64 `json:"connections"`
+	Limit       string `json:"limit,omitempty"`   // "delay", "spread", "handler", "deadline" or "requests"
+	Handler     string `json:"handler,omitempty"` // with the limits "handler" and "deadline"
+}
+
+// draining returns the progress of a drain, or false if the edge does not report.
+func draining(edges []*fleetv1.Edge, id string) (output.Update, bool) {
+	i := slices.IndexFunc(edges, func(e *fleetv1.Edge) bool { return e.GetId() == id })
+	if i < 0 {
+		return output.Update{}, false
+	}
+	e := edges[i]
+	view := drainView{Edge: id, State: output.Words(e.GetState(), "EDGE_STATE_"), Connections: e.GetConnections()}
+	if pace := e.GetPace(); pace != nil {
+		view.Limit, view.Handler = output.Words(pace.GetLimit(), "PACE_LIMIT_"), pace.GetHandler()
+	}
+	switch {
+	case e.GetState() != fleetv1.EdgeState_EDGE_STATE_DRAINING:
+		return output.Update{Line: fmt.Sprintf("%s does not drain yet: %s", id, output.Counted(e.GetConnections(), "connection")), View: view}, true
+	case e.GetConnections() > 0:
+		return output.Update{Line: fmt.Sprintf("%s drains: %s left%s", id, output.Counted(e.GetConnections(), "connection"), limitOf(e.GetPace())), View: view}, true
+	}
+	return output.Update{Line: id + " has no connections left. Stop it, or let it accept clients again with --undo.", View: view, Done: true}, true
+}
+
+// limitOf says what limits a drain, as the end of a line. Edges of release 0.3.0 do not report it.
+func limitOf(pace *fleetv1.Pace) string {
+	switch pace.GetLimit() {
+	case fleetv1.PaceLimit_PACE_LIMIT_DELAY:
+		return "; waiting until load balancers have noticed the drain (drain_delay)"
+	case fleetv1.PaceLimit_PACE_LIMIT_SPREAD:
+		return "; limited by drain_spread"
+	case fleetv1.PaceLimit_PACE_LIMIT_HANDLER:
+		left := time.Duration(pace.GetDeadlineMs()) * time.Millisecond //nolint:gosec // from a duration
+		return fmt.Sprintf("; limited by handler %s, for at most %s more (drain_deadline)", pace.GetHandler(), left.Round(time.Second))
+	case fleetv1.PaceLimit_PACE_LIMIT_DEADLINE:
+		return fmt.Sprintf("; faster than handler %s admits them, so clients wait longer; raise drain_deadline", pace.GetHandler())
+	case fleetv1.PaceLimit_PACE_LIMIT_REQUESTS:
+		return "; waiting for the replies to their requests"
+	default:
+		return ""
+	}
+}

@@ -1,0 +1,84 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	"github.com/skein-mesh/skein/internal/stalled"
+	"github.com/skein-mesh/skein/internal/wait"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// follower contains the flags of a command that shows the progress of an operation.
+type follower struct {
+	detach   bool
+	interval time.Duration
+}
+
+func (f *follower) flags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.detach, "detach", false, "start it without waiting for the end")
+	cmd.Flags().DurationVar(&f.interval, "interval", time.Second, "time between two updates")
+}
+
+// unlessStalled returns u, or ends it with a failure if the planner has given up its moves.
+func unlessStalled(u output.Update, s *fleetv1.Status) output.Update {
+	for _, g := range s.GetGates() {
+		if g.GetName() == stalled.Gate {
+			u.Done, u.Failure = true, fmt.Errorf("%s. %s", g.GetReason(), stalled.Advice)
+		}
+	}
+	return u
+}
+
+// confirmations is the number of consecutive updates that must report an absence. A presence
+// instance that has just started, or has just been elected, has no reports yet.
+const confirmations = 5
+
+// maxTimeouts is the number of timeouts after which a command gives up. In the meantime,
+// another presence instance may be elected.
+const maxTimeouts = 6
+
+// follow shows the progress until it is done or ctx ends; then it prints what
+// continues. It repeats failed calls, also to another instance.
+func follow(
+	ctx context.Context, out *output.Printer, api *remote.Client, interval time.Duration, goesOn string,
+	at func(context.Context, remote.Fleet) (output.Update, error),
+) error {
+	p := output.NewProgress(out.Stdout, out.JSON)
+	lastResponse := time.Now()
+	for {
+		var last output.Update
+		err := api.WithFleet(ctx, func(c remote.Fleet) error {
+			for !last.Done {
+				var err error
+				if last, err = at(ctx, c); err != nil {
+					return err
+				}
+				lastResponse = time.Now()
+				p.Show(last)
+				if !last.Done && !wait.Sleep(ctx, interval) {
+					return ctx.Err()
+				}
+			}
+			return nil
+		})
+		switch {
+		case ctx.Err() != nil: // ctrl-C ends the command, but the operation continues
+			p.End(goesOn)
+			return nil //nolint:nilerr // ctrl-C is not an error
+		case err == nil:
+			p.End("")
+			return last.Failure
+		case time.Since(lastResponse) > maxTimeouts*api.Timeout:
+			p.End("")
+			return err
+		}
+		p.Show(output.Update{Line: "Retrying: " + err.Error(), View: map[string]string{"error": err.Error()}})
+		wait.Sleep(ctx, interval) // the loop checks ctx next
+	}
+}

@@ -1,0 +1,174 @@
+package rebalance
+
+import (
+	"context"
+	"io"
+	"math"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// fixedPlanner always has the same status, and a fleet in which the rollout has just begun.
+type fixedPlanner struct {
+	fleetv1.UnimplementedRebalanceServiceServer
+	fleetv1.UnimplementedFleetServiceServer
+
+	status *fleetv1.Status
+}
+
+func (f fixedPlanner) Status(context.Context, *fleetv1.StatusRequest) (*fleetv1.StatusResponse, error) {
+	return &fleetv1.StatusResponse{Status: f.status}, nil
+}
+
+func (fixedPlanner) List(context.Context, *fleetv1.ListRequest) (*fleetv1.ListResponse, error) {
+	return &fleetv1.ListResponse{Fleet: &fleetv1.Fleet{Edges: []*fleetv1.Edge{
+		{Id: "b1", Group: "blue", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: 990, Moved: 10},
+		{Id: "g1", Group: "green", State: fleetv1.EdgeState_EDGE_STATE_READY, Connections: 10},
+	}}}, nil
+}
+
+// planner returns a client of a [fixedPlanner] that runs until the test ends.
+func planner(t *testing.T, status *fleetv1.Status) *remote.Client {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	fleetv1.RegisterRebalanceServiceServer(server, fixedPlanner{status: status})
+	fleetv1.RegisterFleetServiceServer(server, fixedPlanner{})
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	options := remote.Options{PresenceInstances: []string{listener.Addr().String()}, Timeout: time.Minute}
+	return &remote.Client{Options: options, Getenv: func(string) string { return "" }}
+}
+
+// What the planner says of an earlier order is not the end of this one.
+func TestRolloutWaitsForThePlanner(t *testing.T) {
+	rollout := func(seq uint64, from, to string) *fleetv1.Status {
+		r := &fleetv1.Rollout{From: from, To: to, Rate: 1}
+		return &fleetv1.Status{Overrides: &fleetv1.Overrides{Seq: seq, Rollout: r}}
+	}
+	for _, c := range []struct {
+		status *fleetv1.Status
+		done   bool
+		want   string
+	}{
+		{&fleetv1.Status{}, false, "Waiting for the planner"},
+		{rollout(1, "blue", "green"), false, "Waiting for the planner"},
+		{rollout(2, "blue", "green"), false, "blue to green ["},
+		{rollout(3, "blue", "green"), false, "blue to green ["},
+		{rollout(3, "green", "blue"), true, "replaced the rollout: rollout from green to blue at 1/s"},
+		{&fleetv1.Status{Overrides: &fleetv1.Overrides{Seq: 3}}, true, "replaced the rollout: none"},
+	} {
+		err := planner(t, c.status).WithFleet(t.Context(), func(client remote.Fleet) error {
+			ours := &tracker{seq: 2, rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
+			got, err := watchRollout(t.Context(), client, ours)
+			if got.Done != c.done || !strings.Contains(got.Line, c.want) {
+				t.Errorf("%v: got %+v", c.status, got)
+			}
+			return err
+		})
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// An instance that knows half of the fleet does not end a rollout.
+func TestRolloutEndsWhenEveryEdgeReportsIt(t *testing.T) {
+	blue := func(edges int, connections uint64) part { return part{Edges: edges, Connections: connections} }
+	for name, c := range map[string]struct {
+		updates []part
+		want    bool
+	}{
+		"all are empty":    {[]part{blue(2, 9), blue(2, 0)}, true},
+		"at once":          {[]part{blue(2, 0)}, true},
+		"one is not heard": {[]part{blue(2, 9), blue(1, 0)}, false},
+		"nobody is heard":  {[]part{blue(2, 9), blue(0, 0), blue(0, 0), blue(0, 0), blue(0, 0)}, false},
+		"for long":         {[]part{blue(2, 9), blue(0, 0), blue(0, 0), blue(0, 0), blue(0, 0), blue(0, 0)}, true},
+		"for long, not in row": {
+			[]part{blue(2, 9), blue(0, 0), blue(0, 0), blue(0, 0), blue(2, 3), blue(1, 0), blue(1, 0)}, false,
+		},
+	} {
+		var tr tracker
+		got := false
+		for _, p := range c.updates {
+			tr.measure(p, time.Now())
+			got = tr.emptied(p)
+		}
+		if got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestRateIsMeasured(t *testing.T) {
+	var tr tracker
+	at := time.Now()
+	for i, c := range []struct {
+		after time.Duration
+		moved uint64
+		rate  float64
+	}{
+		{0, 0, 0}, {time.Second, 50, 50}, {100 * time.Millisecond, 50, 50}, {900 * time.Millisecond, 110, 60},
+		{time.Second, 110, 60}, {time.Second, 110, 0}, {time.Second, 0, 0},
+	} {
+		at = at.Add(c.after)
+		if tr.measure(part{Moved: c.moved}, at); math.Abs(tr.rate-c.rate) > 1e-9 {
+			t.Errorf("step %d: %v/s, want %v", i, tr.rate, c.rate)
+		}
+	}
+}
+
+func TestRates(t *testing.T) {
+	for text, want := range map[string]float64{"500/s": 500, "500": 500, "0.5/s": 0.5, "1e6": 1e6} {
+		if got, err := parseRate(text); err != nil || got != want {
+			t.Errorf("%q: got %v, %v", text, got, err)
+		}
+	}
+	for _, text := range []string{"", "/s", "0", "-1/s", "NaN", "inf/s", "1e7", "5/m", "5/s/s", "5 /s"} {
+		if got, err := parseRate(text); err == nil || !strings.Contains(err.Error(), "is not a rate; use") {
+			t.Errorf("%q: got %v, %v", text, got, err)
+		}
+	}
+}
+
+func FuzzRate(f *testing.F) {
+	for _, text := range []string{"500/s", "500", "0.5/s", "-1", "1e309", "0x1p-2/s", "NaN"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if rate, err := parseRate(text); err == nil && !(rate > 0 && rate <= maxRate) {
+			t.Errorf("%q is %v", text, rate)
+		}
+	})
+}
+
+func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
+	status := &fleetv1.Status{
+		Phase:     fleetv1.Phase_PHASE_WAITING,
+		Gates:     []*fleetv1.Gate{{Name: "effect", Reason: "40 moves changed nothing"}},
+		Overrides: &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}},
+	}
+	out, api := &output.Printer{Stdout: io.Discard}, planner(t, status)
+	for _, update := range []func(context.Context, remote.Fleet) (output.Update, error){
+		new(planWatch).update,
+		func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+			return watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
+		},
+	} {
+		err := follow(t.Context(), out, api, 0, "", update)
+		if err == nil || !strings.Contains(err.Error(), "changed nothing. Turn off sticky sessions") {
+			t.Errorf("got %v", err)
+		}
+	}
+}

@@ -1,0 +1,173 @@
+package rebalance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/conf"
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// rolloutFlags select the groups and the rate of a rollout.
+type rolloutFlags struct {
+	follower
+
+	from, to, rate string
+}
+
+// RolloutCommand returns skein rollout.
+func RolloutCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var f rolloutFlags
+	cmd := &cobra.Command{
+		Use:                        "rollout --from GROUP --to GROUP",
+		SuggestionsMinimumDistance: 2,
+		Short:                      "Move connections from one group of edges to another",
+		Long: "Moves all clients from one group of edges to another, such as from blue to green, and shows the progress. The load\n" +
+			"balancer sends new clients to the new group immediately. Run it again to change the rate. The edges store the\n" +
+			"rollout, so that it survives a restart of presence. The edge flag --group sets the group of an edge.",
+		Example: "  skein rollout --from blue --to green --rate 500/s\n" +
+			"  skein rollout pause\n" +
+			"  skein rollout abort\n" +
+			"  skein rollout status",
+		Args: command.Unknown,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.from == "" && f.to == "" {
+				return cmd.Help()
+			}
+			r, err := f.rollout()
+			if err != nil {
+				return command.Usage(cmd, err)
+			}
+			return roll(cmd.Context(), out, api, r, f.follower)
+		},
+	}
+	cmd.Flags().StringVar(&f.from, "from", "", "group to move clients away from")
+	cmd.Flags().StringVar(&f.to, "to", "", "group that receives the clients")
+	cmd.Flags().StringVar(&f.rate, "rate", "500/s", "maximum number of connections to move per second, such as 500/s")
+	f.flags(cmd)
+	for _, name := range []string{"from", "to"} {
+		_ = cmd.RegisterFlagCompletionFunc(name, complete.Any(api, complete.Groups)) // the flag exists
+	}
+	cmd.AddCommand(
+		pauseRolloutCommand(out, api, "pause", "Stop moving clients until resume", true),
+		pauseRolloutCommand(out, api, "resume", "Continue the rollout after a pause", false),
+		abortCommand(out, api),
+		rolloutStatusCommand(out, api),
+	)
+	return cmd
+}
+
+// rollout checks all flags before the first call.
+func (f *rolloutFlags) rollout() (*fleetv1.Rollout, error) {
+	var p conf.Problems
+	for _, group := range []struct{ flag, name string }{{"from", f.from}, {"to", f.to}} {
+		p.Check(group.name != "", "%s: missing; name a group of edges with --%[1]s GROUP", group.flag)
+		p.Check(group.name == "" || cluster.CheckID(group.name) == nil, "%s: %q is not a valid group; use letters, digits, '-', '.' and '_'", group.flag, group.name)
+	}
+	p.Check(f.from == "" || f.from != f.to, "from, to: both are %q; name two groups", f.from)
+	rate, err := parseRate(f.rate)
+	p.Check(err == nil, "rate: %w", err)
+	return &fleetv1.Rollout{From: f.from, To: f.to, Rate: rate}, p.Err()
+}
+
+// maxRate is the highest rate that presence accepts.
+const maxRate = 1e6
+
+// parseRate reads a number of moves in a second: "500/s" or "500".
+func parseRate(s string) (float64, error) {
+	rate, err := strconv.ParseFloat(strings.TrimSuffix(s, "/s"), 64)
+	if err != nil || math.IsNaN(rate) || rate <= 0 || rate > maxRate {
+		return 0, fmt.Errorf("%q is not a rate; use a number up to %g, such as 500/s", s, maxRate)
+	}
+	return rate, nil
+}
+
+// roll starts a rollout and shows its progress.
+func roll(ctx context.Context, out *output.Printer, api *remote.Client, r *fleetv1.Rollout, f follower) error {
+	t := tracker{rollout: r}
+	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
+		t.seq = resp.GetOverrides().GetSeq()
+		if err != nil || !f.detach {
+			return err
+		}
+		return out.Print(newOverrides(resp.GetOverrides()), fmt.Sprintf("The rollout from %s to %s has started. Check it with: skein rollout status", r.GetFrom(), r.GetTo()))
+	})
+	if err != nil || f.detach {
+		return err
+	}
+	return follow(ctx, out, api, f.interval, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+		return watchRollout(ctx, c, &t)
+	})
+}
+
+// latestRollout returns the latest rollout.
+func latestRollout(ctx context.Context, c remote.Fleet) (*fleetv1.Rollout, error) {
+	status, err := c.PlannerStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := status.GetOverrides().GetRollout()
+	if r == nil {
+		return nil, errors.New("there is no rollout; start one with: skein rollout --from GROUP --to GROUP")
+	}
+	return r, nil
+}
+
+func pauseRolloutCommand(out *output.Printer, api *remote.Client, name, short string, paused bool) *cobra.Command {
+	return &cobra.Command{
+		Use:   name,
+		Short: short,
+		Args:  command.Exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+				r, err := latestRollout(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				changed := &fleetv1.Rollout{From: r.GetFrom(), To: r.GetTo(), Rate: r.GetRate(), Paused: paused}
+				text := fmt.Sprintf("Paused. No client moves from %s to %s until: skein rollout resume", r.GetFrom(), r.GetTo())
+				if !paused {
+					text = fmt.Sprintf("The rollout from %s to %s continues at %s.", r.GetFrom(), r.GetTo(), perSecond(r.GetRate()))
+				}
+				return override(cmd.Context(), out, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: changed}}, text)
+			})
+		},
+	}
+}
+
+func abortCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+	var f follower
+	cmd := &cobra.Command{
+		Use:   "abort",
+		Short: "Move the clients back to their previous group",
+		Long: "Starts the latest rollout in the opposite direction, at the same rate, and shows the progress. It also works after the\n" +
+			"rollout has finished. A second abort repeats the original rollout.",
+		Args: command.Exactly(),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var back *fleetv1.Rollout
+			err := api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+				r, err := latestRollout(cmd.Context(), c)
+				back = &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			return roll(cmd.Context(), out, api, back, f)
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}

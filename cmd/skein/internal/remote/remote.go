@@ -1,0 +1,232 @@
+// Package remote connects commands to the routers and presence instances of a fleet.
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/pkg/apikey"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/tlsfiles"
+)
+
+// Options say where a fleet is, and how to call it.
+type Options struct {
+	Routers, PresenceInstances []string // gRPC addresses
+
+	Timeout  time.Duration // of each call
+	APIKey   string
+	Insecure bool // the API key may go to other machines without TLS
+	TLS      tlsfiles.TLS
+}
+
+// Client opens the connections of one command. Its fields must not change after the first one.
+type Client struct {
+	Options
+
+	Dial   []grpc.DialOption   // added to every connection
+	Getenv func(string) string // finds the cache folder
+	Note   func(line string)   // tells the user
+
+	secure   secure
+	fallback sync.Once // reports that another member than the configured ones is called
+}
+
+// service is a kind of process that commands call.
+type service struct {
+	name  string // for messages, with its article
+	flag  string
+	start string // how to run one
+}
+
+// Flags that name the members to call.
+const (
+	flagRouter   = "--router"
+	flagPresence = "--presence"
+)
+
+// Router connects to a router of the fleet.
+func (c *Client) Router(ctx context.Context) (*grpc.ClientConn, error) {
+	return c.first(ctx, service{
+		"a router", flagRouter, "bin/skein serve, bin/skein-router, or bin/skein dev --grpc 127.0.0.1:5000",
+	}, c.Routers)
+}
+
+// Presence connects to a presence instance of the fleet.
+func (c *Client) Presence(ctx context.Context) (*grpc.ClientConn, error) {
+	return c.first(ctx, service{
+		"a presence instance", flagPresence, "bin/skein serve, bin/skein-presence, or bin/skein dev --presence-grpc 127.0.0.1:6000",
+	}, c.PresenceInstances)
+}
+
+// first connects to the first configured address that responds, or else to another member
+// of the same fleet that an earlier command found.
+func (c *Client) first(ctx context.Context, s service, configured []string) (*grpc.ClientConn, error) {
+	var errs []error
+	for _, address := range configured {
+		conn, err := c.Connect(ctx, address)
+		if err == nil {
+			c.learn(ctx, conn)
+			return conn, nil
+		}
+		errs = append(errs, err)
+	}
+	reasons := strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; ")
+	for _, address := range c.others(s.flag, configured) {
+		if conn, err := c.Connect(ctx, address); err == nil {
+			c.fallback.Do(func() { // commands that repeat connect each time
+				c.Note(fmt.Sprintf("skein: cannot reach %s at %s; using %s of the same fleet", s.name, strings.Join(configured, ", "), address))
+			})
+			c.learn(ctx, conn)
+			return conn, nil
+		}
+	}
+	return nil, fmt.Errorf("cannot reach %s at %s: %s\nStart Skein with %s, or set the address with %s HOST:PORT.\n"+
+		"If systemd should run it, journalctl -u 'skein*' shows why it does not",
+		s.name, strings.Join(configured, ", "), reasons, s.start, s.flag)
+}
+
+// Connect returns an established connection. It sends a health check, because gRPC dials
+// only for a call. Any response is sufficient, also UNIMPLEMENTED.
+func (c *Client) Connect(ctx context.Context, address string) (*grpc.ClientConn, error) {
+	options, err := c.DialOptions()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := rpc.Dial(address, options...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	_, err = healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
+	if err == nil || status.Code(err) == codes.Unimplemented || conn.GetState() == connectivity.Ready {
+		return conn, nil
+	}
+	_ = conn.Close() // it never worked
+	return nil, Plain(err)
+}
+
+// secure is the result of [Options.Protection].
+type secure struct {
+	once    sync.Once
+	dial    []grpc.DialOption
+	problem error
+}
+
+// DialOptions returns the options of each connection. It reads their files only once.
+func (c *Client) DialOptions() ([]grpc.DialOption, error) {
+	s := &c.secure
+	s.once.Do(func() { s.dial, s.problem = c.Protection(telemetry.Nop(), "") })
+	return slices.Concat(s.dial, c.Dial), s.problem
+}
+
+// Protection returns the dial options for TLS and the API key. tel reports renewals of the
+// certificates. keyFile replaces the option api-key, unless it is empty.
+func (o *Options) Protection(tel *telemetry.Telemetry, keyFile string) ([]grpc.DialOption, error) {
+	var options []grpc.DialOption
+	if o.TLS.Enabled() {
+		files, err := tlsfiles.Load(o.TLS, tel.Log)
+		if err != nil {
+			return nil, err
+		}
+		if err := files.Observe(tel.Meter); err != nil {
+			return nil, err
+		}
+		options = append(options, grpc.WithTransportCredentials(files.ClientCredentials(nil)))
+	}
+	switch {
+	case keyFile != "":
+		if _, err := keyfile.Secret(keyFile); err != nil {
+			return nil, &conf.Error{Problems: []string{"api-key-file: " + err.Error()}}
+		}
+		options = append(options, grpc.WithUnaryInterceptor(sendKeyOf(keyFile)))
+	case o.APIKey != "":
+		options = append(options, apikey.Send(o.APIKey))
+	default:
+		return options, nil
+	}
+	if !o.TLS.Enabled() {
+		options = append(options, grpc.WithTransportCredentials(tlsfiles.Plaintext(o.Insecure, nil)))
+	}
+	return options, nil
+}
+
+// sendKeyOf sends the API key that a file contains at the time of each call.
+func sendKeyOf(file string) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		key, err := keyfile.Secret(file)
+		if err != nil {
+			return status.Errorf(codes.Unauthenticated, "api-key-file: %v", err)
+		}
+		return invoke(apikey.With(ctx, key), method, req, reply, conn, options...)
+	}
+}
+
+// CallContext bounds the time of one call.
+func (c *Client) CallContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, c.Timeout)
+}
+
+// Conn is the connection of a command. Each call, except for streams, has a timeout and returns
+// a [Plain] error.
+type Conn struct {
+	*grpc.ClientConn
+	Timeout time.Duration
+}
+
+// Invoke implements [grpc.ClientConnInterface].
+func (r Conn) Invoke(ctx context.Context, method string, req, reply any, options ...grpc.CallOption) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	return Plain(r.ClientConn.Invoke(ctx, method, req, reply, options...))
+}
+
+// Bounded returns conn with the timeout of the options.
+func (c *Client) Bounded(conn *grpc.ClientConn) Conn { return Conn{conn, c.Timeout} }
+
+// With connects with [Client.Router] or [Client.Presence], calls use, and closes the connection.
+func (c *Client) With(ctx context.Context, connect func(context.Context) (*grpc.ClientConn, error), use func(Conn) error) error {
+	conn, err := connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close() //nolint:errcheck // the calls are complete
+	return use(c.Bounded(conn))
+}
+
+// Plain is err without the prefix of gRPC.
+func Plain(err error) error {
+	s, ok := status.FromError(err)
+	if err == nil || !ok {
+		return err
+	}
+	text := rpc.Message(s)
+	switch s.Code() { //nolint:exhaustive // other codes need no advice
+	case codes.DeadlineExceeded:
+		return errors.New("no response in time; raise --timeout if the process is slow")
+	case codes.Unauthenticated:
+		if strings.Contains(text, "API key") {
+			return fmt.Errorf("%s (%s); this command takes its key from SKEIN_API_KEY", text, s.Code())
+		}
+	case codes.Unimplemented:
+		return errors.New("this process does not support the call; it is skein dev or skein serve, or has another version")
+	case codes.Unavailable, codes.InvalidArgument, codes.ResourceExhausted, codes.NotFound, codes.FailedPrecondition, codes.Aborted:
+		return errors.New(text)
+	}
+	return fmt.Errorf("%s (%s)", text, s.Code())
+}
