@@ -2,6 +2,7 @@ package hub
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/follow"
@@ -108,9 +109,25 @@ func (f *feed) Deliver(b channel.Broadcast) {
 // Stray implements [follow.Sink]. Subscribers that resume notice the position.
 func (f *feed) Stray(b channel.Broadcast) { f.Deliver(b) }
 
-// failInterval is the time between the ends of two channels after a history was lost.
-// Otherwise, all clients would join and reload at the same time.
+// failInterval is the time between the ends of two channels after histories were lost, over all
+// topics. Otherwise, all clients would join and reload at the same time.
 const failInterval = 300 * time.Microsecond
+
+// failTurns gives each of these channels its time.
+type failTurns struct {
+	mu   sync.Mutex
+	next time.Time
+}
+
+// take returns the time until the next free turn.
+func (t *failTurns) take() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	wait := max(t.next.Sub(now), 0)
+	t.next = now.Add(wait + failInterval)
+	return wait
+}
 
 // Lost implements [follow.Sink]. It ends the channels that resume, and all others too if
 // they missed a broadcast. Their clients join again.
@@ -124,22 +141,22 @@ func (f *feed) end(matches func(*Subscription) bool) {
 	if !t.confirmed { // no join is complete, so no subscriber has missed anything
 		return
 	}
-	var after time.Duration
+	ended := false
 	for _, s := range slices.Backward(t.members) { // remove changes the list after s only
 		if !matches(s.subscription()) {
 			continue
 		}
 		t.remove(s)
 		f.hub.counts.members.Add(-1)
-		time.AfterFunc(after, func() {
+		time.AfterFunc(f.hub.failTurns.take(), func() {
 			defer f.hub.later.run()
 			f.shard.mu.Lock()
 			defer f.shard.mu.Unlock()
 			s.Failed()
 		})
-		after += failInterval
+		ended = true
 	}
-	if after > 0 && len(t.members) == 0 {
+	if ended && len(t.members) == 0 {
 		f.hub.vacate(f.shard, t)
 	}
 }

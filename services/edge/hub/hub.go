@@ -97,6 +97,7 @@ type Hub struct {
 	shards    [shardCount]shard
 	counts    counts
 	later     later
+	failTurns failTurns
 }
 
 type shard struct {

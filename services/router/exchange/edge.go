@@ -40,6 +40,8 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 			return nil, nil, ErrAttached
 		case has == is:
 			continued = replaced
+		default: // its host may have restarted before the stream timed out
+			x.absence.EdgeLost(x.opts.Now())
 		}
 	}
 	stream.Continue(continued)

@@ -29,6 +29,7 @@ func (x *Exchange) LinkUp(id string, link Link) {
 	x.audience.Routers.LinkUp(id)
 	x.audience.Edges.LinkUp(id)
 	x.owners.LinkUp(id)
+	x.absence.LinkUp(id, x.opts.Now())
 	x.logs.Connected(id)
 	x.routes.LinkUp(id)
 }
@@ -100,8 +101,8 @@ func (x *Exchange) inboundDown(id string) {
 }
 
 // HandlePeerState handles the state that a peer sends: the subscriptions of its backends,
-// its attached edges, lost deliveries, and the interest entries and histories that it hands
-// over.
+// its attached edges, lost deliveries, absent routers, and the interest entries and histories
+// that it hands over.
 func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	x.begin()
 	defer x.commit()
@@ -120,6 +121,9 @@ func (x *Exchange) HandlePeerState(in *Inbound, m *meshv1.PeerRequest) {
 	for _, interests := range m.GetInterests() {
 		x.audience.Edges.TakeOver(in.id, interests, x.opts.Now())
 		x.wake()
+	}
+	if absence := m.GetAbsence(); absence != nil {
+		x.absence.Reported(absence, x.opts.Now())
 	}
 	x.logs.Handle(in.id, m)
 	if rules := m.GetHello().GetHistories(); rules != nil && !proto.Equal(rules, x.peers[in.id].Hello.GetHistories()) {

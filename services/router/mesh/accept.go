@@ -95,7 +95,8 @@ func (a *accepted) handle(m *meshv1.PeerRequest) error {
 // hasState reports whether m has more than publishes, deliveries and a release.
 func hasState(m *meshv1.PeerRequest) bool {
 	return m.GetSubscriptions() != nil || m.GetEdges() != nil || len(m.GetInterests()) > 0 || m.GetMissed() || m.GetHello() != nil ||
-		len(m.GetHistories()) > 0 || len(m.GetHistoryResponses()) > 0 || m.GetHistoryQuery() != nil || m.GetNoHistories() != 0 || len(m.GetHistoryNotes()) > 0
+		len(m.GetHistories()) > 0 || len(m.GetHistoryResponses()) > 0 || m.GetHistoryQuery() != nil || m.GetNoHistories() != 0 || len(m.GetHistoryNotes()) > 0 ||
+		m.GetAbsence() != nil
 }
 
 func (a *accepted) accept(hello *meshv1.Hello) error {

@@ -230,6 +230,7 @@ func packRequest(items []outItem) *meshv1.PeerRequest {
 			m.HistoryQuery = cmp.Or(it.control.GetHistoryQuery(), m.GetHistoryQuery())
 			m.HistoryNotes = append(m.HistoryNotes, it.control.GetHistoryNotes()...)
 			m.NoHistories = max(m.GetNoHistories(), it.control.GetNoHistories())
+			m.Absence = cmp.Or(it.control.GetAbsence(), m.GetAbsence())
 		}
 	}
 	return m

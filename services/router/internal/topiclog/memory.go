@@ -33,6 +33,7 @@ type memory struct {
 	spare    atomic.Int64 // the sum of kept.spare
 	epochs   atomic.Uint64
 	evicted  uint64 // messages
+	doubts   uint32 // calls of [Logs.Doubt]
 
 	trimming int       // the next group
 	trimmed  time.Time // when the previous one was
@@ -53,6 +54,7 @@ type kept struct {
 	spare   int           // bytes by which its keys exceed its messages; only keys of expired messages can
 	written time.Time     // when it became the last one of byAge
 	needed  time.Time     // time when a subscriber last received its position
+	doubts  uint32        // those of the memory when the log began or arrived
 	sites   siteOrder
 }
 
@@ -81,7 +83,7 @@ func (m *memory) len() (n int) {
 }
 
 func (m *memory) put(topic string, log *history.Log) *kept {
-	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic}
+	g, k := &m.groups[ring.Group(topic)], &kept{Log: log, topic: topic, doubts: m.doubts}
 	g.touch(k, m.c.Now())
 	set(&g.logs, topic, k)
 	m.count(k)
@@ -184,6 +186,7 @@ func (m *memory) Head(topic string, limits namespace.History) (channel.Position,
 
 // Read implements [Log].
 func (m *memory) Read(req *meshv1.ReadHistoryRequest, limits namespace.History) Reader {
+	m.endIfDoubted(m.get(req.GetTopic()))
 	k := m.open(req.GetTopic(), limits)
 	k.needed = m.c.Now()
 	k.Trim(k.needed)
@@ -198,6 +201,19 @@ func (m *memory) Break(topic string, limits namespace.History) {
 		m.remove(k)
 		m.open(topic, limits)
 	}
+}
+
+// doubted reports whether k may lack messages of an absent router.
+func (m *memory) doubted(k *kept) bool { return k.doubts != m.doubts }
+
+// endIfDoubted replaces such a log with an empty one. A deleted log could no longer meet, and end, that of
+// another router. k may be nil.
+func (m *memory) endIfDoubted(k *kept) (ended bool) {
+	if k == nil || !m.doubted(k) || m.c.limits(k.topic) == nil {
+		return false
+	}
+	m.Break(k.topic, *m.c.limits(k.topic))
+	return true
 }
 
 // Reassign implements [Log]. [Transfer] moves the logs.
@@ -216,6 +232,9 @@ func (*memory) AppendsForOthers() bool { return false }
 func (m *memory) Tick(now time.Time) {
 	for range min(now.Sub(m.trimmed)/(trimTime/ring.Groups), ring.Groups) {
 		for _, k := range m.groups[m.trimming].logs {
+			if m.endIfDoubted(k) {
+				continue
+			}
 			used := k.Trim(now)
 			m.count(k)
 			if !used && now.Sub(k.needed) >= history.PositionTTL {

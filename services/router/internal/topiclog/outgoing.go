@@ -15,6 +15,7 @@ const window = 4 << 20
 // outgoing is the side of the previous owner in a [Transfer].
 type outgoing struct {
 	c        *Config
+	memory   *memory
 	returned func(topic string, log *history.Log) // takes a log whose topic this router owns again
 	groups   [ring.Groups]map[string]*moving
 	to       map[string]*queue               // by new owner
@@ -121,8 +122,13 @@ func (o *outgoing) fill(owner string, queue *queue) {
 }
 
 func (o *outgoing) send(l *moving, owner string) {
+	if !o.unsent(l) {
+		return
+	}
+	if limits := o.c.limits(l.topic); limits != nil && o.memory.doubted(l.kept) {
+		l.Log, l.doubts = history.NewLog(*limits, o.c.Now()), o.memory.doubts
+	}
 	switch {
-	case !o.unsent(l):
 	case o.c.Sites != nil && !o.c.Sites.Complete(l.topic):
 		o.drop(l.topic)
 	case owner == o.c.Owners.Self:

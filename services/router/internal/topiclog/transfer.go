@@ -44,7 +44,7 @@ type Transfer struct {
 
 func newTransfer(c *Config, m *memory, h *heads, b *bypass) *Transfer {
 	t := &Transfer{c: c, memory: m, heads: h, bypass: b, in: &incoming{c: c, converged: true, from: map[string]*source{}}}
-	t.out = &outgoing{c: c, returned: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
+	t.out = &outgoing{c: c, memory: m, returned: t.adopt, to: map[string]*queue{}, queries: map[string]*meshv1.HistoryQuery{}}
 	return t
 }
 

@@ -10,6 +10,7 @@ import (
 	v1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -937,7 +938,9 @@ type PeerRequest struct {
 	// history of a topic that belongs to another router.
 	NoHistories uint64 `protobuf:"varint,13,opt,name=no_histories,json=noHistories,proto3" json:"no_histories,omitempty"`
 	// HistoryNotes are about single topics.
-	HistoryNotes  []*HistoryNote `protobuf:"bytes,14,rep,name=history_notes,json=historyNotes,proto3" json:"history_notes,omitempty"`
+	HistoryNotes []*HistoryNote `protobuf:"bytes,14,rep,name=history_notes,json=historyNotes,proto3" json:"history_notes,omitempty"`
+	// Absence is sent on a new stream, so that a router that starts learns of it.
+	Absence       *Absence `protobuf:"bytes,15,opt,name=absence,proto3" json:"absence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,6 +1073,78 @@ func (x *PeerRequest) GetHistoryNotes() []*HistoryNote {
 	return nil
 }
 
+func (x *PeerRequest) GetAbsence() *Absence {
+	if x != nil {
+		return x.Absence
+	}
+	return nil
+}
+
+// Absence names routers that have left the view without a handover, and may still
+// acknowledge messages. Routers before 0.6.0 ignore it.
+type Absence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Routers are their ids.
+	Routers []string `protobuf:"bytes,1,rep,name=routers,proto3" json:"routers,omitempty"`
+	// Fleet is the number of ready routers with which they count as replaced.
+	Fleet int64 `protobuf:"varint,2,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	// Age is the time since the latest one left the view.
+	Age           *durationpb.Duration `protobuf:"bytes,3,opt,name=age,proto3" json:"age,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Absence) Reset() {
+	*x = Absence{}
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Absence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Absence) ProtoMessage() {}
+
+func (x *Absence) ProtoReflect() protoreflect.Message {
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Absence.ProtoReflect.Descriptor instead.
+func (*Absence) Descriptor() ([]byte, []int) {
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Absence) GetRouters() []string {
+	if x != nil {
+		return x.Routers
+	}
+	return nil
+}
+
+func (x *Absence) GetFleet() int64 {
+	if x != nil {
+		return x.Fleet
+	}
+	return 0
+}
+
+func (x *Absence) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
 // HistoryNote is a message between routers about the history of one topic.
 type HistoryNote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1094,7 +1169,7 @@ type HistoryNote struct {
 
 func (x *HistoryNote) Reset() {
 	*x = HistoryNote{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1181,7 @@ func (x *HistoryNote) String() string {
 func (*HistoryNote) ProtoMessage() {}
 
 func (x *HistoryNote) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[10]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1194,7 @@ func (x *HistoryNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryNote.ProtoReflect.Descriptor instead.
 func (*HistoryNote) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{10}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryNote) GetTopic() string {
@@ -1249,7 +1324,7 @@ type HistoryPart struct {
 
 func (x *HistoryPart) Reset() {
 	*x = HistoryPart{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1336,7 @@ func (x *HistoryPart) String() string {
 func (*HistoryPart) ProtoMessage() {}
 
 func (x *HistoryPart) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[11]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1349,7 @@ func (x *HistoryPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPart.ProtoReflect.Descriptor instead.
 func (*HistoryPart) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{11}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryPart) GetTopic() string {
@@ -1331,7 +1406,7 @@ type HistoryEntry struct {
 
 func (x *HistoryEntry) Reset() {
 	*x = HistoryEntry{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1343,7 +1418,7 @@ func (x *HistoryEntry) String() string {
 func (*HistoryEntry) ProtoMessage() {}
 
 func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[12]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1356,7 +1431,7 @@ func (x *HistoryEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryEntry.ProtoReflect.Descriptor instead.
 func (*HistoryEntry) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{12}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryEntry) GetBroadcast() *Broadcast {
@@ -1408,7 +1483,7 @@ type HistoryResponse struct {
 
 func (x *HistoryResponse) Reset() {
 	*x = HistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1495,7 @@ func (x *HistoryResponse) String() string {
 func (*HistoryResponse) ProtoMessage() {}
 
 func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[13]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1508,7 @@ func (x *HistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryResponse.ProtoReflect.Descriptor instead.
 func (*HistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{13}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryResponse) GetTopic() string {
@@ -1464,7 +1539,7 @@ type HistoryQuery struct {
 
 func (x *HistoryQuery) Reset() {
 	*x = HistoryQuery{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1551,7 @@ func (x *HistoryQuery) String() string {
 func (*HistoryQuery) ProtoMessage() {}
 
 func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[14]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1564,7 @@ func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
 func (*HistoryQuery) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{14}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryQuery) GetRound() uint64 {
@@ -1528,7 +1603,7 @@ type ReadHistoryRequest struct {
 
 func (x *ReadHistoryRequest) Reset() {
 	*x = ReadHistoryRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1615,7 @@ func (x *ReadHistoryRequest) String() string {
 func (*ReadHistoryRequest) ProtoMessage() {}
 
 func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[15]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1628,7 @@ func (x *ReadHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryRequest.ProtoReflect.Descriptor instead.
 func (*ReadHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{15}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadHistoryRequest) GetTopic() string {
@@ -1610,7 +1685,7 @@ type ReadHistoryResponse struct {
 
 func (x *ReadHistoryResponse) Reset() {
 	*x = ReadHistoryResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1622,7 +1697,7 @@ func (x *ReadHistoryResponse) String() string {
 func (*ReadHistoryResponse) ProtoMessage() {}
 
 func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[16]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1635,7 +1710,7 @@ func (x *ReadHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ReadHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{16}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadHistoryResponse) GetComplete() bool {
@@ -1688,7 +1763,7 @@ type Subscriptions struct {
 
 func (x *Subscriptions) Reset() {
 	*x = Subscriptions{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1775,7 @@ func (x *Subscriptions) String() string {
 func (*Subscriptions) ProtoMessage() {}
 
 func (x *Subscriptions) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[17]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1788,7 @@ func (x *Subscriptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriptions.ProtoReflect.Descriptor instead.
 func (*Subscriptions) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{17}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Subscriptions) GetSeq() uint64 {
@@ -1769,7 +1844,7 @@ type AttachedEdges struct {
 
 func (x *AttachedEdges) Reset() {
 	*x = AttachedEdges{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1856,7 @@ func (x *AttachedEdges) String() string {
 func (*AttachedEdges) ProtoMessage() {}
 
 func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[18]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1869,7 @@ func (x *AttachedEdges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachedEdges.ProtoReflect.Descriptor instead.
 func (*AttachedEdges) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{18}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AttachedEdges) GetEdges() []*Hello {
@@ -1827,7 +1902,7 @@ type TransferredInterests struct {
 
 func (x *TransferredInterests) Reset() {
 	*x = TransferredInterests{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1914,7 @@ func (x *TransferredInterests) String() string {
 func (*TransferredInterests) ProtoMessage() {}
 
 func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[19]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1927,7 @@ func (x *TransferredInterests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferredInterests.ProtoReflect.Descriptor instead.
 func (*TransferredInterests) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{19}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TransferredInterests) GetEdge() string {
@@ -1915,7 +1990,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2002,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[20]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2015,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{20}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PeerResponse) GetHello() *Hello {
@@ -1997,7 +2072,7 @@ type EdgeCall struct {
 
 func (x *EdgeCall) Reset() {
 	*x = EdgeCall{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2009,7 +2084,7 @@ func (x *EdgeCall) String() string {
 func (*EdgeCall) ProtoMessage() {}
 
 func (x *EdgeCall) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[21]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2022,7 +2097,7 @@ func (x *EdgeCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeCall.ProtoReflect.Descriptor instead.
 func (*EdgeCall) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{21}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EdgeCall) GetSeq() uint64 {
@@ -2196,7 +2271,7 @@ type EdgeResponse struct {
 
 func (x *EdgeResponse) Reset() {
 	*x = EdgeResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2283,7 @@ func (x *EdgeResponse) String() string {
 func (*EdgeResponse) ProtoMessage() {}
 
 func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[22]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2296,7 @@ func (x *EdgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeResponse.ProtoReflect.Descriptor instead.
 func (*EdgeResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{22}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EdgeResponse) GetSeq() uint64 {
@@ -2372,7 +2447,7 @@ type Disconnect struct {
 
 func (x *Disconnect) Reset() {
 	*x = Disconnect{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2459,7 @@ func (x *Disconnect) String() string {
 func (*Disconnect) ProtoMessage() {}
 
 func (x *Disconnect) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[23]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2472,7 @@ func (x *Disconnect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnect.ProtoReflect.Descriptor instead.
 func (*Disconnect) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{23}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Disconnect) GetUser() string {
@@ -2443,7 +2518,7 @@ type Disconnected struct {
 
 func (x *Disconnected) Reset() {
 	*x = Disconnected{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2530,7 @@ func (x *Disconnected) String() string {
 func (*Disconnected) ProtoMessage() {}
 
 func (x *Disconnected) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[24]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2543,7 @@ func (x *Disconnected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disconnected.ProtoReflect.Descriptor instead.
 func (*Disconnected) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{24}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Disconnected) GetConnections() uint64 {
@@ -2513,7 +2588,7 @@ type PollRequest struct {
 
 func (x *PollRequest) Reset() {
 	*x = PollRequest{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2600,7 @@ func (x *PollRequest) String() string {
 func (*PollRequest) ProtoMessage() {}
 
 func (x *PollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[25]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2613,7 @@ func (x *PollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollRequest.ProtoReflect.Descriptor instead.
 func (*PollRequest) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{25}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PollRequest) GetEdge() string {
@@ -2596,7 +2671,7 @@ type PollMessage struct {
 
 func (x *PollMessage) Reset() {
 	*x = PollMessage{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2608,7 +2683,7 @@ func (x *PollMessage) String() string {
 func (*PollMessage) ProtoMessage() {}
 
 func (x *PollMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[26]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2621,7 +2696,7 @@ func (x *PollMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollMessage.ProtoReflect.Descriptor instead.
 func (*PollMessage) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{26}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PollMessage) GetData() []byte {
@@ -2655,7 +2730,7 @@ type PollResponse struct {
 
 func (x *PollResponse) Reset() {
 	*x = PollResponse{}
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2742,7 @@ func (x *PollResponse) String() string {
 func (*PollResponse) ProtoMessage() {}
 
 func (x *PollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[27]
+	mi := &file_skein_mesh_v1_mesh_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2755,7 @@ func (x *PollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollResponse.ProtoReflect.Descriptor instead.
 func (*PollResponse) Descriptor() ([]byte, []int) {
-	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{27}
+	return file_skein_mesh_v1_mesh_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PollResponse) GetStatus() uint32 {
@@ -2708,7 +2783,7 @@ var File_skein_mesh_v1_mesh_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\n" +
-	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xa2\x02\n" +
+	"\x18skein/mesh/v1/mesh.proto\x12\rskein.mesh.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x19skein/admin/v1/node.proto\x1a\x1dskein/mesh/v1/broadcast.proto\x1a\x1bskein/mesh/v1/inspect.proto\x1a\x18skein/mesh/v1/view.proto\"\xa2\x02\n" +
 	"\x05Hello\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -2772,7 +2847,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x04next\x18\t \x01(\v2\x17.skein.mesh.v1.PositionR\x04next\"3\n" +
 	"\vInterestAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\x04R\x04view\"\xe1\x05\n" +
+	"\x04view\x18\x02 \x01(\x04R\x04view\"\x93\x06\n" +
 	"\vPeerRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.skein.mesh.v1.HelloR\x05hello\x12B\n" +
 	"\rsubscriptions\x18\x02 \x01(\v2\x1c.skein.mesh.v1.SubscriptionsR\rsubscriptions\x122\n" +
@@ -2790,7 +2865,12 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x11history_responses\x18\v \x03(\v2\x1e.skein.mesh.v1.HistoryResponseR\x10historyResponses\x12@\n" +
 	"\rhistory_query\x18\f \x01(\v2\x1b.skein.mesh.v1.HistoryQueryR\fhistoryQuery\x12!\n" +
 	"\fno_histories\x18\r \x01(\x04R\vnoHistories\x12?\n" +
-	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\"\xf9\x01\n" +
+	"\rhistory_notes\x18\x0e \x03(\v2\x1a.skein.mesh.v1.HistoryNoteR\fhistoryNotes\x120\n" +
+	"\aabsence\x18\x0f \x01(\v2\x16.skein.mesh.v1.AbsenceR\aabsence\"f\n" +
+	"\aAbsence\x12\x18\n" +
+	"\arouters\x18\x01 \x03(\tR\arouters\x12\x14\n" +
+	"\x05fleet\x18\x02 \x01(\x03R\x05fleet\x12+\n" +
+	"\x03age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x03age\"\xf9\x01\n" +
 	"\vHistoryNote\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x125\n" +
 	"\x06wanted\x18\x02 \x01(\v2\x1b.skein.mesh.v1.HistoryQueryH\x00R\x06wanted\x12\x18\n" +
@@ -2924,7 +3004,7 @@ func file_skein_mesh_v1_mesh_proto_rawDescGZIP() []byte {
 }
 
 var file_skein_mesh_v1_mesh_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_skein_mesh_v1_mesh_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(PublishError)(0),            // 0: skein.mesh.v1.PublishError
 	(*Hello)(nil),                // 1: skein.mesh.v1.Hello
@@ -2937,36 +3017,38 @@ var file_skein_mesh_v1_mesh_proto_goTypes = []any{
 	(*AttachResponse)(nil),       // 8: skein.mesh.v1.AttachResponse
 	(*InterestAck)(nil),          // 9: skein.mesh.v1.InterestAck
 	(*PeerRequest)(nil),          // 10: skein.mesh.v1.PeerRequest
-	(*HistoryNote)(nil),          // 11: skein.mesh.v1.HistoryNote
-	(*HistoryPart)(nil),          // 12: skein.mesh.v1.HistoryPart
-	(*HistoryEntry)(nil),         // 13: skein.mesh.v1.HistoryEntry
-	(*HistoryResponse)(nil),      // 14: skein.mesh.v1.HistoryResponse
-	(*HistoryQuery)(nil),         // 15: skein.mesh.v1.HistoryQuery
-	(*ReadHistoryRequest)(nil),   // 16: skein.mesh.v1.ReadHistoryRequest
-	(*ReadHistoryResponse)(nil),  // 17: skein.mesh.v1.ReadHistoryResponse
-	(*Subscriptions)(nil),        // 18: skein.mesh.v1.Subscriptions
-	(*AttachedEdges)(nil),        // 19: skein.mesh.v1.AttachedEdges
-	(*TransferredInterests)(nil), // 20: skein.mesh.v1.TransferredInterests
-	(*PeerResponse)(nil),         // 21: skein.mesh.v1.PeerResponse
-	(*EdgeCall)(nil),             // 22: skein.mesh.v1.EdgeCall
-	(*EdgeResponse)(nil),         // 23: skein.mesh.v1.EdgeResponse
-	(*Disconnect)(nil),           // 24: skein.mesh.v1.Disconnect
-	(*Disconnected)(nil),         // 25: skein.mesh.v1.Disconnected
-	(*PollRequest)(nil),          // 26: skein.mesh.v1.PollRequest
-	(*PollMessage)(nil),          // 27: skein.mesh.v1.PollMessage
-	(*PollResponse)(nil),         // 28: skein.mesh.v1.PollResponse
-	(*Broadcast)(nil),            // 29: skein.mesh.v1.Broadcast
-	(*View)(nil),                 // 30: skein.mesh.v1.View
-	(*Inspect)(nil),              // 31: skein.mesh.v1.Inspect
-	(*SetLogLevel)(nil),          // 32: skein.mesh.v1.SetLogLevel
-	(*SetSampling)(nil),          // 33: skein.mesh.v1.SetSampling
-	(*Reload)(nil),               // 34: skein.mesh.v1.Reload
-	(*Inspected)(nil),            // 35: skein.mesh.v1.Inspected
-	(*v1.NodeInfo)(nil),          // 36: skein.admin.v1.NodeInfo
-	(*v1.LogLevel)(nil),          // 37: skein.admin.v1.LogLevel
-	(*SamplingSet)(nil),          // 38: skein.mesh.v1.SamplingSet
-	(*v1.ReloadResult)(nil),      // 39: skein.admin.v1.ReloadResult
-	(*Connection)(nil),           // 40: skein.mesh.v1.Connection
+	(*Absence)(nil),              // 11: skein.mesh.v1.Absence
+	(*HistoryNote)(nil),          // 12: skein.mesh.v1.HistoryNote
+	(*HistoryPart)(nil),          // 13: skein.mesh.v1.HistoryPart
+	(*HistoryEntry)(nil),         // 14: skein.mesh.v1.HistoryEntry
+	(*HistoryResponse)(nil),      // 15: skein.mesh.v1.HistoryResponse
+	(*HistoryQuery)(nil),         // 16: skein.mesh.v1.HistoryQuery
+	(*ReadHistoryRequest)(nil),   // 17: skein.mesh.v1.ReadHistoryRequest
+	(*ReadHistoryResponse)(nil),  // 18: skein.mesh.v1.ReadHistoryResponse
+	(*Subscriptions)(nil),        // 19: skein.mesh.v1.Subscriptions
+	(*AttachedEdges)(nil),        // 20: skein.mesh.v1.AttachedEdges
+	(*TransferredInterests)(nil), // 21: skein.mesh.v1.TransferredInterests
+	(*PeerResponse)(nil),         // 22: skein.mesh.v1.PeerResponse
+	(*EdgeCall)(nil),             // 23: skein.mesh.v1.EdgeCall
+	(*EdgeResponse)(nil),         // 24: skein.mesh.v1.EdgeResponse
+	(*Disconnect)(nil),           // 25: skein.mesh.v1.Disconnect
+	(*Disconnected)(nil),         // 26: skein.mesh.v1.Disconnected
+	(*PollRequest)(nil),          // 27: skein.mesh.v1.PollRequest
+	(*PollMessage)(nil),          // 28: skein.mesh.v1.PollMessage
+	(*PollResponse)(nil),         // 29: skein.mesh.v1.PollResponse
+	(*Broadcast)(nil),            // 30: skein.mesh.v1.Broadcast
+	(*View)(nil),                 // 31: skein.mesh.v1.View
+	(*durationpb.Duration)(nil),  // 32: google.protobuf.Duration
+	(*Inspect)(nil),              // 33: skein.mesh.v1.Inspect
+	(*SetLogLevel)(nil),          // 34: skein.mesh.v1.SetLogLevel
+	(*SetSampling)(nil),          // 35: skein.mesh.v1.SetSampling
+	(*Reload)(nil),               // 36: skein.mesh.v1.Reload
+	(*Inspected)(nil),            // 37: skein.mesh.v1.Inspected
+	(*v1.NodeInfo)(nil),          // 38: skein.admin.v1.NodeInfo
+	(*v1.LogLevel)(nil),          // 39: skein.admin.v1.LogLevel
+	(*SamplingSet)(nil),          // 40: skein.mesh.v1.SamplingSet
+	(*v1.ReloadResult)(nil),      // 41: skein.admin.v1.ReloadResult
+	(*Connection)(nil),           // 42: skein.mesh.v1.Connection
 }
 var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	3,  // 0: skein.mesh.v1.Hello.received:type_name -> skein.mesh.v1.Position
@@ -2974,62 +3056,64 @@ var file_skein_mesh_v1_mesh_proto_depIdxs = []int32{
 	1,  // 2: skein.mesh.v1.AttachRequest.hello:type_name -> skein.mesh.v1.Hello
 	5,  // 3: skein.mesh.v1.AttachRequest.interest:type_name -> skein.mesh.v1.Interest
 	6,  // 4: skein.mesh.v1.AttachRequest.publishes:type_name -> skein.mesh.v1.Publish
-	23, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
-	29, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
+	24, // 5: skein.mesh.v1.AttachRequest.responses:type_name -> skein.mesh.v1.EdgeResponse
+	30, // 6: skein.mesh.v1.Publish.broadcast:type_name -> skein.mesh.v1.Broadcast
 	0,  // 7: skein.mesh.v1.PublishAck.error:type_name -> skein.mesh.v1.PublishError
 	1,  // 8: skein.mesh.v1.AttachResponse.hello:type_name -> skein.mesh.v1.Hello
-	30, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
-	29, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
+	31, // 9: skein.mesh.v1.AttachResponse.view:type_name -> skein.mesh.v1.View
+	30, // 10: skein.mesh.v1.AttachResponse.deliveries:type_name -> skein.mesh.v1.Broadcast
 	7,  // 11: skein.mesh.v1.AttachResponse.acks:type_name -> skein.mesh.v1.PublishAck
 	9,  // 12: skein.mesh.v1.AttachResponse.interest_ack:type_name -> skein.mesh.v1.InterestAck
-	22, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
+	23, // 13: skein.mesh.v1.AttachResponse.calls:type_name -> skein.mesh.v1.EdgeCall
 	3,  // 14: skein.mesh.v1.AttachResponse.next:type_name -> skein.mesh.v1.Position
 	1,  // 15: skein.mesh.v1.PeerRequest.hello:type_name -> skein.mesh.v1.Hello
-	18, // 16: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
-	19, // 17: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
-	20, // 18: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
+	19, // 16: skein.mesh.v1.PeerRequest.subscriptions:type_name -> skein.mesh.v1.Subscriptions
+	20, // 17: skein.mesh.v1.PeerRequest.edges:type_name -> skein.mesh.v1.AttachedEdges
+	21, // 18: skein.mesh.v1.PeerRequest.interests:type_name -> skein.mesh.v1.TransferredInterests
 	6,  // 19: skein.mesh.v1.PeerRequest.forwards:type_name -> skein.mesh.v1.Publish
-	29, // 20: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
-	12, // 21: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
-	14, // 22: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
-	15, // 23: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
-	11, // 24: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
-	15, // 25: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
-	13, // 26: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
-	29, // 27: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
-	29, // 28: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
-	1,  // 29: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
-	1,  // 30: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
-	7,  // 31: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
-	24, // 32: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
-	26, // 33: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
-	31, // 34: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
-	32, // 35: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
-	33, // 36: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
-	34, // 37: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
-	25, // 38: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
-	28, // 39: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
-	35, // 40: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
-	36, // 41: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
-	37, // 42: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
-	38, // 43: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
-	39, // 44: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
-	40, // 45: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
-	27, // 46: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
-	27, // 47: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
-	4,  // 48: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
-	10, // 49: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
-	26, // 50: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
-	16, // 51: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
-	8,  // 52: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
-	21, // 53: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
-	28, // 54: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
-	17, // 55: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
-	52, // [52:56] is the sub-list for method output_type
-	48, // [48:52] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	30, // 20: skein.mesh.v1.PeerRequest.deliveries:type_name -> skein.mesh.v1.Broadcast
+	13, // 21: skein.mesh.v1.PeerRequest.histories:type_name -> skein.mesh.v1.HistoryPart
+	15, // 22: skein.mesh.v1.PeerRequest.history_responses:type_name -> skein.mesh.v1.HistoryResponse
+	16, // 23: skein.mesh.v1.PeerRequest.history_query:type_name -> skein.mesh.v1.HistoryQuery
+	12, // 24: skein.mesh.v1.PeerRequest.history_notes:type_name -> skein.mesh.v1.HistoryNote
+	11, // 25: skein.mesh.v1.PeerRequest.absence:type_name -> skein.mesh.v1.Absence
+	32, // 26: skein.mesh.v1.Absence.age:type_name -> google.protobuf.Duration
+	16, // 27: skein.mesh.v1.HistoryNote.wanted:type_name -> skein.mesh.v1.HistoryQuery
+	14, // 28: skein.mesh.v1.HistoryPart.entries:type_name -> skein.mesh.v1.HistoryEntry
+	30, // 29: skein.mesh.v1.HistoryEntry.broadcast:type_name -> skein.mesh.v1.Broadcast
+	30, // 30: skein.mesh.v1.ReadHistoryResponse.messages:type_name -> skein.mesh.v1.Broadcast
+	1,  // 31: skein.mesh.v1.AttachedEdges.edges:type_name -> skein.mesh.v1.Hello
+	1,  // 32: skein.mesh.v1.PeerResponse.hello:type_name -> skein.mesh.v1.Hello
+	7,  // 33: skein.mesh.v1.PeerResponse.acks:type_name -> skein.mesh.v1.PublishAck
+	25, // 34: skein.mesh.v1.EdgeCall.disconnect:type_name -> skein.mesh.v1.Disconnect
+	27, // 35: skein.mesh.v1.EdgeCall.poll:type_name -> skein.mesh.v1.PollRequest
+	33, // 36: skein.mesh.v1.EdgeCall.inspect:type_name -> skein.mesh.v1.Inspect
+	34, // 37: skein.mesh.v1.EdgeCall.set_log_level:type_name -> skein.mesh.v1.SetLogLevel
+	35, // 38: skein.mesh.v1.EdgeCall.set_sampling:type_name -> skein.mesh.v1.SetSampling
+	36, // 39: skein.mesh.v1.EdgeCall.reload:type_name -> skein.mesh.v1.Reload
+	26, // 40: skein.mesh.v1.EdgeResponse.disconnected:type_name -> skein.mesh.v1.Disconnected
+	29, // 41: skein.mesh.v1.EdgeResponse.poll:type_name -> skein.mesh.v1.PollResponse
+	37, // 42: skein.mesh.v1.EdgeResponse.inspected:type_name -> skein.mesh.v1.Inspected
+	38, // 43: skein.mesh.v1.EdgeResponse.node:type_name -> skein.admin.v1.NodeInfo
+	39, // 44: skein.mesh.v1.EdgeResponse.log_level:type_name -> skein.admin.v1.LogLevel
+	40, // 45: skein.mesh.v1.EdgeResponse.sampling_set:type_name -> skein.mesh.v1.SamplingSet
+	41, // 46: skein.mesh.v1.EdgeResponse.reloaded:type_name -> skein.admin.v1.ReloadResult
+	42, // 47: skein.mesh.v1.Disconnect.connection:type_name -> skein.mesh.v1.Connection
+	28, // 48: skein.mesh.v1.PollRequest.messages:type_name -> skein.mesh.v1.PollMessage
+	28, // 49: skein.mesh.v1.PollResponse.messages:type_name -> skein.mesh.v1.PollMessage
+	4,  // 50: skein.mesh.v1.MeshService.Attach:input_type -> skein.mesh.v1.AttachRequest
+	10, // 51: skein.mesh.v1.MeshService.Peer:input_type -> skein.mesh.v1.PeerRequest
+	27, // 52: skein.mesh.v1.MeshService.Poll:input_type -> skein.mesh.v1.PollRequest
+	17, // 53: skein.mesh.v1.MeshService.ReadHistory:input_type -> skein.mesh.v1.ReadHistoryRequest
+	8,  // 54: skein.mesh.v1.MeshService.Attach:output_type -> skein.mesh.v1.AttachResponse
+	22, // 55: skein.mesh.v1.MeshService.Peer:output_type -> skein.mesh.v1.PeerResponse
+	29, // 56: skein.mesh.v1.MeshService.Poll:output_type -> skein.mesh.v1.PollResponse
+	18, // 57: skein.mesh.v1.MeshService.ReadHistory:output_type -> skein.mesh.v1.ReadHistoryResponse
+	54, // [54:58] is the sub-list for method output_type
+	50, // [50:54] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_skein_mesh_v1_mesh_proto_init() }
@@ -3040,14 +3124,14 @@ func file_skein_mesh_v1_mesh_proto_init() {
 	file_skein_mesh_v1_broadcast_proto_init()
 	file_skein_mesh_v1_inspect_proto_init()
 	file_skein_mesh_v1_view_proto_init()
-	file_skein_mesh_v1_mesh_proto_msgTypes[10].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[11].OneofWrappers = []any{
 		(*HistoryNote_Wanted)(nil),
 		(*HistoryNote_Absent)(nil),
 		(*HistoryNote_Receiving)(nil),
 		(*HistoryNote_Bypassed)(nil),
 		(*HistoryNote_BypassedGroup)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[21].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[22].OneofWrappers = []any{
 		(*EdgeCall_Disconnect)(nil),
 		(*EdgeCall_Poll)(nil),
 		(*EdgeCall_Cancel)(nil),
@@ -3057,7 +3141,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 		(*EdgeCall_SetSampling)(nil),
 		(*EdgeCall_Reload)(nil),
 	}
-	file_skein_mesh_v1_mesh_proto_msgTypes[22].OneofWrappers = []any{
+	file_skein_mesh_v1_mesh_proto_msgTypes[23].OneofWrappers = []any{
 		(*EdgeResponse_Disconnected)(nil),
 		(*EdgeResponse_Poll)(nil),
 		(*EdgeResponse_Inspected)(nil),
@@ -3072,7 +3156,7 @@ func file_skein_mesh_v1_mesh_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skein_mesh_v1_mesh_proto_rawDesc), len(file_skein_mesh_v1_mesh_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
