@@ -9,11 +9,14 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	advertised "github.com/skein-mesh/skein/internal/advertise"
 )
 
 // Reachable returns the address at which other processes reach a server that listens on
 // listen. This is advertise if it is set, and otherwise listen. If the server listens on
-// all interfaces, it is the first private address of the host.
+// all interfaces, it is the first private address of the host that is not on the bridge of a container
+// engine. If there is only such a bridge, it is the address of the default route.
 func Reachable(listen net.Addr, advertise string) (string, error) {
 	if advertise != "" {
 		host, port, err := SplitHostPort(advertise)
@@ -26,14 +29,12 @@ func Reachable(listen net.Addr, advertise string) (string, error) {
 	if !ok || !tcp.IP.IsUnspecified() {
 		return listen.String(), nil
 	}
-	addresses, err := net.InterfaceAddrs()
+	machine, err := advertised.Read()
 	if err != nil {
 		return "", fmt.Errorf("cluster: find this host's address: %w", err)
 	}
-	for _, a := range addresses {
-		if network, ok := a.(*net.IPNet); ok && network.IP.IsPrivate() {
-			return (&net.TCPAddr{IP: network.IP, Port: tcp.Port}).String(), nil
-		}
+	if host := machine.Service(context.Background(), nil); host.IsValid() { //nolint:forbidigo // without peers, it does not wait
+		return net.JoinHostPort(host.String(), strconv.Itoa(tcp.Port)), nil
 	}
 	return "", errors.New("cluster: this host has no private address; set the address at which other processes reach it")
 }

@@ -22,7 +22,8 @@ func reach(f Fleet) []Finding {
 		all = append(all, Finding{
 			UnreachableOwner, r.ID, fmt.Sprintf("router %s at %s does not respond: %s", r.ID, r.Address, r.Problem),
 			"Gossip still lists it as alive. Until gossip removes it, publishes to its topics can fail.",
-			"Check that the process runs, and that this machine and the edges can reach its gRPC address. Gossip removes a stopped process within seconds.",
+			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, " +
+				"set grpc-advertise of that router. Gossip removes a stopped process within seconds.",
 		})
 	}
 	for _, p := range f.Presence {
@@ -32,7 +33,8 @@ func reach(f Fleet) []Finding {
 		all = append(all, Finding{
 			UnreachablePresence, p.ID, fmt.Sprintf("presence instance %s at %s does not respond: %s", p.ID, p.Address, p.Problem),
 			"The presence lists of its topics are not updated. If it is the elected instance, rebalancing stops.",
-			"Check that the process runs, and that this machine and the edges can reach its gRPC address.",
+			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, " +
+				"set grpc-advertise of that instance.",
 		})
 	}
 	return all
@@ -103,7 +105,8 @@ func attachments(f Fleet) []Finding {
 		all = append(all, Finding{
 			UnreachableOwner, r.ID, fmt.Sprintf("%s cannot reach router %s at %s", edges+strings.Join(cutOff, ", "), r.ID, r.Address),
 			"Their clients cannot use the topics that this router owns: after 5 s, joins and pushes fail there. All other topics work.",
-			"Check that the edges can open a TCP connection to this address. Until they can, stop the router: the remaining routers take over its topics.",
+			"Check that the edges can open a TCP connection to this address. If it is wrong, set grpc-advertise of the router. " +
+				"Until they can, stop the router: the remaining routers take over its topics.",
 		})
 	}
 	for _, e := range f.Edges {

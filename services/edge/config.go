@@ -81,7 +81,7 @@ type Sockets struct {
 type Balance struct {
 	Group       string        `conf:"group" reload:"true" usage:"group of this edge, such as blue or green; a rollout moves connections from one group to another"`
 	Revision    string        `conf:"revision" usage:"revision of the deployment, such as the pod-template-hash in Kubernetes. During a rolling restart with the same version, clients move to edges with the new revision, which do not restart again"`
-	Advertise   string        `conf:"advertise" usage:"host:port where load balancers reach this edge, if they receive the edges from presence instances, such as Envoy (default: the listen address; if that is 0.0.0.0 or ::, the first private address of this host)"`
+	Advertise   string        `conf:"advertise" usage:"host:port where load balancers reach this edge, if they receive the edges from presence instances, such as Envoy (default: the listen address; if that is 0.0.0.0 or ::, the first private address of this host that is not on a bridge for containers)"`
 	Capacity    int           `conf:"capacity" reload:"true" usage:"share of connections for this edge in percent; an edge with 200 gets twice as many as one with 100"`
 	MaxLifetime time.Duration `conf:"max-lifetime" reload:"true" usage:"age at which a connection is closed when it has no pending requests, with a variation of 10 %; 0s turns the limit off"`
 }

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -32,17 +33,28 @@ const (
 	strandedInterval = time.Minute // between two warnings of a router that finds no fleet
 )
 
-// runLifecycle changes the state from joining to ready, and to leaving when ctx ends.
+// runLifecycle changes the state from joining to ready, and to leaving when ctx ends. A router
+// that turns out to be unreachable joins again.
 func (r *Router) runLifecycle(ctx context.Context) error {
-	began := time.Now()
-	r.join(ctx)
-	if ctx.Err() == nil {
+	started := sync.OnceFunc(func() { close(r.started) })
+	for {
+		began := time.Now()
+		r.join(ctx, started)
+		if ctx.Err() != nil {
+			break
+		}
 		if err := r.become(cluster.StateReady); err != nil {
 			return err
 		}
 		r.setReady(true)
 		r.deps.Telemetry.Log.InfoContext(ctx, "ready", "after", time.Since(began))
-		r.watchID(ctx)
+		r.watch(ctx)
+		if ctx.Err() != nil {
+			break
+		}
+		if err := r.become(cluster.StateJoining); err != nil {
+			return err
+		}
 	}
 	r.setReady(false)
 	return r.leave(context.WithoutCancel(ctx))
@@ -63,8 +75,8 @@ type leaver interface {
 //
 // A router that finds no ready router cannot tell a first start from a restart. So it gives running
 // routers and edges the time to find it. If it is stranded, it also needs one of them to do so.
-// No timeout ends the wait for routers that it reaches: they would keep the topics that it takes.
-func (r *Router) join(ctx context.Context) {
+// No timeout ends the wait for routers that gossip lists: they would keep the topics that it takes.
+func (r *Router) join(ctx context.Context, started func()) {
 	log, began := r.deps.Telemetry.Log, time.Now()
 	s, seeks := r.deps.Membership.(seeker)
 	stranded := func() bool { return seeks && s.Stranded() && len(r.exchange.Edges()) == 0 }
@@ -73,14 +85,15 @@ func (r *Router) join(ctx context.Context) {
 		return found && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
 	joined := r.await(ctx, JoinTime, prepared)
-	close(r.started)
+	started()
 	mayServe := func() bool {
 		r.unknown.Store(r.unknownToPeers())
 		return !stranded() && !r.unknown.Load()
 	}
 	for !joined && ctx.Err() == nil && !mayServe() {
 		if r.unknown.Load() {
-			log.WarnContext(ctx, "other routers have not connected to this one, owning no topics until they do; check grpc-advertise and the firewall")
+			log.WarnContext(ctx, "other routers have not connected to this one, owning no topics until they do; check grpc-advertise and the firewall",
+				"address", r.deps.Membership.Self().Address)
 		} else {
 			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		}
@@ -90,15 +103,17 @@ func (r *Router) join(ctx context.Context) {
 			joined = r.await(ctx, JoinTime, prepared)
 		}
 	}
+	r.unknown.Store(false)
 	if !joined && ctx.Err() == nil {
 		log.WarnContext(ctx, "join timeout reached, serving without some edges or routers", "waited", time.Since(began), "unreachable", r.exchange.Suspects())
 	}
 }
 
-// watchID returns when ctx ends. While this router has a [cluster.Successor], it is not
-// ready and accepts no streams.
-func (r *Router) watchID(ctx context.Context) {
-	for replaced := false; wait.Sleep(ctx, idInterval); {
+// watch returns when ctx ends, or when the first contact with other routers fails. While this router has a
+// [cluster.Successor], it is not ready and accepts no streams.
+func (r *Router) watch(ctx context.Context) {
+	contact := firstContact{router: r}
+	for replaced := false; (replaced || !contact.failed()) && wait.Sleep(ctx, idInterval); {
 		other, now := cluster.Successor(r.deps.Membership.Members(), r.deps.Membership.Self())
 		if now == replaced {
 			continue

@@ -1,0 +1,60 @@
+package router
+
+import (
+	"slices"
+	"time"
+
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+)
+
+// unknownToPeers reports whether gossip lists other routers and none has a stream to this one, or a fleet is
+// serving and fewer of its routers have such a stream than this router reaches.
+func (r *Router) unknownToPeers() bool {
+	others, unreachable, inbound := r.otherRouters(), r.exchange.Suspects(), int(r.inbound.Load())
+	if len(others) > 0 && inbound == 0 {
+		return true
+	}
+	reached := slices.DeleteFunc(others, func(m *meshv1.Member) bool { return slices.Contains(unreachable, m.GetId()) })
+	return r.exchange.View().GetHash() != 0 && inbound < len(reached)
+}
+
+// otherRouters returns those in the view that are not leaving.
+func (r *Router) otherRouters() []*meshv1.Member {
+	self := r.deps.Membership.Self().ID
+	return slices.DeleteFunc(slices.Clone(r.exchange.View().GetMembers()), func(m *meshv1.Member) bool {
+		return m.GetRole() != meshv1.Role_ROLE_ROUTER || m.GetState() == meshv1.State_STATE_LEAVING || m.GetId() == self
+	})
+}
+
+// firstContact finds out whether peers reach a router that began alone. Its join could not show that.
+type firstContact struct {
+	router    *Router
+	connected bool      // another router has
+	without   time.Time // since when another router serves without a stream to this one
+}
+
+// failed reports whether another router has been serving for some time, and none has ever connected to this one.
+func (c *firstContact) failed() bool {
+	serves := func(m *meshv1.Member) bool { return m.GetState() == meshv1.State_STATE_READY }
+	c.connected = c.connected || c.router.inbound.Load() > 0
+	if c.without.IsZero() || c.connected || !slices.ContainsFunc(c.router.otherRouters(), serves) {
+		c.without = time.Now()
+	}
+	return time.Since(c.without) > JoinTime
+}
+
+// unknownFindings describes a router that owns no topics for that reason.
+func (r *Router) unknownFindings() []*adminv1.Finding {
+	if !r.unknown.Load() {
+		return nil
+	}
+	self := r.deps.Membership.Self()
+	return []*adminv1.Finding{{
+		Check: "router-unknown", Subject: self.ID,
+		Text: "other routers have not connected to the router " + self.ID + " at " + self.Address,
+		Meaning: "It owns no topics until they do. It forwards publishes to the routers that it reaches, or refuses them.",
+		Advice:  "Set grpc-advertise to an address that all routers and edges reach, or open its port in the firewall. " +
+			"The gossip ports must allow UDP and TCP.",
+	}}
+}
