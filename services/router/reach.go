@@ -52,9 +52,9 @@ func (r *Router) unknownFindings() []*adminv1.Finding {
 	self := r.deps.Membership.Self()
 	return []*adminv1.Finding{{
 		Check: "router-unknown", Subject: self.ID,
-		Text: "other routers have not connected to the router " + self.ID + " at " + self.Address,
+		Text:    "other routers have not connected to the router " + self.ID + " at " + self.Address,
 		Meaning: "It owns no topics until they do. It forwards publishes to the routers that it reaches, or refuses them.",
-		Advice:  "Set grpc-advertise to an address that all routers and edges reach, or open its port in the firewall. " +
+		Advice: "Set grpc-advertise to an address that all routers and edges reach, or open its port in the firewall. " +
 			"The gossip ports must allow UDP and TCP.",
 	}}
 }
