@@ -22,6 +22,7 @@ type known struct {
 type moment struct {
 	generation uint64      // while it lasts, the history names the right server
 	era        writers.Era // while it lasts, no other router of this site has appended
+	micros     int64       // since 1970
 }
 
 // heads has what is known about topics, until they were not used for [history.PositionTTL].
@@ -40,11 +41,11 @@ func (h *heads) get(topic string) known {
 	return h.older[topic]
 }
 
-// set stores k. With before, it does so only if no other call has changed that value.
+// set stores k. With before, it does so only if no other call has changed that head.
 func (h *heads) set(topic string, k known, before *known) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if current, ok := h.recent[topic]; ok && before != nil && current != *before {
+	if current, ok := h.recent[topic]; ok && before != nil && current.head != before.head {
 		return
 	}
 	if h.recent == nil || time.Since(h.since) > history.PositionTTL {

@@ -15,8 +15,9 @@ local now, now_text, -- in us
   deadline, -- the time of this server in ms at which the caller gives up, or 0 if TIME is forbidden
   cluster, info_command, new_epoch,
   proof, -- what the head of the caller proves: see the constants in scripts.go
+  age, -- of that head, in us
   head, epoch, last, at, server, bytes, -- the head that the caller received last, or "", and its parts
-  unread = struct.unpack('<dsddsdssssssdssd', ARGV[1])
+  unread = struct.unpack('<dsddsdssssdssdssd', ARGV[1])
 
 -- A proxy or a paused server can keep a call until no router expects its effect any more.
 local clock, reading = 0, deadline > 0 and redis.pcall('TIME')
@@ -99,6 +100,9 @@ if not (unchanged and proof == 'server' and seen_lua == lua) then
   -- can continue the history.
   local continues = epoch and has_known()
   if epoch and (continues == nil or (continues and proof == 'own')) then continues = same_server() end
+  if continues and proof == 'replicated' and not same_server() then
+    continues = ((info('server', 'uptime_in_seconds:') or 0) - 1) * 1000000 >= age -- Redis may round it up
+  end
   if not continues then
     call('XLEN', KEYS[3]) -- fails if the key has another type
     epoch, last, at, bytes = new_epoch, 0, now_text, 0

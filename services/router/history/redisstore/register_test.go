@@ -2,6 +2,7 @@ package redisstore_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,6 +77,36 @@ func TestPositionIsAProofOnlyInItsEra(t *testing.T) {
 			s.Do(t, "SAVE")
 			s.Restart(t)
 			if at := recovers(t, store); (at.Epoch == before.Epoch) != c.continues {
+				t.Errorf("%+v follows %+v", at, before)
+			}
+		})
+	}
+}
+
+// With history_wait, a replica has what other routers have acknowledged. A snapshot may not.
+func TestContestedPositionContinuesOnlyOnAReplica(t *testing.T) {
+	t.Parallel()
+	for name, promoted := range map[string]bool{"failover": true, "restart": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			primary, endpoint, list := redistest.Start(t), &redistest.Endpoint{}, writers.New("")
+			replica := primary.Replica(t)
+			endpoint.Store(primary)
+			store := open(t, redisstore.Options{Address: primary.Address(), Dialer: endpoint, Replicas: 1, Writers: list})
+			eventually(t, "the replica is older than the message", func() bool {
+				_, uptime, _ := strings.Cut(replica.Do(t, "INFO server"), "uptime_in_seconds:")
+				return !slices.Contains([]string{"0", "1", "2", "3"}, strings.Fields(uptime)[0])
+			})
+			before := recovers(t, store)
+			list.Interrupt()
+			if promoted {
+				primary.SwitchTo(t, replica)
+				endpoint.Store(replica)
+			} else {
+				primary.Do(t, "SAVE")
+				primary.Restart(t)
+			}
+			if at := recovers(t, store); (at.Epoch == before.Epoch) != promoted {
 				t.Errorf("%+v follows %+v", at, before)
 			}
 		})

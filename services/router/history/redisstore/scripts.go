@@ -110,6 +110,8 @@ const (
 	provesMessages = "messages"
 	// No message of this router is missing. Others may have appended after them.
 	provesOwn = "own"
+	// The same, but replicas have confirmed all messages. So only a server that has started since can lack one.
+	provesReplicated = "replicated"
 )
 
 // header returns the values that open.lua unpacks.
@@ -118,19 +120,22 @@ func (s *Store) header(c *scriptCall, deadline int64) packed {
 	if s.noInfo.Load() {
 		info = ""
 	}
-	c.sent = moment{s.Generation(), s.options.Writers.Era()}
-	alone := !s.options.Shared && c.when.era == c.sent.era && c.sent.era != writers.Contested
+	now, headTTL := time.Now().UnixMicro(), milliseconds(c.ttl+history.PositionTTL)
+	c.sent = moment{s.Generation(), s.options.Writers.Era(), now}
+	contested := c.when.era != c.sent.era || c.sent.era == writers.Contested
 	switch {
-	case !alone && s.options.Replicas == 0: // otherwise a replica has what others have acknowledged
+	case s.options.Replicas == 0 && (contested || s.options.Shared):
 		proof = provesOwn
+	case contested:
+		proof = provesReplicated
 	case c.when.generation == c.sent.generation && !c.identify:
 		proof = provesServer
 	}
-	now, headTTL := time.Now().UnixMicro(), milliseconds(c.ttl+history.PositionTTL)
 	p := make(packed, 0, 256+len(c.values))
 	p = p.number(now).decimal(now).number(milliseconds(c.ttl)).number(headTTL).decimal(headTTL).number(deadline)
 	p = p.text(s.options.Cluster).text(info).text(strconv.FormatUint(history.NewEpoch(), 10)).text(proof)
 	h, _ := parseHead(c.head) // it is valid or empty
+	p = p.number(now - c.when.micros)
 	return p.text(c.head).text(h.epoch).number(h.offset).text(h.time).text(h.server).number(h.bytes)
 }
 
