@@ -29,15 +29,22 @@ func Run(m *testing.M) int {
 	return m.Run()
 }
 
-// enter runs this program again in new namespaces and returns its status.
-func enter() int {
-	cmd := exec.Command("/proc/self/exe", os.Args[1:]...) //nolint:gosec,noctx // this program, whose own -timeout bounds it
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+// Command prepares another run of this test binary in new namespaces. Tests that need the same addresses
+// can run at the same time in this way.
+func Command(args ...string) *exec.Cmd {
+	cmd := exec.Command("/proc/self/exe", args...) //nolint:gosec,noctx // this program, whose own -timeout bounds it
 	cmd.Env = append(os.Environ(), inside+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS,
 		Pdeathsig:  syscall.SIGKILL,
 	}
+	return cmd
+}
+
+// enter runs this program again in new namespaces and returns its status.
+func enter() int {
+	cmd := Command(os.Args[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {

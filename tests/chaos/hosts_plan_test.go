@@ -1,0 +1,172 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The services that a machine can run.
+const (
+	routerService   = "router"
+	edgeService     = "edge"
+	presenceService = "presence"
+	redisService    = "redis"
+	sentinelService = "sentinel"
+)
+
+// The stores of histories.
+const (
+	inMemory   = "memory"
+	inRedis    = "redis"
+	inSentinel = "sentinel"
+)
+
+// layouts lists the services of each host. Routers come first, because a plan cuts off the first hosts.
+var layouts = map[string][]string{
+	"2 hosts":        slices.Repeat([]string{"router edge presence"}, 2),
+	"3 hosts":        slices.Repeat([]string{"router edge presence"}, 3),
+	"5 hosts":        slices.Repeat([]string{"router edge presence"}, 5),
+	"2 lone routers": {"router", "router", "edge", "edge", "presence"},
+	"3 lone routers": {"router", "router", "router", "edge", "edge", "presence"},
+}
+
+// How the hosts are cut off.
+const (
+	dropped = "drop"  // no packet arrives in either direction
+	refused = "reset" // each TCP packet gets a reset
+	deaf    = "deaf"  // they receive nothing
+	mute    = "mute"  // nothing that they send arrives
+	paused  = "pause" // their processes stop, and so does their network if they are dark
+)
+
+// What the hosts lose.
+const (
+	fromRouters = "routers" // only the other hosts with a router
+	fromFleet   = "fleet"   // all hosts, except one that has only Redis
+	fromHosts   = "hosts"   // all hosts; backends and users still reach them
+	fromAll     = "all"     // backends and users too: the hosts are dark
+)
+
+// What happens in the middle of the cut.
+const (
+	nothingElse    = "nothing"
+	routerCrashes  = "a healthy router crashes and restarts"
+	routerRestarts = "a healthy router restarts after SIGTERM"
+	routerStaysOff = "a healthy router crashes, and restarts after the cut"
+	rebootsCutOff  = "the hosts reboot while they are cut off"
+	replacedEarly  = "the hosts are replaced while they run"
+)
+
+// How the cut ends. The hosts lose their power, except if they return.
+const (
+	returns   = "return"
+	reboots   = "reboot"
+	replaced  = "replaced"
+	staysAway = "stay away"
+)
+
+// hostPlan describes a fleet, and how it loses some hosts.
+type hostPlan struct {
+	Name          string
+	Seed          uint64 // of the traffic
+	Layout, Store string
+	Lost          int // number of hosts that are cut off together
+	How, From     string
+	Length        time.Duration
+	Meanwhile     string
+	End           string
+	PrimaryLost   bool // the first host has the only Redis, or the primary
+	Snapshot      bool // Redis saves its data before the cut, and starts from them after a reboot
+}
+
+// randomPlan returns the plan of a seed. The stores get the same faults, as far as they can recover from them.
+func randomPlan(seed uint64, store string) hostPlan {
+	random := rand.New(rand.NewPCG(seed, 51))
+	oneOf := func(choices ...string) string { return choices[random.IntN(len(choices))] }
+	p := hostPlan{
+		Name: fmt.Sprintf("%s-%d", store, seed), Seed: seed, Store: store, Lost: 1,
+		Layout: oneOf("2 hosts", "2 hosts", "3 hosts", "3 hosts", "3 hosts", "5 hosts", "2 lone routers", "3 lone routers"),
+		How:    oneOf(dropped, dropped, refused, refused, deaf, mute, paused),
+		From:   oneOf(fromRouters, fromFleet, fromHosts, fromHosts, fromAll),
+		Length: time.Duration(1000+random.IntN(19000)) * time.Millisecond,
+		Meanwhile: oneOf(nothingElse, nothingElse, nothingElse, nothingElse, routerCrashes, routerCrashes,
+			routerRestarts, routerStaysOff, rebootsCutOff, replacedEarly),
+		End:         oneOf(returns, returns, reboots, reboots, replaced, staysAway),
+		PrimaryLost: random.IntN(2) == 0,
+		Snapshot:    random.IntN(2) == 0,
+	}
+	if p.Layout == "5 hosts" {
+		p.Lost += random.IntN(2)
+	}
+	if p.Meanwhile == replacedEarly && p.End == replaced {
+		p.End = staysAway
+	}
+	comesBack := p.End == returns || p.End == reboots
+	p.PrimaryLost = p.PrimaryLost && (store == inSentinel || store == inRedis && comesBack)
+	p.Snapshot = p.Snapshot && store != inMemory
+	return p
+}
+
+func (p hostPlan) String() string {
+	text := fmt.Sprintf("%s; %d cut from %s (%s) for %s; meanwhile %s; %s",
+		p.Layout, p.Lost, p.From, p.How, p.Length.Round(100*time.Millisecond), p.Meanwhile, p.End)
+	if p.PrimaryLost {
+		text += "; with the primary"
+	}
+	if p.Snapshot {
+		text += "; after a snapshot"
+	}
+	return text
+}
+
+// services returns the services of each host, with those of the store.
+func (p hostPlan) services() [][]string {
+	var hosts [][]string
+	for _, services := range layouts[p.Layout] {
+		hosts = append(hosts, strings.Fields(services))
+	}
+	switch {
+	case p.Store == inSentinel:
+		for i := range p.servers() {
+			if i == len(hosts) { // two sentinels could not replace a primary
+				hosts = append(hosts, nil)
+			}
+			hosts[i] = append(hosts[i], redisService, sentinelService)
+		}
+	case p.Store == inRedis && p.PrimaryLost:
+		hosts[0] = append(hosts[0], redisService)
+	case p.Store == inRedis:
+		hosts = append(hosts, []string{redisService})
+	}
+	return hosts
+}
+
+// servers returns the number of Redis servers with Sentinel.
+func (p hostPlan) servers() int {
+	if p.Layout == "5 hosts" {
+		return 5
+	}
+	return 3
+}
+
+// exception returns the situation of docs/reference/delivery-exceptions.md that allows a silent loss, or "".
+func (p hostPlan) exception() string {
+	healthyRestarts := slices.Contains([]string{routerCrashes, routerRestarts, routerStaysOff}, p.Meanwhile)
+	lostEnds := p.End != returns || p.Meanwhile == rebootsCutOff
+	switch {
+	case p.Store != inMemory:
+		return ""
+	case p.Meanwhile == replacedEarly:
+		return "a replaced router keeps running"
+	case strings.HasSuffix(p.Layout, "lone routers") && p.From == fromRouters && (lostEnds || healthyRestarts):
+		return "routers lose each other but no edge, and one ends"
+	case strings.HasPrefix(p.Layout, "2 ") && healthyRestarts && lostEnds:
+		return "all routers that know of the absence restart"
+	}
+	return ""
+}

@@ -1,0 +1,232 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/tests/namespaces"
+)
+
+var (
+	plans  = flag.Int("plans", 0, "number of random plans of TestHosts for each store, from -seed on; 0 runs the fixed ones")
+	stores = flag.String("stores", "memory,redis,sentinel", "stores of the random plans")
+	atOnce = flag.Int("at-once", 8, "number of plans that run at the same time")
+	logs   = flag.String("logs", "", "absolute path of a folder that keeps the logs and the ledger of each plan")
+)
+
+// planFolder is set in the process that runs one plan. The folder has the plan, and receives the results.
+const planFolder = "SKEIN_TESTS_PLAN"
+
+// fixedPlans run in make check.
+var fixedPlans = []hostPlan{
+	{
+		Name: "primary-is-cut-off", Store: inSentinel, Layout: "3 hosts", Lost: 1, How: dropped, From: fromHosts,
+		Length: 15 * time.Second, Meanwhile: nothingElse, End: reboots, PrimaryLost: true,
+	},
+}
+
+// TestHosts cuts whole hosts off. Each plan runs in a process with namespaces of its own.
+func TestHosts(t *testing.T) {
+	if folder := os.Getenv(planFolder); folder != "" {
+		runPlan(t, folder)
+		return
+	}
+	selected := fixedPlans
+	if *plans > 0 {
+		selected = nil
+		for n := range uint64(*plans) {
+			for store := range strings.SplitSeq(*stores, ",") {
+				if !slices.Contains([]string{inMemory, inRedis, inSentinel}, store) {
+					t.Fatalf("-stores has the unknown store %q: use memory, redis or sentinel", store)
+				}
+				selected = append(selected, randomPlan(max(*seed, 1)+n, store))
+			}
+		}
+	}
+	var running sync.WaitGroup
+	verdicts, slots := make([]*verdict, len(selected)), make(chan struct{}, max(*atOnce, 1))
+	for i, p := range selected {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(p.Name, func(t *testing.T) {
+				pass(t, time.Duration(i%cap(slots))*500*time.Millisecond) // a start needs the most CPU time
+				verdicts[i] = startPlan(t, p)
+			})
+		})
+	}
+	running.Wait()
+	for _, store := range []string{inMemory, inRedis, inSentinel} {
+		summarize(t, store, selected, verdicts)
+	}
+}
+
+// startPlan runs a plan in another process, and reports its verdict. It returns nil if there is none.
+func startPlan(t *testing.T, p hostPlan) *verdict {
+	t.Helper()
+	t.Log(p)
+	folder := t.TempDir()
+	if *logs != "" {
+		folder = filepath.Join(*logs, p.Name)
+		if err := os.MkdirAll(folder, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	save(t, folder, "plan.json", p)
+	save(t, folder, "verdict.json", nil)
+	cmd := namespaces.Command("-test.run=^TestHosts$", "-test.v", "-test.timeout=10m", fmt.Sprint("-history-wait=", *historyWait))
+	cmd.Env = append(cmd.Env, planFolder+"="+folder, "GOMAXPROCS=1") // idle processes then need less CPU time
+	output, err := cmd.CombinedOutput()
+	if *logs != "" {
+		if err := os.WriteFile(filepath.Join(folder, "test.log"), output, 0o600); err != nil {
+			t.Error(err)
+		}
+		output = []byte("the logs are in " + folder)
+	}
+	if err != nil {
+		t.Errorf("%v: %s", err, output)
+	}
+	var v *verdict
+	restore(t, folder, "verdict.json", &v)
+	if v == nil {
+		return nil
+	}
+	t.Logf("%d acknowledged, %d silently missing; %d reloads of %d channels; a backend waited %.1f s, a page %.1f s",
+		v.Acknowledged, len(v.Silent), v.Reloads, v.Channels, v.BackendWait.Seconds(), v.PageWait.Seconds())
+	if len(v.Silent) > 0 && p.exception() != "" {
+		t.Logf("the manual states this loss: %s", p.exception())
+	}
+	for _, problem := range v.problems(p) {
+		t.Error(problem)
+	}
+	return v
+}
+
+// problems returns the reasons for which a plan fails.
+func (v *verdict) problems(p hostPlan) (list []string) {
+	if len(v.Silent) > 0 && p.exception() == "" {
+		list = append(list, "silent losses: "+some(v.Silent))
+	}
+	if len(v.Wrong) > 0 {
+		list = append(list, "wrong deliveries: "+some(v.Wrong))
+	}
+	if len(v.Stuck) > 0 {
+		list = append(list, "the fleet has not recovered: "+some(v.Stuck))
+	}
+	return list
+}
+
+// runPlan runs the plan in a folder, and adds its verdict.
+func runPlan(t *testing.T, folder string) {
+	t.Helper()
+	var p hostPlan
+	restore(t, folder, "plan.json", &p)
+	f := startHostFleet(t, p)
+	defer f.saveLogs(t, folder)
+	a := startApplication(t, f)
+	defer a.locked(func() { save(t, folder, "ledger.json", a.ledger) })
+	step := func(name string, do func(*testing.T)) {
+		t.Logf("%s, at %.1f s: %s", time.Now().Format("15:04:05.000"), a.now().Seconds(), name)
+		do(t)
+		a.follow(f)
+	}
+
+	a.fallAsleep()
+	pass(t, 5*time.Second) // its edge unsubscribes, and the routers finish their start
+	if p.Snapshot {
+		step("snapshot", f.snapshot)
+	}
+	step("cut", f.cut)
+	cutAt := time.Now()
+	pass(t, p.Length*2/3)
+	step("meanwhile "+p.Meanwhile, f.meanwhile)
+	pass(t, p.Length/3)
+	a.quiet.Store(true)
+	step(p.End, f.end)
+	pass(t, 6*time.Second)
+	a.wakeUp()
+	pass(t, 4*time.Second)
+	if p.Meanwhile == routerStaysOff {
+		step("the router restarts", func(t *testing.T) { t.Helper(); f.healthy().start(t, routerService) })
+		pass(t, 5*time.Second)
+	}
+	if p.End == staysAway && p.Store == inMemory { // histories end 30 s after the loss, and these reloads count too
+		pass(t, time.Until(cutAt.Add(50*time.Second)))
+	}
+	a.stopped.Store(true)
+
+	v, settled := a.settle()
+	save(t, folder, "verdict.json", v)
+	if !poll(recovery, func() bool { return f.unready(t) == "" }) {
+		t.Fatalf("the fleet has not recovered: %s is not ready", f.unready(t))
+	}
+	if settled {
+		step("probe", a.probe)
+	}
+	if len(v.problems(p)) > 0 {
+		t.Fail() // adds the output of the processes
+	}
+}
+
+// summarize logs the figures of all plans with one store.
+func summarize(t *testing.T, store string, selected []hostPlan, verdicts []*verdict) {
+	t.Helper()
+	var losses, unstated, reloads, channels int
+	var backends, pages []time.Duration
+	for i, v := range verdicts {
+		if v == nil || selected[i].Store != store {
+			continue
+		}
+		if len(v.Silent) > 0 {
+			losses++
+			if selected[i].exception() == "" {
+				unstated++
+			}
+		}
+		reloads, channels = reloads+v.Reloads, channels+v.Channels
+		backends, pages = append(backends, v.BackendWait), append(pages, v.PageWait)
+	}
+	if len(backends) == 0 {
+		return
+	}
+	spread := func(waits []time.Duration) string {
+		slices.Sort(waits)
+		n := len(waits)
+		return fmt.Sprintf("%.1f/%.1f/%.1f s", waits[n/2].Seconds(), waits[n*9/10].Seconds(), waits[n-1].Seconds())
+	}
+	t.Logf("%s: %d plans, %d with a silent loss, %d of them not stated in the manual; %.2f reloads per channel",
+		store, len(backends), losses, unstated, float64(reloads)/float64(channels))
+	t.Logf("%s: longest wait in a plan (median/90%%/maximum): backend %s, page %s", store, spread(backends), spread(pages))
+}
+
+func save(t *testing.T, folder, name string, value any) {
+	t.Helper()
+	data, err := json.Marshal(value)
+	if err == nil {
+		err = os.WriteFile(filepath.Join(folder, name), data, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func restore(t *testing.T, folder, name string, value any) {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(folder, name))
+	if err == nil {
+		err = json.Unmarshal(data, value)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
