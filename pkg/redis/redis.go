@@ -55,6 +55,8 @@ func (s *Server) Options() (rueidis.ClientOption, error) {
 	options, err := s.parse()
 	options.Dialer.Timeout = CallTimeout
 	options.Sentinel.Dialer.Timeout = CallTimeout
+	// Only pings end a call to a silent sentinel, and rueidis has no default for them.
+	options.Sentinel.Dialer.KeepAlive = rueidis.DefaultTCPKeepAlive
 	options.Sentinel.TopologyRefreshInterval = refreshInterval
 	options.ClusterOption.ShardsRefreshInterval = refreshInterval
 	options.ConnWriteTimeout = 2 * CallTimeout // a frozen connection is replaced after this time
