@@ -20,6 +20,12 @@ func open(tb testing.TB, o redisstore.Options) *redisstore.Store {
 func connect(tb testing.TB, o redisstore.Options) *redisstore.Store {
 	tb.Helper()
 	o.Log = slog.New(slog.NewTextHandler(tb.Output(), nil))
+	return start(tb, o)
+}
+
+// start runs a store until the test ends.
+func start(tb testing.TB, o redisstore.Options) *redisstore.Store {
+	tb.Helper()
 	store, err := redisstore.Open(o)
 	if err != nil {
 		tb.Fatal(err)

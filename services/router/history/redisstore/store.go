@@ -78,6 +78,7 @@ type Store struct {
 	noInfo     atomic.Bool            // scripts must not call INFO
 	reachable  bool                   // a new connection would not solve the problem
 	probes     map[string]*scriptCall // of the last check, by root
+	advice     replicaAdvice
 }
 
 type conn struct{ client rueidis.Client }
@@ -135,7 +136,11 @@ func (s *Store) Run(ctx context.Context) error {
 		}
 		if failure != nil || s.Problem() != "" || time.Since(checked) >= checkInterval {
 			checked = time.Now()
-			s.report(ctx, s.check(ctx, replicas), failure)
+			err := s.check(ctx, replicas)
+			s.report(ctx, err, failure)
+			if err == nil {
+				s.warnOfReplicas(ctx)
+			}
 		}
 		if c := s.conn.Load(); c != nil {
 			if err := s.expiring.flush(ctx, c.client); err != nil {
@@ -185,6 +190,7 @@ func (s *Store) connect(ctx context.Context) error {
 		previous.client.Close()
 	}
 	s.noInfo.Store(false)
+	s.advice = replicaAdvice{}
 	s.clock.reset()
 	return nil
 }
