@@ -4,9 +4,11 @@ package chaos
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -126,28 +128,56 @@ func (f *hostFleet) write(t *testing.T, name string, lines ...string) string {
 	return path
 }
 
+// storeWorks matches the metric of a router that can use Redis.
+var storeWorks = regexp.MustCompile(`(?m)^skein_router_history_available(\{.*\})? 1$`)
+
 // unready returns a process that should be ready and is not, or "".
 func (f *hostFleet) unready(t *testing.T) string {
 	t.Helper()
-	client := http.Client{Timeout: 2 * time.Second}
 	for _, m := range f.machines {
-		for service, port := range adminPorts {
+		for service := range adminPorts {
 			if !m.on || !m.runs(service) {
 				continue
 			}
 			p := m.processes[service]
 			p.Alive(t)
-			response, err := client.Get("http://" + m.address + ":" + port + "/readyz")
-			if err != nil {
+			if _, ok := m.admin(service, "/readyz"); !ok {
 				return p.ID
 			}
-			_ = response.Body.Close()
-			if response.StatusCode != http.StatusOK {
-				return p.ID
+			if service == routerService && f.Store != inMemory {
+				if metrics, _ := m.admin(service, "/metrics"); !storeWorks.Match(metrics) {
+					return "the store of " + p.ID
+				}
 			}
 		}
 	}
 	return ""
+}
+
+// admin reads a page of the admin port of a service.
+func (m *machine) admin(service, path string) (page []byte, ok bool) {
+	client := http.Client{Timeout: 5 * time.Second}
+	response, err := client.Get("http://" + m.address + ":" + adminPorts[service] + path)
+	if err != nil {
+		return nil, false
+	}
+	defer func() { _ = response.Body.Close() }()
+	page, err = io.ReadAll(response.Body)
+	return page, err == nil && response.StatusCode == http.StatusOK
+}
+
+// saveStacks shows what the routers wait for in a fleet that has not recovered.
+func (f *hostFleet) saveStacks(t *testing.T, folder string) {
+	t.Helper()
+	for _, m := range f.with(routerService) {
+		if !m.on {
+			continue
+		}
+		stacks, _ := m.admin(routerService, "/debug/pprof/goroutine?debug=1")
+		if err := os.WriteFile(filepath.Join(folder, fmt.Sprintf("router-%d.stacks", m.number)), stacks, 0o600); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // poll reports whether a condition comes true in time. It takes less CPU time than [process.Eventually].

@@ -42,7 +42,8 @@ func (f *hostFleet) storeCommands(t *testing.T, m *machine) map[string][]string 
 	sentinel := []string{
 		common, "port " + sentinelPort,
 		fmt.Sprintf("sentinel monitor main %s %s %d", f.primary.address, redisPort, f.servers()/2+1),
-		"sentinel down-after-milliseconds main 3000", "sentinel failover-timeout main 10000",
+		"sentinel down-after-milliseconds main 3000",
+		"sentinel failover-timeout main 4000", // after a tie, the next election begins in twice this time
 	}
 	return map[string][]string{
 		redisService:    {"redis-server", f.write(t, fmt.Sprintf("redis-%d.conf", m.number), server...)},

@@ -54,20 +54,23 @@ func TestHosts(t *testing.T) {
 		}
 	}
 	var running sync.WaitGroup
-	verdicts, slots := make([]*verdict, len(selected)), make(chan struct{}, max(*atOnce, 1))
+	results, slots := make([]planResult, len(selected)), make(chan struct{}, max(*atOnce, 1))
 	for i, p := range selected {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			t.Run(p.Name, func(t *testing.T) {
+			results[i].passed = t.Run(p.Name, func(t *testing.T) {
 				pass(t, time.Duration(i%cap(slots))*500*time.Millisecond) // a start needs the most CPU time
-				verdicts[i] = startPlan(t, p)
+				results[i].plan = p
+				results[i].verdict = startPlan(t, p)
 			})
 		})
 	}
 	running.Wait()
 	for _, store := range []string{inMemory, inRedis, inSentinel} {
-		summarize(t, store, selected, verdicts)
+		if text := summarize(store, results); text != "" {
+			t.Log(text)
+		}
 	}
 }
 
@@ -168,6 +171,7 @@ func runPlan(t *testing.T, folder string) {
 	v, settled := a.settle()
 	save(t, folder, "verdict.json", v)
 	if !poll(recovery, func() bool { return f.unready(t) == "" }) {
+		f.saveStacks(t, folder)
 		t.Fatalf("the fleet has not recovered: %s is not ready", f.unready(t))
 	}
 	if settled {
@@ -176,37 +180,6 @@ func runPlan(t *testing.T, folder string) {
 	if len(v.problems(p)) > 0 {
 		t.Fail() // adds the output of the processes
 	}
-}
-
-// summarize logs the figures of all plans with one store.
-func summarize(t *testing.T, store string, selected []hostPlan, verdicts []*verdict) {
-	t.Helper()
-	var losses, unstated, reloads, channels int
-	var backends, pages []time.Duration
-	for i, v := range verdicts {
-		if v == nil || selected[i].Store != store {
-			continue
-		}
-		if len(v.Silent) > 0 {
-			losses++
-			if selected[i].exception() == "" {
-				unstated++
-			}
-		}
-		reloads, channels = reloads+v.Reloads, channels+v.Channels
-		backends, pages = append(backends, v.BackendWait), append(pages, v.PageWait)
-	}
-	if len(backends) == 0 {
-		return
-	}
-	spread := func(waits []time.Duration) string {
-		slices.Sort(waits)
-		n := len(waits)
-		return fmt.Sprintf("%.1f/%.1f/%.1f s", waits[n/2].Seconds(), waits[n*9/10].Seconds(), waits[n-1].Seconds())
-	}
-	t.Logf("%s: %d plans, %d with a silent loss, %d of them not stated in the manual; %.2f reloads per channel",
-		store, len(backends), losses, unstated, float64(reloads)/float64(channels))
-	t.Logf("%s: longest wait in a plan (median/90%%/maximum): backend %s, page %s", store, spread(backends), spread(pages))
 }
 
 func save(t *testing.T, folder, name string, value any) {
