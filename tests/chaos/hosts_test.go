@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	plans  = flag.Int("plans", 0, "number of random plans of TestHosts for each store, from -seed on; 0 runs the fixed ones")
+	plans  = flag.Int("plans", 0, "random plans of TestHosts for each store, from -seed on; 0 runs the fixed ones")
 	stores = flag.String("stores", "memory,redis,sentinel", "stores of the random plans")
 	atOnce = flag.Int("at-once", 8, "number of plans that run at the same time")
 	logs   = flag.String("logs", "", "absolute path of a folder that keeps the logs and the ledger of each plan")
@@ -87,7 +87,8 @@ func startPlan(t *testing.T, p hostPlan) *verdict {
 	}
 	save(t, folder, "plan.json", p)
 	save(t, folder, "verdict.json", nil)
-	cmd := namespaces.Command("-test.run=^TestHosts$", "-test.v", "-test.timeout=10m", fmt.Sprint("-history-wait=", *historyWait))
+	cmd := namespaces.Command("-test.run=^TestHosts$", "-test.v", "-test.timeout=10m",
+		fmt.Sprint("-history-wait=", *historyWait))
 	cmd.Env = append(cmd.Env, planFolder+"="+folder, "GOMAXPROCS=1") // idle processes then need less CPU time
 	output, err := cmd.CombinedOutput()
 	if *logs != "" {
