@@ -79,14 +79,19 @@ func inBatches(t *testing.T, s *server) backend {
 			}
 			batch.Messages = append(batch.Messages, m)
 		}
-		response, err := routerv1.NewRouterServiceClient(conn).PublishBatch(ctx, &batch)
-		for _, result := range response.GetResults() {
-			if result.GetError() != nil {
-				return fmt.Errorf("publish: %v", result.GetError())
-			}
-		}
-		return err
+		return publishBatch(ctx, routerv1.NewRouterServiceClient(conn), batch.GetMessages())
 	}
+}
+
+// publishBatch returns the first error of a batch.
+func publishBatch(ctx context.Context, router routerv1.RouterServiceClient, batch []*routerv1.PublishRequest) error {
+	response, err := router.PublishBatch(ctx, &routerv1.PublishBatchRequest{Messages: batch})
+	for _, result := range response.GetResults() {
+		if result.GetError() != nil {
+			return fmt.Errorf("publish: %v", result.GetError())
+		}
+	}
+	return err
 }
 
 // costOfMessage sends twenty messages to each topic, after two that open connections and histories.

@@ -34,7 +34,11 @@ type server struct {
 	grpc           string   // of the first router; uWebSockets has no gRPC
 	seed, gossip   string   // of the first router, for edges and for other routers
 	config         string   // file
+	redis          int      // process id of a Redis whose CPU time counts too, or 0
 }
+
+// redisName names Redis in the reports of skein bench.
+const redisName = "redis"
 
 // maxProcs returns the variable that gives all servers the same number of threads on every machine.
 func maxProcs() string { return "GOMAXPROCS=" + cmp.Or(os.Getenv("GOMAXPROCS"), "2") }
@@ -117,6 +121,9 @@ func (s *server) pids() (list []string) {
 	for _, p := range slices.Concat(s.edges, s.routers) {
 		list = append(list, fmt.Sprint(p.ID, "=", p.Cmd.Process.Pid))
 	}
+	if s.redis != 0 {
+		list = append(list, fmt.Sprint(redisName, "=", s.redis))
+	}
 	return list
 }
 
@@ -124,6 +131,7 @@ func (s *server) pids() (list []string) {
 type cost struct {
 	micros, kilobytes, perSecond float64
 	ownKilobytes                 float64 // without the pages of the program, which the kernel can drop in a long run
+	redisMicros                  float64 // the part of micros that Redis needs
 }
 
 // measure returns the cost of work, which consists of a number of operations.
@@ -131,10 +139,26 @@ func (s *server) measure(t *testing.T, operations int, work func()) cost {
 	t.Helper()
 	defer s.profile(t)()
 	cpu, rss, own := s.usage(t)
+	redis := s.redisSeconds(t)
 	took := seconds(work)
+	redis = s.redisSeconds(t) - redis
 	cpuAfter, rssAfter, ownAfter := s.usage(t)
 	n := float64(operations)
-	return cost{(cpuAfter - cpu) * 1e6 / n, (rssAfter - rss) / 1e3 / n, n / took, (ownAfter - own) / 1e3 / n}
+	return cost{
+		micros: (cpuAfter - cpu + redis) * 1e6 / n, redisMicros: redis * 1e6 / n, perSecond: n / took,
+		kilobytes: (rssAfter - rss) / 1e3 / n, ownKilobytes: (ownAfter - own) / 1e3 / n,
+	}
+}
+
+// redisSeconds returns the CPU time that Redis has used.
+func (s *server) redisSeconds(t *testing.T) float64 {
+	t.Helper()
+	if s.redis == 0 {
+		return 0
+	}
+	times, err := (&ps.Process{Pid: int32(s.redis)}).Times()
+	check(t, err)
+	return times.User + times.System
 }
 
 func (s *server) usage(t *testing.T) (cpuSeconds, rssBytes, ownBytes float64) {

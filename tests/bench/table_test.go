@@ -66,6 +66,9 @@ func TestTable(t *testing.T) {
 		{"http", httpPublishes},
 		{"publish", unheardPublishes},
 		{"stored", storedPublishes},
+		{"redis-notify", notifications()},
+		{"redis-rooms", storedRooms()},
+		{"redis-batch", announcement()},
 		{"namespaces", manyNamespaces},
 		{"send", sends},
 		{"handler", handledPushes},
@@ -163,6 +166,11 @@ func histories(t *testing.T, c contender) (figures []figure) {
 
 // fanOut runs skein bench fanout.
 func fanOut(t *testing.T, s *server, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
+	report := runFanOut(t, s, o)
+	return report.Target.Fanout, costOf(t, report).micros
+}
+
+func runFanOut(t *testing.T, s *server, o bench.FanoutOptions) *bench.Report {
 	usual := bench.DefaultFanout()
 	o.Common, o.Via, o.Grace = usual.Common, usual.Via, usual.Grace
 	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, *duration
@@ -176,7 +184,7 @@ func fanOut(t *testing.T, s *server, o bench.FanoutOptions) (f *bench.Fanout, cp
 	report, err := bench.FanOut(t.Context(), o, nil)
 	stop()
 	check(t, err)
-	return report.Target.Fanout, costOf(t, report).micros
+	return report
 }
 
 func costOf(t *testing.T, report *bench.Report) (sum cost) {
@@ -188,6 +196,9 @@ func costOf(t *testing.T, report *bench.Report) (sum cost) {
 	for _, p := range report.Target.Processes {
 		sum.micros += p.CPUMicrosPerOperation
 		sum.kilobytes += p.BytesPerSocket / 1e3
+		if p.Name == redisName {
+			sum.redisMicros = p.CPUMicrosPerOperation
+		}
 	}
 	return sum
 }
