@@ -19,6 +19,7 @@
 #   deploy/compose/replace --build -f deploy/compose/compose.yaml
 #
 # reload.yaml moves the rules into a file that you can change without a restart.
+# valkey.yaml lets histories survive crashes.
 #
 # It needs Docker with BuildKit. See docs/deploy.md.
 

@@ -65,6 +65,16 @@ func TestChartIsEqualToBase(t *testing.T) {
 	}
 }
 
+func TestChartNotesNameTheStores(t *testing.T) {
+	t.Parallel()
+	_, notes, _ := strings.Cut(helm(t, "install", "skein", "deploy/helm/skein", "--dry-run=client"), "\nNOTES:\n")
+	for _, option := range []string{"router.settings.history_store", "router.settings.history_wait"} {
+		if !strings.Contains(notes, option) {
+			t.Errorf("the notes lack %s:\n%s", option, notes)
+		}
+	}
+}
+
 // TestChartSettings checks that the chart converts settings to variables for versions that cannot
 // reload, and that services accept them.
 func TestChartSettings(t *testing.T) {

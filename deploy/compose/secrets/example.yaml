@@ -6,5 +6,5 @@ gossip_keys: [c2tlaW4tZXhhbXBsZS1rZXktbm90LXNlY3JldC0wMDE=]
 # Signs the requests to HTTP handlers, including events.
 # handler_secret: whsec_BASE64
 
-# Routers reach only the network "mesh". Add Redis to it, or add a network to the routers.
+# ../valkey.yaml adds a store. To use your own, add it to the network "mesh", or add a network to the routers.
 # history_store: redis://:PASSWORD@redis:6379/0
