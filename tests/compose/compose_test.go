@@ -40,6 +40,7 @@ func TestFleet(t *testing.T) {
 		{"a new edge gets its share", addEdge},
 		{"all containers are replaced in turn", replaceFleet},
 		{"another backend replaces the example", replaceBackend},
+		{"histories in Valkey survive a crash", addValkey},
 		{"two sites share a Redis server", connectSites},
 		{"one container serves alone", func(t *testing.T, s *stack, _ group) { serveAlone(t, s.engine) }},
 	} {

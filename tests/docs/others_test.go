@@ -18,6 +18,7 @@ var elsewhere = []struct {
 	file, test string
 }{
 	{ref{readme, "make dev        #"}, "tests/e2e/cli_test.go", "TestDev"},
+	{ref{readme, "docker compose"}, "tests/compose/compose_test.go", "TestFleet"},
 	{ref{readme, "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},
 	{ref{"docs/install.md", "make -C ../skein go-client"}, "tests/deploy/install_test.go", "TestGoClientInheritsNoDependencyOfTheServices"},
 	{ref{"docs/install.md", "go install"}, "tests/deploy/install_test.go", "TestGoInstall"},

@@ -25,6 +25,7 @@ var stories = []story{
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},
 	{"the backend of the README", []ref{{readme, "flask run"}}, readmeBackend},
+	{"the mesh of the README", blocksOf(readme, "export OTEL_", "grpcurl", "skein trace"), readmeMesh},
 	{"tokens", []ref{{"docs/tokens.md", "skein keys token"}}, tokens},
 	{"limits of a machine", []ref{{"docs/sizing.md", "ulimit -Hn"}}, pasteAll},
 	{"simulated fleets", []ref{

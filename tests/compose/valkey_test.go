@@ -1,0 +1,81 @@
+//go:build e2e
+
+package compose
+
+import (
+	"archive/tar"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// importValkey creates a replacement for the image of Valkey, with the Redis of this machine.
+func (e *engine) importValkey(t *testing.T) {
+	t.Helper()
+	server, err := exec.LookPath("redis-server")
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.importImage(t, "valkey/valkey:8.1", []string{"ENV PATH=/usr/bin:/bin"}, func(i image) {
+		i.program(server)
+		i.header(&tar.Header{Typeflag: tar.TypeSymlink, Name: "usr/bin/valkey-server", Linkname: server})
+		i.header(&tar.Header{Typeflag: tar.TypeDir, Name: "data/", Mode: 0o755, Uid: 999, Gid: 999})
+	})
+}
+
+// filesOfReadme returns the files in the Compose command of the README.
+func filesOfReadme(t *testing.T) (files []string) {
+	t.Helper()
+	page, err := os.ReadFile(root + "/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := regexp.MustCompile(`(?m)^docker compose((?: -f \S+)+) up --build$`).FindSubmatch(page)
+	if command == nil {
+		t.Fatal("the README does not start the fleet")
+	}
+	for _, file := range strings.Split(string(command[1]), " -f ")[1:] {
+		files = append(files, filepath.Join(root, file))
+	}
+	return files
+}
+
+// addValkey runs the fleet with the files of the README. A history then continues after a restart of
+// Valkey, and after a crash of all routers.
+func addValkey(t *testing.T, s *stack, _ group) {
+	s.importValkey(t)
+	for _, file := range filesOfReadme(t) {
+		if !slices.Contains(s.files, file) {
+			s.files = append(s.files, file)
+		}
+	}
+	s.compose(t, "up", "-d", "--no-build")
+	s.agreed(t, 3, 3)
+	publish := func() (history string) {
+		var published struct{ Cursor string }
+		eventually(t, time.Minute, "a publish succeeds", func() error {
+			return s.skein(t, &published, "publish", "room:kept", "said", "{}")
+		})
+		return published.Cursor[:strings.LastIndex(published.Cursor, ":")+1]
+	}
+	first := publish()
+	if first == "" {
+		t.Fatal("the topic has no history")
+	}
+	s.compose(t, "restart", "valkey")
+	if now := publish(); now != first {
+		t.Errorf("after a restart of Valkey, the history %s became %s", first, now)
+	}
+	routers := s.containers(t, "router")
+	s.docker(t, append([]string{"kill"}, routers...)...)
+	s.docker(t, append([]string{"start"}, routers...)...)
+	s.agreed(t, 3, 3)
+	if now := publish(); now != first {
+		t.Errorf("after a crash of all routers, the history %s became %s", first, now)
+	}
+}
