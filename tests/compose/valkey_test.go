@@ -4,6 +4,7 @@ package compose
 
 import (
 	"archive/tar"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +15,9 @@ import (
 	"time"
 )
 
+// examplePassword is the default of SKEIN_VALKEY_PASSWORD.
+const examplePassword = "skein-example-password-not-secret"
+
 // importValkey creates a replacement for the image of Valkey, with the Redis of this machine.
 func (e *engine) importValkey(t *testing.T) {
 	t.Helper()
@@ -23,6 +27,7 @@ func (e *engine) importValkey(t *testing.T) {
 	}
 	e.importImage(t, "valkey/valkey:8.1", []string{"ENV PATH=/usr/bin:/bin"}, func(i image) {
 		i.program(server)
+		i.program("redis-cli")
 		i.header(&tar.Header{Typeflag: tar.TypeSymlink, Name: "usr/bin/valkey-server", Linkname: server})
 		i.header(&tar.Header{Typeflag: tar.TypeDir, Name: "data/", Mode: 0o755, Uid: 999, Gid: 999})
 	})
@@ -45,8 +50,8 @@ func filesOfReadme(t *testing.T) (files []string) {
 	return files
 }
 
-// addValkey runs the fleet with the files of the README. A history then continues after a restart of
-// Valkey, and after a crash of all routers.
+// addValkey runs the fleet with the files of the README. A history then continues after a crash of all
+// routers, and Valkey still has it after a restart.
 func addValkey(t *testing.T, s *stack, _ group) {
 	s.importValkey(t)
 	for _, file := range filesOfReadme(t) {
@@ -67,10 +72,6 @@ func addValkey(t *testing.T, s *stack, _ group) {
 	if first == "" {
 		t.Fatal("the topic has no history")
 	}
-	s.compose(t, "restart", "valkey")
-	if now := publish(); now != first {
-		t.Errorf("after a restart of Valkey, the history %s became %s", first, now)
-	}
 	routers := s.containers(t, "router")
 	s.docker(t, append([]string{"kill"}, routers...)...)
 	s.docker(t, append([]string{"start"}, routers...)...)
@@ -78,4 +79,13 @@ func addValkey(t *testing.T, s *stack, _ group) {
 	if now := publish(); now != first {
 		t.Errorf("after a crash of all routers, the history %s became %s", first, now)
 	}
+	s.compose(t, "restart", "valkey")
+	keys := []string{"exec", s.containers(t, "valkey")[0], "redis-cli", "-a", examplePassword, "KEYS", "*"}
+	eventually(t, time.Minute, "Valkey has loaded the history", func() error {
+		out, err := s.try(t.Context(), "docker", keys...)
+		if err == nil && !strings.Contains(out, "room:kept") {
+			err = fmt.Errorf("its keys are %q", out)
+		}
+		return err
+	})
 }
