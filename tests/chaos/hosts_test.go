@@ -30,6 +30,26 @@ const planFolder = "SKEIN_TESTS_PLAN"
 // fixedPlans run in make check.
 var fixedPlans = []hostPlan{
 	{
+		Name: "host-reboots", Store: inMemory, Layout: "3 hosts", Lost: 1, How: dropped, From: fromHosts,
+		Length: 12 * time.Second, Meanwhile: nothingElse, End: reboots,
+	},
+	{
+		Name: "dark-host-returns", Store: inMemory, Layout: "3 hosts", Lost: 1, How: dropped, From: fromAll,
+		Length: 20 * time.Second, Meanwhile: routerCrashes, End: returns,
+	},
+	{
+		Name: "router-returns-alone", Store: inMemory, Layout: "2 lone routers", Lost: 1, How: refused, From: fromHosts,
+		Length: 20 * time.Second, Meanwhile: routerStaysOff, End: returns,
+	},
+	{
+		Name: "both-sides-reach-redis", Store: inRedis, Layout: "2 hosts", Lost: 1, How: mute, From: fromFleet,
+		Length: 12 * time.Second, Meanwhile: routerCrashes, End: replaced,
+	},
+	{
+		Name: "redis-reboots-from-snapshot", Store: inRedis, Layout: "2 hosts", Lost: 1, How: dropped, From: fromHosts,
+		Length: 12 * time.Second, Meanwhile: nothingElse, End: reboots, PrimaryLost: true, Snapshot: true,
+	},
+	{
 		Name: "primary-is-cut-off", Store: inSentinel, Layout: "3 hosts", Lost: 1, How: dropped, From: fromHosts,
 		Length: 15 * time.Second, Meanwhile: nothingElse, End: reboots, PrimaryLost: true,
 	},
