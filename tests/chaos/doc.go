@@ -16,7 +16,7 @@
 // reloads and the time without service. -plans replaces its fixed plans by random ones, from -seed on.
 // Each plan has its own namespaces, and SKEIN_BIN selects the programs of another release:
 //
-//	make chaos ARGS='-run TestHosts -plans 100'
+//	make chaos ARGS='-run TestHosts -plans 100 -stores redis'
 //	make chaos ARGS='-run TestHosts -plans 1 -seed 17 -stores sentinel -logs /tmp/plans'
 //
 // One test runs only on request. It searches for leaks under changing load:

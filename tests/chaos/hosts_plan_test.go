@@ -159,14 +159,14 @@ func (p hostPlan) exception() string {
 	healthyRestarts := slices.Contains([]string{routerCrashes, routerRestarts, routerStaysOff}, p.Meanwhile)
 	lostEnds := p.End != returns || p.Meanwhile == rebootsCutOff
 	switch {
-	case p.Store != inMemory:
+	case p.Store != inMemory || p.How == paused && p.Meanwhile != rebootsCutOff: // a paused router acknowledges nothing
 		return ""
-	case p.Meanwhile == replacedEarly:
+	case p.Meanwhile == replacedEarly && lostEnds:
 		return "a replaced router keeps running"
 	case strings.HasSuffix(p.Layout, "lone routers") && p.From == fromRouters && (lostEnds || healthyRestarts):
 		return "routers lose each other but no edge, and one ends"
 	case strings.HasPrefix(p.Layout, "2 ") && healthyRestarts && lostEnds:
-		return "all routers that know of the absence restart"
+		return "all routers that know of the absence end"
 	}
 	return ""
 }

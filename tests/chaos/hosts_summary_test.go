@@ -75,7 +75,7 @@ func quantiles(waits []time.Duration) string {
 func TestSummaryOfHosts(t *testing.T) {
 	lossy := &verdict{Channels: 10, Reloads: 5, Silent: []string{"a message"}, BackendWait: time.Second}
 	got := summarize(inMemory, []planResult{
-		{hostPlan{Name: "a", Store: inMemory, Meanwhile: replacedEarly}, lossy, true},
+		{hostPlan{Name: "a", Store: inMemory, Meanwhile: replacedEarly, End: staysAway}, lossy, true},
 		{hostPlan{Name: "b", Store: inMemory}, lossy, false},
 		{hostPlan{Name: "c", Store: inMemory}, nil, false},
 		{hostPlan{Name: "d", Store: inRedis}, lossy, false},

@@ -20,7 +20,7 @@ import (
 var (
 	plans  = flag.Int("plans", 0, "random plans of TestHosts for each store, from -seed on; 0 runs the fixed ones")
 	stores = flag.String("stores", "memory,redis,sentinel", "stores of the random plans")
-	atOnce = flag.Int("at-once", 8, "number of plans that run at the same time")
+	atOnce = flag.Int("at-once", 3, "number of plans that run at the same time")
 	logs   = flag.String("logs", "", "absolute path of a folder that keeps the logs and the ledger of each plan")
 )
 
