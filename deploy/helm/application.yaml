@@ -5,6 +5,7 @@ edge:
   settings:
     <<: &application
       events-handler: http://app.default:8000/skein
+      strict: true
       namespaces:
         - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
     connect: token

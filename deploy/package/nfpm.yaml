@@ -28,11 +28,11 @@ contents:
   - {src: deploy/systemd/skein-presence.service, dst: /usr/lib/systemd/system/skein-presence.service, file_info: {mode: 0644}}
   - {src: deploy/systemd/sysusers.conf, dst: /usr/lib/sysusers.d/skein.conf, file_info: {mode: 0644}}
   - {src: deploy/systemd/skein.env, dst: /etc/skein/skein.env, type: config|noreplace, file_info: {mode: 0600}}
-  - {src: deploy/systemd/skein.yaml, dst: /etc/skein/skein.yaml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: deploy/systemd/skein.yaml, dst: /usr/share/skein/skein.yaml, file_info: {mode: 0644}}
   - {src: deploy/systemd/edge.env, dst: /etc/skein/edge.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/systemd/router.env, dst: /etc/skein/router.env, type: config|noreplace, file_info: {mode: 0600}}
   - {src: deploy/systemd/presence.env, dst: /etc/skein/presence.env, type: config|noreplace, file_info: {mode: 0600}}
-  - {src: deploy/systemd/fleet.yaml, dst: /etc/skein/fleet.yaml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: deploy/systemd/fleet.yaml, dst: /usr/share/skein/fleet.yaml, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/skein/copyright, file_info: {mode: 0644}}
   - {src: "${BINARIES}/*.md", dst: /usr/share/doc/skein/, file_info: {mode: 0644}, expand: true}
   - {src: "${BINARIES}/docs", dst: /usr/share/doc/skein/docs, type: tree, expand: true}

@@ -6,6 +6,7 @@
 #
 #   chgrp skein /etc/skein/fleet.yaml && chmod 0640 /etc/skein/fleet.yaml
 log_level: info
+strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
 
 # check_origin: ["https://app.example"]
 # namespaces:

@@ -5,6 +5,7 @@
 #
 #   chgrp skein /etc/skein/skein.yaml && chmod 0640 /etc/skein/skein.yaml
 log_level: info
+strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
 
 # Clients can join only the topics of these namespaces.
 # check_origin: ["https://app.example"]

@@ -6,6 +6,7 @@ connect: handler
 connect_handler: 127.0.0.1:50051
 check_origin: ["http://127.0.0.1:8080", "http://localhost:8080"]
 
+strict: true
 namespaces:
   - topics: chat
     push: handler

@@ -26,7 +26,8 @@ type Recent struct {
 	// Static after construction.
 	log *slog.Logger
 
-	steps [allSteps]Counter
+	steps  [allSteps]Counter
+	claims Loose
 
 	mu      sync.Mutex // guards the fields below
 	reasons map[string]*tally

@@ -104,7 +104,7 @@ func YAML(cfg Config) string {
 		switch {
 		case o.secret:
 			fmt.Fprintf(&b, "# %s: (secret)\n", o.key)
-		case o.tag.Get("omit") == "empty" && o.String() == "":
+		case o.tag.Get("omit") == "empty" && o.field.IsZero():
 			fmt.Fprintf(&b, "# %s:\n", o.key)
 		default:
 			b.WriteString(encode(mapping([]*option{o})))

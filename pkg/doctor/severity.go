@@ -62,6 +62,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"handler-rejects-all": {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"handler-saturated":   {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlersaturated"},
 	"handler-queues":      {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlersaturated"},
+	steps.LooseConsent:    {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"handler-crashes":     {fleetv1.Level_LEVEL_NOTICE, 0, "skeinhandlerfails"},
 	"events-delayed":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"certificate-expires": {fleetv1.Level_LEVEL_NOTICE, 0, "skeincertificateexpires"},

@@ -123,13 +123,17 @@ func installed(t *testing.T, dist string) {
 	if err := os.MkdirAll(state, 0o700); err != nil {
 		t.Fatal(err)
 	}
+	rules := system.path("etc/skein/skein.yaml")
+	if err := os.WriteFile(rules, []byte("sse: true\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	system.dpkg("--install", debs[0]) // upgrades it
 	system.dpkg("--remove", "skein")
-	if text := read(t, settings); !strings.Contains(text, "5005") || gone(state) {
+	if text := read(t, settings); !strings.Contains(text, "5005") || gone(state) || read(t, rules) != "sse: true\n" {
 		t.Errorf("settings or state were lost: %q", text)
 	}
 	system.dpkg("--purge", "skein")
-	if !gone(settings) || !gone(state) || !gone(system.path("usr/bin/skein")) {
+	if !gone(settings) || !gone(rules) || !gone(state) || !gone(system.path("usr/bin/skein")) {
 		t.Error("files are left after a purge")
 	}
 }

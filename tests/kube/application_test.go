@@ -54,6 +54,7 @@ func (f *fleet) startApplication(t *testing.T) *application {
 			return
 		}
 		fmt.Fprintf(&a.requests, "%s %q\n", r.URL.Path, body)
+		w.WriteHeader(http.StatusNoContent)
 	})}
 	go server.Serve(listener)
 	t.Cleanup(func() { _ = server.Close() })

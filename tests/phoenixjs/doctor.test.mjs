@@ -92,6 +92,7 @@ async function says(t, server, expected, traffic = () => {}) {
 // A visitor of a correct server looks the same as all other cases, so doctor exits with 0 for them.
 const faults = [
   "no join route", "a push route that crashes", "a form in place of JSON", "a batch without events", "a publish to a pattern",
+  "an empty response with strict",
 ];
 
 const cases = [
@@ -108,6 +109,10 @@ const cases = [
   ["a topic without a namespace", { topic: "rooms:1" }, /every join fails: unmatched topic: topic "rooms:1"/],
   ["no join route", { routes: { join: [404, {}] } }, /404.*every join fails/s],
   ["a join route that refuses", { routes: { join: [403, { reason: "no member" }] } }, /every join fails.*no member/],
+  ["an empty response", { routes: { join: [200] } }, /^Nothing has failed.*loose-consent.*\/join.*empty\s+body.*strict:\s+true/s],
+  ["an empty response with strict", { routes: { join: [200] }, options: { strict: true } }, /strict\s+requires.*every join fails/s],
+  ["claims without topics", { routes: { connect: [200, { claims: {} }] }, namespace: { join: "token" } },
+    /^Nothing has failed.*loose-consent.*"room:1".*strict:\s+true/s],
   ["pushes are denied", { namespace: { push: "deny" } }, /every push fails: push not allowed/],
   ["an event that is not listed", { namespace: { client_events: ["typing"] } }, /every push fails.*"say".*client_events/s],
   ["a string as the payload", { namespace: { push: "relay" }, payload: "hello" }, /every push fails: payload must be a JSON object/],
@@ -126,7 +131,7 @@ describe("doctor follows a message", { concurrency: 2 }, () => {
     test(name, async (t) => {
       const server = await serve(t, mistake);
       const text = await says(t, server, expected, use(t, server, mistake));
-      assert.match(text, faults.includes(name) ? /exit 1$/ : /^Nothing is wrong.*exit 0$/s);
+      assert.match(text, faults.includes(name) ? /exit 1$/ : /^Nothing (is wrong|has failed).*exit 0$/s);
     });
   }
 

@@ -94,10 +94,13 @@ func diagnose(ctx context.Context, api *remote.Client, duration time.Duration) (
 	}
 }
 
+// isLoose reports whether f is about a loose rule. Released applications rely on these rules, so it is a note.
+func isLoose(f doctor.Finding) bool { return f.Check == steps.LooseConsent }
+
 // isNote reports whether a visitor can cause f on a correct server. Only the operator knows whose
 // clients were refused or sent a burst, so f does not change the exit code.
 func isNote(f doctor.Finding) bool {
-	return f.Check == steps.Refuses || f.Check == "handler-rejects-all" || f.Check == "handler-queues"
+	return isLoose(f) || f.Check == steps.Refuses || f.Check == "handler-rejects-all" || f.Check == "handler-queues"
 }
 
 func (d diagnosis) text() []any {
@@ -108,6 +111,8 @@ func (d diagnosis) text() []any {
 	found := "Nothing is wrong"
 	if len(d.Findings) > 0 {
 		found = output.Counted(len(d.Findings), "finding")
+	} else if slices.ContainsFunc(d.Notes, isLoose) {
+		found = "Nothing has failed, but without strict: true, clients may get in by accident"
 	} else if len(d.Notes) > 0 {
 		found += ", unless a note below concerns your own app"
 	}

@@ -1,6 +1,7 @@
 # The options of all services with reload.yaml. They apply a change within about a second.
 # docs/configuration.md marks the options that are reloadable.
 log_level: info
+strict: true
 namespaces:
   - {topics: "room:*", join: handler, push: handler, handler: "dns:///chat:50051", presence: {key: handler}, history: {size: 1000}}
   - {topics: "presence:*", presence: {key: params.user_id, meta: ["meta.*", online_at]}}

@@ -1,5 +1,6 @@
 # The settings of one-server.yaml. Skein reloads its rules when this file changes.
 log_level: info
+strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
 
 # Clients can join only the topics of these namespaces.
 # check_origin: ["https://app.example"]

@@ -2,6 +2,7 @@
 watch_config: true
 log_level: info
 events_handler: http://app.default:8000/skein
+strict: true
 namespaces:
   - {topics: "room:*", join: handler, handler: "http://app.default:8000/skein", history: {size: 1000}}
 connect: token

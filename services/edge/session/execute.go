@@ -138,6 +138,8 @@ func (s *Session) observe(effect protocol.Effect) {
 		}
 	case protocol.JoinWorked:
 		deps.counter(steps.Join).Worked(e.Channel.Topic())
+	case protocol.LooseClaims:
+		deps.Steps.LooseClaims(e.Channel.Topic())
 	case protocol.PushRejected:
 		deps.stepFailed(steps.Push, e.Reason, e.Topic, e.Event, e.Detail)
 	case protocol.Rejected:

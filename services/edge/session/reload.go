@@ -27,7 +27,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 	}
 	r := &Rules{settings: protocol.Settings{
 		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Connect: o.Connect, Start: s.start,
-		Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
+		Strict: o.Strict, Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
 		CloseOnError: o.CloseOnError, CloseReasonEvent: o.CloseReasonEvent,
 	}}
 	for _, ns := range o.Namespaces.All() {

@@ -122,6 +122,16 @@ func TestRulesReadTheClaimsOfAConnectHandler(t *testing.T) {
 	}
 }
 
+func TestStrictNeedsClaimsThatListTheTopic(t *testing.T) {
+	for _, target := range []string{loginOverHTTP(t), loginOverGRPC(t)} {
+		s := serve(t, "strict: true"+loginRules+target)
+		c := s.login(claimsParam(`{"team":7}`))
+		if joins(t, c, "room:1") || !joins(t, c, "team:7") || !joins(t, s.login(claimsParam(`{"topics":["room:1"]}`)), "room:1") {
+			t.Errorf("%s: the claims open other topics than they name", target)
+		}
+	}
+}
+
 func TestTheClaimsOfAConnectHandlerAreAddedToEachToken(t *testing.T) {
 	keys := filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(keys, []byte(oldSecret), 0o600); err != nil {

@@ -77,6 +77,7 @@ edge:
   connect_handler: true
   connect_timeout: true
   tenant_claim: true
+  strict: true
   supabase: false
   compatibility: true
   events_handler: true
@@ -130,6 +131,7 @@ router:
   connect_handler: true
   connect_timeout: true
   tenant_claim: true
+  strict: true
   supabase: true
   compatibility: true
   events_handler: true

@@ -21,6 +21,7 @@ type Settings struct {
 	Connect    Connect
 	Start      time.Time // not after the time of any step
 
+	Strict           bool // see [rights.Rules.Loose]
 	Tokens           bool // the edge can verify tokens
 	Presence         bool // the edge has presence lists
 	Traced           bool // the edge records spans
@@ -34,6 +35,7 @@ type MountOptions struct {
 	Limits                         Limits
 	CloseOnError, CloseReasonEvent bool
 	Connect                        Connect
+	Strict                         bool
 }
 
 // Env is what a step needs to know besides its event.

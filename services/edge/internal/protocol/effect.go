@@ -158,6 +158,8 @@ type (
 type (
 	// JoinWorked counts a successful join.
 	JoinWorked struct{ Channel *Channel }
+	// LooseClaims reports a channel that strict rules would not allow.
+	LooseClaims struct{ Channel *Channel }
 	// PushWorked counts a push that has had its effect.
 	PushWorked struct{ Channel *Channel }
 	// PushRejected counts any other push. Event and Detail may be empty.
@@ -223,6 +225,7 @@ func (Unwatch) isEffect()      {}
 func (Occupy) isEffect()       {}
 func (Vacate) isEffect()       {}
 func (JoinWorked) isEffect()   {}
+func (LooseClaims) isEffect()  {}
 func (PushWorked) isEffect()   {}
 func (PushRejected) isEffect() {}
 func (Rejected) isEffect()     {}

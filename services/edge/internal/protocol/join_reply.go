@@ -135,6 +135,7 @@ func (j *join) admit(s *step, p phase) {
 	}
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
+	c.reportLoose(s)
 	j.finish(s, JoinedOK, nil)
 	switch {
 	case s.banned:

@@ -108,6 +108,10 @@ func (e Reload) apply(s *step) {
 		}
 		if err := c.follow(s, ns, e); err != nil {
 			c.expire(s, err)
+		} else if c.lacksConsent(s) {
+			c.expire(s, grant.ErrMissing)
+		} else {
+			c.reportLoose(s)
 		}
 		c.watchRights(s)
 		if e.Occupy && c.listed {
@@ -128,6 +132,8 @@ func (e Reload) review(s *step, t *rights.Token) {
 func (j *join) follow(s *step, ns *namespace.Namespace) {
 	c := j.c
 	switch {
+	case c.lacksConsent(s):
+		j.revoked = cmp.Or[error](j.revoked, grant.ErrMissing)
 	case ns != nil && sameAccess(ns, c.ns) && !NeedsJoin(ns, c.ns) && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims():
 		c.ns = ns
 	case j.revoked == nil:

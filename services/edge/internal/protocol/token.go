@@ -45,6 +45,16 @@ func (c *Channel) trustedToken(s *step) *rights.Token {
 	return nil
 }
 
+// lacksConsent reports whether the rules have become strict since a loose one allowed the channel.
+func (c *Channel) lacksConsent(s *step) bool { return s.Strict && c.rules(s).Loose(c.token()) }
+
+// reportLoose tells operators about a channel that strict rules would end.
+func (c *Channel) reportLoose(s *step) {
+	if !s.Strict && c.rules(s).Loose(c.token()) {
+		s.do(LooseClaims{c})
+	}
+}
+
 // overdue returns the reason if the right of the channel has ended. Otherwise it requests a tick
 // for that time.
 func (c *Channel) overdue(s *step) error {

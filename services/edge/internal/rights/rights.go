@@ -36,6 +36,7 @@ type Rules struct {
 	Name      string // the topic as the client joins it
 	Private   bool   // the channel needs a right even in an open namespace
 	User      string // from the handler's Connect; empty leaves it to the token
+	Strict    bool   // see [Rules.Loose]
 }
 
 // Open reports whether every client may join. A token then restricts nothing, because the
@@ -74,7 +75,7 @@ func (r Rules) HandlerChecks(err error) bool {
 func (r Rules) mayEnter(t *Token) error {
 	switch ns := r.Namespace; {
 	case r.Open():
-	case t == nil && ns.Join == namespace.JoinToken:
+	case t == nil && ns.Join == namespace.JoinToken, r.Strict && r.Loose(t):
 		return grant.ErrMissing
 	case t != nil && !t.grant.MayJoin(r.Name) && !r.PushOnly(t):
 		return grant.ErrTopic
@@ -86,6 +87,13 @@ func (r Rules) mayEnter(t *Token) error {
 		return ErrPrivate // a public key for all clients is a valid token, too
 	}
 	return nil
+}
+
+// Loose reports whether t opens the topic only because the claims of a connect handler name no topics. They
+// may be meant for something else, such as the end of the session, so strict rules still require a token.
+func (r Rules) Loose(t *Token) bool {
+	ns := r.Namespace
+	return ns.Join == namespace.JoinToken && !ns.Bound() && t != nil && t.signed == nil && t.Claim("topics") == nil
 }
 
 // PushOnly reports whether a client with the token may join only to push and to be listed. Its

@@ -35,22 +35,22 @@ func reasonPayload(r *handlerv1.Rejection) *payloadv1.Payload {
 	return &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: string(text)}}
 }
 
-// blocked describes an HTTP backend that rejects every call without a reason; otherwise nil.
-func (b *backend) blocked() *adminv1.Finding {
+// doubts describes the responses of an HTTP backend that may come from something in front of it.
+func (b *backend) doubts() []*adminv1.Finding {
 	b.mu.Lock()
 	web, ok := b.conn.(*webhook.Conn)
 	b.mu.Unlock()
 	if !ok {
 		return nil
 	}
-	response := web.Blocked()
+	all, response := web.LooseFindings(b.target), web.Blocked()
 	if response == "" {
-		return nil
+		return all
 	}
-	return &adminv1.Finding{
+	return append(all, &adminv1.Finding{
 		Check: "handler-rejects-all", Subject: b.target,
 		Text:    fmt.Sprintf("handler %s has rejected all recent calls without a reason: %s", b.target, response),
 		Meaning: "Clients are rejected. Probably the calls end at a host check, a CSRF check, a login or a gateway, and do not reach the handler.",
 		Advice:  "Exempt the routes of the handler from these checks, or send a key or a Host with handler-headers. If the handler itself rejects the calls, let it return a reason.",
-	}
+	})
 }

@@ -51,7 +51,7 @@ func NewRoutes(cfg Config, topics *namespace.Set, previous *Routes) (*Routes, er
 	}
 	r := &Routes{
 		settings: cfg.Settings, topics: topics, patterns: map[string]bool{}, uses: cfg.uses(), metadata: metadataOf(headers),
-		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Calls: cfg.Calls},
+		requests: webhook.Settings{Secrets: secrets, Headers: headers, FinalSlash: cfg.FinalSlash, Strict: cfg.Strict, Calls: cfg.Calls},
 		limits: schedule.Limits{
 			Calls: cfg.Calls, MinCalls: cfg.MinCalls, Bytes: cmp.Or(cfg.WaitBytes, DefaultWaitBytes),
 			Cautious: cfg.Compatibility.StartsCautiously(),
@@ -97,7 +97,7 @@ func (r *Routes) of(target string) *Routes {
 	if found := r.latest(func(r *Routes) bool { return r.uses[target] != nil }); found != nil {
 		return found
 	}
-	return &Routes{requests: webhook.Settings{Calls: r.requests.Calls}}
+	return &Routes{requests: webhook.Settings{Strict: r.requests.Strict, Calls: r.requests.Calls}}
 }
 
 // route selects the backend and the timeout of one call.

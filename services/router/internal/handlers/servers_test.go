@@ -274,7 +274,9 @@ func TestRejectionsWithoutAReasonAreReported(t *testing.T) {
 	} {
 		var open atomic.Bool
 		w := proxyFor(t, serveWeb(t, func(w http.ResponseWriter, r *http.Request) {
-			if !open.Load() {
+			if open.Load() {
+				w.WriteHeader(http.StatusNoContent)
+			} else {
 				serve(w, r)
 			}
 		}), Config{}, Deps{})

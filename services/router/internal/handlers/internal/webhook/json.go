@@ -43,7 +43,7 @@ const (
 
 // decode reads the body of a response.
 func decode(body []byte, m protoreflect.Message) error {
-	if err := checkSyntax(body); err != nil || string(body) == emptyArray {
+	if err := checkSyntax(body); err != nil {
 		return err
 	}
 	if !bytes.HasPrefix(body, []byte("{")) {

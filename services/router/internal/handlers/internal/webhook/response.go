@@ -53,11 +53,11 @@ func (c *Conn) receive(ctx context.Context, at endpoint, resp *http.Response, in
 	case isPage(body):
 		return InvalidError{"body", fmt.Sprintf("must be JSON, but POST %s returned %s", at.path, summary(body))}
 	case !decides(into):
-		return nil
+		return c.acknowledge(ctx, at, resp.StatusCode, body)
 	case cut(resp, body):
 		return status.Errorf(codes.Unavailable, "POST %s: the response may be cut: it has neither Content-Length nor complete JSON; respond with {} or status 204", at.path)
-	case len(body) == 0, string(body) == "null", string(body) == http.StatusText(resp.StatusCode): // the last one is sendStatus of Express
-		return nil
+	case emptyForm(resp.StatusCode, body) != "":
+		return c.consent(ctx, at, resp.StatusCode, emptyForm(resp.StatusCode, body))
 	case !utf8.Valid(body):
 		return InvalidError{"body", "must be UTF-8"}
 	}

@@ -28,6 +28,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/version"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -38,6 +39,7 @@ type Settings struct {
 	Secrets    Secrets
 	Headers    Headers
 	FinalSlash bool // paths end with a slash
+	Strict     bool // only a JSON object or status 204 is a yes
 	Calls      int  // maximum number of concurrent calls, which the caller enforces
 }
 
@@ -67,6 +69,7 @@ type Conn struct {
 	retries retries
 	large   chan struct{} // has an element for each large response that is being read
 	gate    gate
+	loose   steps.Loose
 }
 
 // New returns a connection to the backend at an HTTP URL. It does not connect yet.

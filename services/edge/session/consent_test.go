@@ -1,0 +1,70 @@
+package session_test
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+	"github.com/skein-mesh/skein/services/edge/session"
+)
+
+func TestStrictClaimsOpenOnlyWhatTheyName(t *testing.T) {
+	const missing = "token required"
+	for name, c := range map[string]struct {
+		topics, claims, token string
+		open                  bool // the namespace has join: open
+		refused               string
+	}{
+		"no claims":             {topics: "room:*", claims: `{}`, refused: missing},
+		"only an end":           {topics: "room:*", claims: `{"exp":9999999999}`, refused: missing},
+		"only pushes":           {topics: "room:*", claims: `{"push":["room:7"]}`, refused: missing},
+		"an unused claim":       {topics: "room:*", claims: `{"room":7}`, refused: missing},
+		"a listed topic":        {topics: "room:*", claims: `{"topics":["room:7"]}`},
+		"a listed prefix":       {topics: "room:*", claims: `{"topics":["*"]}`},
+		"a claim in the topic":  {topics: "room:{room}", claims: `{"room":7}`},
+		"the user in the topic": {topics: "room:{sub}", claims: `{}`},
+		"a token for all":       {topics: "room:*", claims: `{}`, token: "{}"},
+		"a token for the topic": {topics: "room:*", claims: `{}`, token: "{'topics':['room:7']}"},
+		"an open topic":         {topics: "room:*", claims: `{}`, open: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ns := namespace.Namespace{Topics: c.topics, Join: namespace.JoinToken}
+			if c.open {
+				ns.Join, ns.Sender = namespace.JoinOpen, "from"
+			}
+			var log strings.Builder
+			recent := steps.NewRecent(slog.New(slog.NewTextHandler(&log, nil)))
+			m := newMeshOf(t, session.DefaultLimits(), session.Deps{Tokens: tokens{}, Steps: recent}, ns)
+			login, err := rights.NewLogin("7", []byte(c.claims))
+			if err != nil {
+				t.Fatal(err)
+			}
+			join := func(id uint64) *client {
+				a := m.clientOf(id, session.Client{User: "7", Login: login})
+				a.text(fmt.Sprintf(`["1","1","room:7","phx_join",{"token":%q}]`, c.token))
+				m.settle(a)
+				return a
+			}
+			early := join(1)
+			early.got(t, ok("1", "1", "room:7"))
+			found, logged := len(recent.LooseClaimsFindings()) > 0, strings.Contains(log.String(), "strict: true")
+			if loose := c.refused != ""; found != loose || logged != loose {
+				t.Errorf("finding: %t, log: %q", found, log.String())
+			}
+
+			m.reload(t, session.Options{Strict: true}, ns)
+			early.session.Reload(session.Change{})
+			if late := join(2); c.refused == "" {
+				early.got(t)
+				late.got(t, ok("1", "1", "room:7"))
+			} else {
+				early.got(t, fmt.Sprintf(`["1","1","room:7","phx_error",{"reason":%q}]`, c.refused))
+				late.got(t, refusal("1", "1", "room:7", c.refused))
+			}
+		})
+	}
+}

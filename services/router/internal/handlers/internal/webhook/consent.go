@@ -1,0 +1,55 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+)
+
+// emptyForm describes a body without fields that is no JSON object. It returns "" for other bodies.
+func emptyForm(code int, body []byte) string {
+	switch string(body) {
+	case "":
+		return "an empty body"
+	case "null", emptyArray, http.StatusText(code): // the last one is sendStatus of Express
+		return "the body " + string(body)
+	}
+	return ""
+}
+
+// acknowledge checks the response to a call that decides nothing. Only durable calls depend on it, because
+// they are repeated until they are acknowledged.
+func (c *Conn) acknowledge(ctx context.Context, at endpoint, code int, body []byte) error {
+	if !at.Durable || bytes.HasPrefix(body, []byte("{")) && json.Valid(body) {
+		return nil
+	}
+	return c.consent(ctx, at, code, "no JSON object")
+}
+
+// consent decides about a success without a JSON object, whose body form describes. Web servers
+// send these by themselves, such as Caddy for a host that it does not know.
+func (c *Conn) consent(ctx context.Context, at endpoint, code int, form string) error {
+	if code == http.StatusNoContent {
+		return nil
+	}
+	response := fmt.Sprintf("POST %s returned status %d with %s", at.path, code, form)
+	if at.settings.Strict {
+		return InvalidError{"body", "strict requires a JSON object or status 204, but " + response}
+	}
+	c.loose.Used(ctx, c.cfg.Log, response+", which counted as a yes")
+	return nil
+}
+
+// LooseFindings describes the recent responses that strict would have rejected.
+func (c *Conn) LooseFindings(target string) []*adminv1.Finding {
+	if c.cfg.Settings().Strict {
+		return nil
+	}
+	return c.loose.Findings(target,
+		"If a web server sends this in place of the handler "+target+", every client is allowed, and messages are lost.",
+		"Check that the calls reach your application, and let it respond with a JSON object or status 204.")
+}
