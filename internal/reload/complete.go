@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/rulechange"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
@@ -110,7 +111,7 @@ func opened(running, next conf.Config, lost []string) string {
 	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
-		if is != nil && looser(is, &was) && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
+		if is != nil && rulechange.Of(is, &was).Looser && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
 			return was.Topics
 		}
 	}
@@ -128,12 +129,4 @@ func effective(options conf.Config) []namespace.Namespace {
 		return rules.Effective()
 	}
 	return nil
-}
-
-func looser(is, was *namespace.Namespace) bool {
-	relays := func(n *namespace.Namespace) bool {
-		return n.Push == namespace.PushRelay || n.Push == namespace.PushRelayOthers
-	}
-	return is.Join != was.Join && was.Join != namespace.JoinOpen || was.Bound() && !is.Bound() || relays(is) && !relays(was) ||
-		is.ClientEvents == nil && was.ClientEvents != nil || relays(is) && is.Sender == "" && was.Sender != ""
 }

@@ -43,7 +43,7 @@ const (
 	DialectSupabase Dialect = "supabase" // broadcast and presence of Supabase's realtime-js
 )
 
-// Namespace contains the rules for one kind of topics.
+// Namespace contains the rules for one kind of topics. Each option has a row in internal/rulechange.
 type Namespace struct {
 	Topics   string        `conf:"topics" each:"true" usage:"topics of this namespace: an exact name, a prefix such as room:*, * for all, or a list of these. With a claim in braces, such as user:{sub}, a client can join only the topics with its own value"`
 	Join     Join          `conf:"join" usage:"rule for joins: open accepts every client, token requires a token that allows the topic, handler calls the backend"`

@@ -3,12 +3,12 @@ package edge
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/rulechange"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/internal/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/pacing"
-	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
 // pacer lets planned moves wait until the handlers have room for the calls of a client.
@@ -57,7 +57,7 @@ func (p pacer) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
 		if ns == nil || ns.Join != namespace.JoinHandler {
 			continue
 		}
-		if before == nil || before.Of(topic) == nil || protocol.NeedsJoin(ns, before.Of(topic)) {
+		if before == nil || before.Of(topic) == nil || rulechange.Of(ns, before.Of(topic)).Rejoin {
 			cost = append(cost, ns.Topics)
 		}
 	}

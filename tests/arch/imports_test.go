@@ -73,6 +73,7 @@ var layers = []struct {
 	{"internal/upgrade/", []string{"pkg/phx/"}},
 	{"internal/pushkey/", []string{"pkg/channel/", "pkg/phx/"}},
 	{"internal/retention/", []string{"pkg/channel/", "pkg/namespace/", "pkg/phx/"}},
+	{"internal/rulechange/", []string{"pkg/namespace/"}},
 	{"internal/occupancy/", []string{"proto/gen/skein/mesh/"}},
 	{"internal/", []string{"pkg/channel/"}}, // shared by services; every layer may import it
 	{"pkg/bubble/", nil},
@@ -137,7 +138,7 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 // pure lists the packages that make decisions. They do no I/O, so that a whole fleet runs
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
-	"cmd/skein/sequence/", "internal/follow/", "internal/retention/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"cmd/skein/sequence/", "internal/follow/", "internal/retention/", "internal/rulechange/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ownership/", "services/router/internal/publish/",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/rulechange"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
@@ -134,11 +135,17 @@ func (j *join) follow(s *step, ns *namespace.Namespace) {
 	switch {
 	case c.lacksConsent(s):
 		j.revoked = cmp.Or[error](j.revoked, grant.ErrMissing)
-	case ns != nil && sameAccess(ns, c.ns) && !NeedsJoin(ns, c.ns) && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims():
+	case ns != nil && c.sameStages(s, ns):
 		c.ns = ns
 	case j.revoked == nil:
 		j.revoked = rights.ErrRulesChanged
 	}
+}
+
+// sameStages reports whether a join of the channel would pass the same stages under another namespace.
+func (c *Channel) sameStages(s *step, ns *namespace.Namespace) bool {
+	change := rulechange.Of(ns, c.ns)
+	return !change.Recheck && !change.Rejoin && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims()
 }
 
 // follow gives a channel its new namespace, or returns the reason why it ends.
@@ -149,15 +156,16 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	case ns == nil || ns.Dialect != c.ns.Dialect:
 		return rights.ErrRulesChanged
 	}
+	change := rulechange.Of(ns, c.ns)
 	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
-	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && !sameAccess(ns, c.ns))
+	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && change.Recheck)
 	if gainsToken {
 		token, invalid = c.spareToken(s, e)
 		if err := s.checkToken(token); err != nil {
 			return err
 		}
 	}
-	if !sameAccess(ns, c.ns) {
+	if change.Recheck {
 		// An expired token has its grace time, as under the old rules.
 		if err := rules.MayJoin(token, invalid, s.Now.Add(-s.Limits.Grace)); err != nil {
 			return err
@@ -166,7 +174,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	switch {
 	case rules.PushOnly(token) != c.rules(s).PushOnly(c.token()):
 		return rights.ErrRulesChanged
-	case !NeedsJoin(ns, c.ns):
+	case !change.Rejoin:
 		c.adopt(s, ns, token, gainsToken)
 		return c.checkUser(s)
 	case c.phase != joined:
@@ -216,20 +224,4 @@ func (c *Channel) adopt(s *step, ns *namespace.Namespace, token *rights.Token, g
 		c.extra.watching, c.extra.entry = false, nil
 		s.do(Unwatch{c, false})
 	}
-}
-
-// sameAccess reports whether the edge allows the same clients to join a topic of both namespaces.
-func sameAccess(a, b *namespace.Namespace) bool {
-	return a.Join == b.Join && a.PushOnlyClients == b.PushOnlyClients && (a.Topics == b.Topics || !a.Bound() && !b.Bound())
-}
-
-// NeedsJoin reports whether a channel that has joined under was must join again to follow is. A
-// handler that has only moved to another address does not decide again.
-func NeedsJoin(is, was *namespace.Namespace) bool {
-	if is.Join == namespace.JoinHandler && (was.Join != is.Join || is.Topics != was.Topics && is.Handler != was.Handler) {
-		return true
-	}
-	p, old := &is.Presence, &was.Presence
-	return is.Dialect != was.Dialect ||
-		p.Enabled() && (p.Key != old.Key || !slices.Equal(p.Meta, old.Meta) || len(p.Update) > 0 && len(old.Update) == 0)
 }

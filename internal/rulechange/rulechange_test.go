@@ -1,0 +1,75 @@
+package rulechange
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/skein-mesh/skein/pkg/namespace"
+)
+
+func keysOf(prefix string, of reflect.Type) (keys []string) {
+	for field := range of.Fields() {
+		if key := prefix + field.Tag.Get("conf"); field.Type.Kind() == reflect.Struct {
+			keys = append(keys, keysOf(key+".", field.Type)...)
+		} else {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func TestEachOptionDeclaresItsEffects(t *testing.T) {
+	keys := keysOf("", reflect.TypeFor[namespace.Namespace]())
+	for _, o := range options {
+		i := slices.Index(keys, o.key)
+		if i < 0 {
+			t.Fatalf("the row %q is repeated, or no option of a namespace", o.key)
+		}
+		keys = slices.Delete(keys, i, i+1)
+	}
+	for _, key := range keys {
+		t.Errorf("what does a reload of %q do to open channels? Add a row to options in rulechange.go", key)
+	}
+}
+
+func TestEffectsOfChanges(t *testing.T) {
+	type ns = namespace.Namespace
+	const open, token, handler = namespace.JoinOpen, namespace.JoinToken, namespace.JoinHandler
+	const relay, deny = namespace.PushRelay, namespace.PushDeny
+	listed := func(key string, meta, update []string) ns {
+		return ns{Presence: namespace.Presence{Key: key, Meta: meta, Update: update}}
+	}
+	handled := func(topics, target string) ns { return ns{Topics: topics, Join: handler, Handler: target} }
+	name := []string{"name"}
+	for what, c := range map[string]struct {
+		was, is ns
+		want    Effects
+	}{
+		"another prefix":      {ns{Topics: "*"}, ns{Topics: "a:*"}, Effects{}},
+		"bound":               {ns{Topics: "a:*"}, ns{Topics: "a:{sub}"}, Effects{Recheck: true}},
+		"unbound":             {ns{Topics: "a:{sub}"}, ns{Topics: "a:*"}, Effects{Recheck: true, Looser: true}},
+		"a token is needed":   {ns{Join: open}, ns{Join: token}, Effects{Recheck: true}},
+		"opened":              {ns{Join: token}, ns{Join: open}, Effects{Recheck: true, Looser: true}},
+		"a handler decides":   {ns{Join: open}, ns{Join: handler}, Effects{Recheck: true, Rejoin: true}},
+		"the handler moves":   {handled("*", "a"), handled("*", "b"), Effects{}},
+		"another handler":     {handled("*", "a"), handled("b:*", "b"), Effects{Rejoin: true}},
+		"only pushes":         {ns{}, ns{PushOnlyClients: true}, Effects{Recheck: true}},
+		"relayed":             {ns{Push: deny}, ns{Push: relay}, Effects{Looser: true}},
+		"denied":              {ns{Push: relay, Sender: "from"}, ns{Push: deny}, Effects{}},
+		"no sender":           {ns{Push: relay, Sender: "from"}, ns{Push: relay}, Effects{Looser: true}},
+		"all events":          {ns{ClientEvents: name}, ns{}, Effects{Looser: true}},
+		"another dialect":     {ns{}, ns{Dialect: namespace.DialectSupabase}, Effects{Rejoin: true}},
+		"presence begins":     {ns{}, listed("handler", nil, nil), Effects{Rejoin: true}},
+		"presence ends":       {listed("handler", name, name), ns{}, Effects{}},
+		"other metadata":      {listed("handler", nil, nil), listed("handler", name, nil), Effects{Rejoin: true}},
+		"updates are allowed": {listed("handler", nil, nil), listed("handler", nil, name), Effects{Rejoin: true}},
+	} {
+		if got := Of(&c.is, &c.was); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", what, got, c.want)
+		}
+		if got := Of(&c.is, &c.is); got != (Effects{}) {
+			t.Errorf("%s: no change has the effects %+v", what, got)
+		}
+	}
+}
