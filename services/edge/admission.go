@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
@@ -51,6 +52,11 @@ func (e *Edge) costOf(r *handshake.Request) int {
 // authorize decides about a request, within its trace. A request above the memory of the lobby is
 // refused at once.
 func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (session.Client, handshake.Refusal) {
+	if !traits.Declared(r.Transport) {
+		const body = "this transport has no row in services/edge/internal/traits"
+		return session.Client{}, handshake.Refusal{Status: http.StatusInternalServerError, Body: body}
+	}
+	kind := traits.Of(r.Transport)
 	e, began, follows := p.edge, time.Now(), r.Params.Has(backoff.Param) || r.Params.Has(rights.IdentifyParam)
 	r.Params.Del(backoff.Param)
 	ctx = e.within(ctx, r)
@@ -71,19 +77,17 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 	}
 	r.AllHeaders = nil
 	client.Trace = telemetry.Bytes(ctx)
-	if r.Transport == handshake.SSE && client.Grant != nil { // the other parameters become those of its joins
+	if kind.OneWay && client.Grant != nil { // the other parameters become those of its joins
 		r.Params.Del(p.current().TokenParam)
 	}
-	// The other clients wait by themselves: EventSource follows its field retry, and nothing repeats a broadcast over HTTP.
-	reconnects := r.Transport == handshake.WebSocket || r.Transport == handshake.LongPoll
-	if refusal.Status == 0 && (reconnects || r.Transport == handshake.SSE) && !e.users.MakeRoom(ctx, client.SocketUser()) {
+	if refusal.Status == 0 && kind.Stays && !e.users.MakeRoom(ctx, client.SocketUser()) {
 		p.recordTooMany(ctx, client.SocketUser())
 		refusal = handshake.Refusal{Status: http.StatusTooManyRequests, Body: userlimit.ReasonTooMany, RetryAfter: backoff.Least + backoff.Soon()}
 	}
 	if refusal.RetryAfter == 0 {
 		return client, refusal
 	}
-	if reconnects && !follows {
+	if kind.Impatient && !follows {
 		return session.Client{}, e.lobby.Hold(ctx, refusal, began)
 	}
 	refusal.Follows = follows

@@ -15,6 +15,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -117,6 +118,11 @@ func (p *mountServer) admit(ctx context.Context, r *handshake.Request) (func(tra
 // precedes the second check, or finds the session. The first check only prevents that a banned
 // user is reported as online. The same holds for a reload since the settings of the admission.
 func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.Mark, admitted *settings) transport.Handler {
+	complete, ok := c.(traits.Conn)
+	if !ok {
+		c.Close(wsframe.CodeInternal, "this transport lacks methods of traits.Conn")
+		return transport.NoHandler{}
+	}
 	if p.closeIfDisconnected(c, client, mark) {
 		return transport.NoHandler{}
 	}
@@ -127,9 +133,7 @@ func (p *mountServer) open(c transport.Conn, client session.Client, mark admit.M
 	}
 	p.edge.rejected.At(steps.Connect).Worked("")
 	s := session.New(c, p.sessions, client)
-	if listed, ok := c.(transport.Attacher); ok {
-		listed.Attach(s)
-	}
+	complete.Attach(s)
 	p.closeIfDisconnected(c, client, mark)
 	if e := p.edge; (e.current() != admitted || e.tokens.Revoked(client.Grant)) && e.review.session(c, s, session.Change{Events: true}) {
 		e.review.postpone(c)

@@ -35,7 +35,8 @@ type transportKind struct {
 	create func(*mountServer, Mount) httpTransport
 }
 
-// httpTransports returns the transports of a mount, except WebSocket.
+// httpTransports returns the transports of a mount, except WebSocket and server-sent events, which
+// package socket serves itself. Package traits lists all of them.
 func (m Mount) httpTransports() []transportKind {
 	if m.WebSocketOnly {
 		return nil

@@ -28,6 +28,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -119,7 +120,7 @@ func (g judge) admit(ctx context.Context, r *handshake.Request) (session.Client,
 	if identifies && v.outcome.isDecision() {
 		return session.Client{}, backoff.Explained(v.refusal)
 	}
-	if r.Transport == handshake.SSE { // has no socket to explain with, but always a reason
+	if traits.Of(r.Transport).OneWay { // has no socket to explain with, but always a reason
 		if v.outcome == originRefused {
 			v.refusal.Body = handshake.ReasonOrigin
 		}

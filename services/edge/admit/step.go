@@ -9,12 +9,13 @@ import (
 
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 )
 
 // countRefusal reports a rejected client to skein doctor. A request that comes neither from a page nor
 // from a client library is taken for a scanner.
 func (g judge) countRefusal(r *handshake.Request, v decision) {
-	if !r.HasOrigin && !r.Params.Has("vsn") && r.Transport != handshake.SSE {
+	if !r.HasOrigin && !r.Params.Has("vsn") && !traits.Of(r.Transport).OneWay {
 		return
 	}
 	reason := v.outcome.String()

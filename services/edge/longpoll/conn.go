@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -42,10 +43,7 @@ type Conn struct {
 }
 
 var (
-	_ transport.Conn      = (*Conn)(nil)
-	_ transport.Outbox    = (*Conn)(nil)
-	_ latest.Outbox       = (*Conn)(nil)
-	_ transport.Attacher  = (*Conn)(nil)
+	_ traits.Conn         = (*Conn)(nil)
 	_ transport.Suspender = (*Conn)(nil)
 )
 

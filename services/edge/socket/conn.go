@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -34,12 +35,7 @@ type Conn struct {
 	lastFrame atomic.Int64 // time of the last received frame or sent heartbeat, on the server's clock; used by several goroutines
 }
 
-var (
-	_ transport.Conn     = (*Conn)(nil)
-	_ transport.Outbox   = (*Conn)(nil)
-	_ latest.Outbox      = (*Conn)(nil)
-	_ transport.Attacher = (*Conn)(nil)
-)
+var _ traits.Conn = (*Conn)(nil)
 
 func (c *Conn) settings() *duplex.Settings { return &c.mount.server.settings().conns }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -31,7 +31,7 @@ func rank(i transport.Info) int {
 	switch {
 	case i.IdleTime > idle:
 		return 2
-	case i.Transport == handshake.LongPoll:
+	case traits.Of(i.Transport).SlowToReturn:
 		return 1
 	default:
 		return 0

@@ -20,6 +20,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/latest"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -56,6 +57,8 @@ type Conn interface {
 	// UseChunks makes [LastChunk] the last frame of the connection, unless frames were dropped.
 	UseChunks()
 }
+
+var _ traits.Conn = (*Stream)(nil)
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
 type Stream struct {

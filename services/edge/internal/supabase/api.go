@@ -27,6 +27,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
@@ -163,7 +164,7 @@ func (b *Broadcasts) statusOf(err error) int {
 }
 
 func (b *Broadcasts) admit(ctx context.Context, r *handshake.Request) (session.Client, *failure) {
-	r.Connection, r.Transport, r.Version = b.NextID(), "http", phx.V2
+	r.Connection, r.Transport, r.Version = b.NextID(), traits.Request, phx.V2
 	r.URL.Path, r.URL.RawPath = b.Mount, "" // handlers receive the path as the mount
 	client, refusal := b.Admit(ctx, r)
 	if refusal.Status == 0 && client.Rejected == "" {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/wsframe"
-	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
@@ -139,7 +139,7 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	}
 	asked := time.Now()
 	for _, c := range doubtful {
-		if c.Info().Transport == handshake.WebSocket {
+		if traits.Of(c.Info().Transport).Pings {
 			c.Send(wsframe.New(wsframe.Ping, nil))
 		}
 	}
@@ -160,7 +160,7 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 	open := t.full(user)
 	for _, c := range open {
 		info := c.Info()
-		if info.Transport == handshake.SSE && info.Age >= streamTurn && c.Close(wsframe.CodePolicy, ReasonReplaced) {
+		if traits.Of(info.Transport).OneWay && info.Age >= streamTurn && c.Close(wsframe.CodePolicy, ReasonReplaced) {
 			break
 		}
 	}
@@ -169,6 +169,6 @@ func (t *Table) MakeRoom(ctx context.Context, user string) bool {
 
 // answered reports whether a client was there within the given time. Streams have no idle time.
 func answered(info transport.Info, within time.Duration) bool {
-	paused := info.Transport == handshake.WebSocket && !info.NoPending && info.Queued == 0 // the edge does not read its answer
+	paused := traits.Of(info.Transport).Pings && !info.NoPending && info.Queued == 0 // the edge does not read its answer
 	return info.IdleTime <= within || paused
 }
