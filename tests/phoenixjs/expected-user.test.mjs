@@ -47,7 +47,10 @@ function open(t, path) {
   const ws = new WebSocket(url(path));
   const frames = on(ws, "message");
   t.after(() => ws.terminate());
-  return { send: (frame) => ws.send(JSON.stringify(frame)), next: async () => JSON.parse((await frames.next()).value[0]) };
+  return {
+    send: (frame) => ws.send(JSON.stringify(frame)),
+    next: async () => JSON.parse((await frames.next()).value[0]),
+  };
 }
 
 for (const [name, mount, query, reason, status = 403] of [
@@ -57,14 +60,16 @@ for (const [name, mount, query, reason, status = 403] of [
   ["a guest for a user", "cookie", "login=&_skein_user=ada", "login required"],
   ["a logout", "cookie", "login=401&reason=session+ended&_skein_user=ada", "session ended", 401],
 ]) {
-  const path = (transport, identify = "&_skein_identify=1") => `/${mount}/${transport}?vsn=2.0.0&topic=room:1&${query}${identify}`;
+  const path = (transport, identify = "&_skein_identify=1") =>
+    `/${mount}/${transport}?vsn=2.0.0&topic=room:1&${query}${identify}`;
 
   test(`every transport explains ${name}`, async () => {
     const [code, closing] = await once(new WebSocket(url(path("websocket"))), "close");
     assert.deepEqual([code, JSON.parse(closing)], [4403, { reason, status }]);
     assert.deepEqual(await (await fetch(url(path("longpoll")))).json(), { reason, status: 403 });
     const stream = await (await fetch(url(path("sse")), eventSource)).text();
-    assert.ok(stream.includes(`event: skein:refused\ndata: {"topic":null,"event":"skein:refused","payload":{"reason":"${reason}"}}`), stream);
+    const data = JSON.stringify({ topic: null, event: "skein:refused", payload: { reason } });
+    assert.ok(stream.includes(`event: skein:refused\ndata: ${data}`), stream);
   });
 
   test(`a client that does not ask gets only a status for ${name}`, async () => {
@@ -96,7 +101,8 @@ test("the first frame names the user, and no handler receives the statement", as
     stream += Buffer.from(chunk);
     if (stream.includes("skein:joined")) break;
   }
-  assert.match(stream, /^retry: \d+\nevent: skein:user\ndata: {"topic":null,"event":"skein:user","payload":{"user":"ada"}}\n\n/);
+  const data = JSON.stringify({ topic: null, event: "skein:user", payload: { user: "ada" } });
+  assert.match(stream, new RegExp(`^retry: \\d+\nevent: skein:user\ndata: ${data}\n\n`));
 });
 
 test("a long-poll session keeps its user at another edge", async () => {
@@ -104,7 +110,8 @@ test("a long-poll session keeps its user at another edge", async () => {
   const session = url(`/cookie/longpoll?vsn=2.0.0&token=${encodeURIComponent(token)}`, 1);
   const poll = async () => (await (await fetch(session)).json()).messages.map((message) => JSON.parse(message));
   assert.deepEqual(await poll(), [greeting("ada")]);
-  await fetch(session, { method: "POST", body: JSON.stringify(["1", "1", "room:1", "phx_join", { token: sign({ user_id: "bob" }) }]) });
+  const join = ["1", "1", "room:1", "phx_join", { token: sign({ user_id: "bob" }) }];
+  await fetch(session, { method: "POST", body: JSON.stringify(join) });
   assert.deepEqual((await poll())[0][4], { status: "error", response: { reason: "another user" } });
 });
 

@@ -56,24 +56,32 @@ func TestJoinHasTheExpectedUser(t *testing.T) {
 		told           string // before the reply
 		calls          int
 	}{
-		"of the socket":            {expected: ada, socket: `{"sub":"ada"}`, topic: "token"},
-		"of the join's token":      {expected: ada, topic: "token", token: "{'sub':'ada'}", told: "ada"},
-		"of the join handler":      {expected: ada, topic: "handled", handler: "ada", told: "ada", calls: 1},
-		"a token without a user":   {expected: ada, socket: `{"sub":"ada"}`, topic: "token", token: "{}"},
-		"renamed by the handler":   {expected: ada, cookie: "ada", socket: `{"sub":"7"}`, topic: "token", token: "{'sub':'7'}"},
-		"a topic without users":    {expected: ada, topic: "public"},
-		"another token":            {expected: ada, socket: `{"sub":"ada"}`, topic: "token", token: "{'sub':'bob'}", refused: other},
-		"another token, a cookie":  {expected: ada, cookie: "ada", topic: "token", token: "{'sub':'bob'}", refused: other},
-		"another token, no call":   {expected: ada, topic: "handled", token: "{'sub':'bob'}", handler: "ada", refused: other},
-		"another from the handler": {expected: ada, cookie: "ada", topic: "handled", handler: "bob", refused: other, calls: 1},
-		"nobody":                   {expected: ada, topic: "signed", refused: nobody},
-		"nobody in the token":      {expected: ada, topic: "token", token: "{}", refused: nobody},
-		"nobody from the handler":  {expected: ada, topic: "handled", refused: nobody, calls: 1},
-		"the name is no token":     {expected: ada, topic: "token", refused: "token required"},
-		"a guest":                  {expected: guest, topic: "signed"},
-		"a user for a guest":       {expected: guest, topic: "signed", token: "{'sub':'bob'}", refused: other},
-		"only told":                {expected: anyone, cookie: "ada", topic: "handled", handler: "bob", told: "bob", calls: 1},
-		"a stock client":           {cookie: "ada", topic: "handled", handler: "bob", calls: 1},
+		"of the socket":          {expected: ada, socket: `{"sub":"ada"}`, topic: "token"},
+		"of the join's token":    {expected: ada, topic: "token", token: "{'sub':'ada'}", told: "ada"},
+		"of the join handler":    {expected: ada, topic: "handled", handler: "ada", told: "ada", calls: 1},
+		"a token without a user": {expected: ada, socket: `{"sub":"ada"}`, topic: "token", token: "{}"},
+		"renamed by the handler": {
+			expected: ada, cookie: "ada", socket: `{"sub":"7"}`, topic: "token", token: "{'sub':'7'}",
+		},
+		"a topic without users": {expected: ada, topic: "public"},
+		"another token": {
+			expected: ada, socket: `{"sub":"ada"}`, topic: "token", token: "{'sub':'bob'}", refused: other,
+		},
+		"another token, a cookie": {expected: ada, cookie: "ada", topic: "token", token: "{'sub':'bob'}", refused: other},
+		"another token, no call":  {expected: ada, topic: "handled", token: "{'sub':'bob'}", handler: "ada", refused: other},
+		"another from the handler": {
+			expected: ada, cookie: "ada", topic: "handled", handler: "bob", refused: other, calls: 1,
+		},
+		"nobody":                  {expected: ada, topic: "signed", refused: nobody},
+		"nobody in the token":     {expected: ada, topic: "token", token: "{}", refused: nobody},
+		"nobody from the handler": {expected: ada, topic: "handled", refused: nobody, calls: 1},
+		"the name is no token":    {expected: ada, topic: "token", refused: "token required"},
+		"a guest":                 {expected: guest, topic: "signed"},
+		"a user for a guest":      {expected: guest, topic: "signed", token: "{'sub':'bob'}", refused: other},
+		"only told": {
+			expected: anyone, cookie: "ada", topic: "handled", handler: "bob", told: "bob", calls: 1,
+		},
+		"a stock client": {cookie: "ada", topic: "handled", handler: "bob", calls: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, callers := withUsers(t, c.handler)
@@ -114,9 +122,11 @@ func TestRenewalHasTheExpectedUser(t *testing.T) {
 		frames []string
 		sender string
 	}{
-		"a cookie":  {session.Client{User: "ada", Expected: expecting("ada")}, refused, `"ada"`},
-		"a guest":   {session.Client{Expected: expecting("")}, refused, "null"},
-		"only told": {session.Client{Expected: &rights.Expectation{}}, []string{greeting("bob"), ok("1", "2", "signed")}, `"bob"`},
+		"a cookie": {session.Client{User: "ada", Expected: expecting("ada")}, refused, `"ada"`},
+		"a guest":  {session.Client{Expected: expecting("")}, refused, "null"},
+		"only told": {
+			session.Client{Expected: &rights.Expectation{}}, []string{greeting("bob"), ok("1", "2", "signed")}, `"bob"`,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, _ := withUsers(t, "")
