@@ -30,13 +30,12 @@ func TestSuiteFindsKnownFaults(t *testing.T) {
 	node(t, "--test", "--test-reporter=spec", "faults.test.mjs")
 }
 
-// conforms runs the suite for a client of this repository, which must have every feature but long-poll and users.
+// conforms runs the suite for a client of this repository, which must have every feature but long-poll.
 func conforms(t *testing.T, args ...string) {
 	t.Helper()
 	out := node(t, append([]string{"run.mjs"}, args...)...)
 	for line := range strings.Lines(out) {
-		optional := strings.Contains(line, "feature longpoll") || strings.Contains(line, "feature users")
-		if strings.HasPrefix(line, "skip") && !optional {
+		if strings.HasPrefix(line, "skip") && !strings.Contains(line, "feature longpoll") {
 			t.Errorf("the driver lacks a feature: %s", line)
 		}
 	}

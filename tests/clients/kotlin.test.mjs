@@ -59,7 +59,7 @@ function stores(text) {
 }
 
 test("the chat sends the lines of a run that was killed, and a huge one fails alone", async (t) => {
-  const chat = (tokenUrl) => start(t, "readme.Readme1Kt", fleet.edges[0].socket, tokenUrl);
+  const chat = (tokenUrl) => start(t, "readme.Readme1Kt", fleet.edges[0].socket, tokenUrl, "van-7");
   const offline = chat(`file://${folder}/no-token`);
   offline.input.write("first\n");
   await until("the line in the store", () => stores("first"));

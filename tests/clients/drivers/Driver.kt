@@ -3,10 +3,12 @@ package io.github.skeinmesh.driver
 import io.github.skeinmesh.client.ChannelState
 import io.github.skeinmesh.client.GapException
 import io.github.skeinmesh.client.Outgoing
+import io.github.skeinmesh.client.RefusedException
 import io.github.skeinmesh.client.SendException
 import io.github.skeinmesh.client.SkeinChannel
 import io.github.skeinmesh.client.SkeinClient
 import io.github.skeinmesh.client.Store
+import io.github.skeinmesh.client.UncheckedUserException
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
@@ -66,11 +68,12 @@ private class App(private val options: JsonObject) {
     private val client = SkeinClient(
         url = options.string("url"),
         scope = scope,
-        getToken = { ask("token") },
+        getToken = suspend { ask("token") }.takeIf { options.flag("tokens") != false },
         store = (options["store"] as? JsonObject)?.let(::PrintingStore),
         httpClient = httpClient,
         heartbeatInterval = options.getValue("heartbeat_ms").jsonPrimitive.int.milliseconds,
         sharedChannels = options.flag("shared") == true,
+        expectedUser = options["expected_user"]?.jsonPrimitive?.contentOrNull,
         onError = {
             printError(it)
             throwIfAsked()
@@ -82,6 +85,7 @@ private class App(private val options: JsonObject) {
         when (command.string("do")) {
             "connect" -> client.connect(command["user"]?.jsonPrimitive?.contentOrNull)
             "disconnect" -> client.disconnect()
+            "refresh" -> client.refreshToken()
             "close" -> client.close()
             "device" -> if (command.string("state") == "active") client.networkAvailable()
             "join" -> join(command)
@@ -138,6 +142,8 @@ private class App(private val options: JsonObject) {
     private fun printError(error: Throwable) = print("error") {
         put("text", error.message)
         if (error is GapException) put("gap", error.topic)
+        if (error is RefusedException) put("refusal", error.reason)
+        if (error is UncheckedUserException) put("unchecked", true)
     }
 
     private fun report(message: Outgoing) {
@@ -201,7 +207,7 @@ private class App(private val options: JsonObject) {
 fun main() {
     LogManager.getLogManager().reset() // The client logs each exception of onError, and the suite causes them.
     val apps = HashMap<String, App>()
-    output.println("""{"event": "ready", "features": ["store", "presence", "app", "screens"]}""")
+    output.println("""{"event": "ready", "features": ["store", "presence", "app", "screens", "users"]}""")
     System.`in`.bufferedReader().forEachLine { line ->
         val command = Json.parseToJsonElement(line).jsonObject
         val name = command.string("client")

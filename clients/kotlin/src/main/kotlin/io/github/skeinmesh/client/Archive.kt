@@ -22,18 +22,28 @@ private const val MAX_PAGES = 100_000 // A damaged range must not keep the chann
  *
  * Page 0 has the key and the format in which 0.4.0 keeps all messages. A store cannot list its keys, so one more entry has the range of the
  * other pages. That range grows before a page is written, and shrinks after one is removed, so the app can end after any write.
+ *
+ * With [inherits], this has the keys of all users, from which an expected user only removes its own messages.
  */
-internal class Archive(private val core: Core, private val storage: Storage, private val topic: String) {
+internal class Archive(
+    private val core: Core,
+    private val storage: Storage,
+    private val channel: Subscription,
+    private val inherits: Boolean,
+) {
     private class Page(val number: Int) {
         val entries = LinkedHashSet<Unsent>()
-        var stored = emptyMap<Unsent, String?>() // what the store has, with the user of each message
+        var stored = emptyMap<Unsent, Author>() // what the store has, with the user of each message
         var isUncertain = false // The store may have more: a damaged message, or the result of a write that threw.
         var hasFailed = false
 
         fun hasRoomFor(entry: Unsent) = entries.size < PAGE_MESSAGES && entries.sumOf { it.message.size } + entry.message.size <= PAGE_SIZE
     }
 
-    private val rangeKey = "skein:pages:$topic"
+    private val topic = channel.topic
+    private val prefix = if (inherits) SHARED_PREFIX else core.users.prefix
+    private val index = core.index.takeUnless { inherits }
+    private val rangeKey = "${prefix}pages:$topic"
     private val pages = TreeMap<Int, Page>()
     private val changed = HashSet<Page>()
     private val backoff = Backoff(max = 1.minutes)
@@ -47,7 +57,15 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
         storedRange = storage.read(rangeKey, missing = IntRange.EMPTY, ::decodeRange).getOrThrow()
         for (number in storedRange) readPage(number)
         storage.awaitLastUser()
-        return pages.values.flatMap { it.entries }
+        index?.read()
+        val (own, others) = pages.values.flatMap {
+            it.stored.toList()
+        }.partition { (_, author) -> !inherits || core.users.inherits(author) }
+        if (others.any { (_, author) -> author.known == null }) {
+            val cause = IllegalStateException("messages remain under another name; if that is this user, pass it to connect")
+            core.host.report(StoreException(keyOf(0), cause))
+        }
+        return own.map { it.first }
     }
 
     fun add(entry: Unsent) {
@@ -58,9 +76,8 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
     }
 
     fun remove(entry: Unsent) {
-        val page = pages.getValue(entry.page)
-        page.entries -= entry
-        save(listOf(page))
+        val page = pages[entry.page]?.takeIf { it.entries.remove(entry) }
+        save(listOfNotNull(page)) // The index can change even if another archive has the message.
     }
 
     /** Writes those of [candidates] that differ from the store. */
@@ -78,7 +95,7 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
         saveAll()
     }
 
-    private fun keyOf(page: Int) = if (page == 0) "skein:unsent:$topic" else "skein:page:$page:$topic"
+    private fun keyOf(page: Int) = if (page == 0) "${prefix}unsent:$topic" else "${prefix}page:$page:$topic"
 
     private fun place(entry: Unsent, page: Page) {
         pages[page.number] = page
@@ -90,19 +107,23 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
         val items = storage.read(keyOf(number), missing = JsonArray(emptyList())) { it.jsonArray }.getOrThrow()
         if (items.isEmpty()) return
         val page = pages.getOrPut(number) { Page(number) }
-        page.stored = items.mapNotNull { storage.guarded(keyOf(number)) { decode(it) to it["user"].text } }.toMap()
+        page.stored = items.mapNotNull { storage.guarded(keyOf(number)) { decode(it) to Author(it) } }.toMap()
         page.isUncertain = page.stored.size < items.size
         page.stored.keys.forEach { place(it, page) }
     }
 
+    // In this order, the index has each stored message, wherever the app ends.
     private suspend fun writeChanges() {
-        for (page in changed.sortedBy { it.number }) {
+        val due = changed.sortedBy { it.number }
+        val isListed = channel.outbox.entries.isEmpty() || index?.put(topic, channel.params) != false
+        for (page in due) {
             changed -= page
             writeWhatFits(page)
             if (page.entries.isEmpty() && !page.hasFailed && page !in changed) pages -= page.number
         }
+        if (pages.isEmpty() && channel.outbox.entries.isEmpty()) index?.put(topic, null)
         when {
-            pages.values.none { it.hasFailed } -> {
+            isListed && pages.values.none { it.hasFailed } -> {
                 backoff.reset()
                 writeRange()?.let(core.host::report)
             }
@@ -126,10 +147,11 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
 
     /** Writes the remaining messages of [page] that the store has, and [added]. */
     private suspend fun write(page: Page, added: List<Unsent>): StoreException? {
-        val content = page.entries.filter { it in page.stored || it in added }.associateWith { it.login.user ?: storage.lastUser }
+        val content = page.entries.filter { it in page.stored || it in added }
+            .associateWith { if (inherits) page.stored.getValue(it) else core.users.authorOf(it.login) }
         if (content == page.stored && !page.isUncertain) return null
         if (page.number > 0 && page.number !in storedRange) writeRange()?.let { return it }
-        val items = content.map { (entry, user) -> encode(entry.message, user) }
+        val items = content.map { (entry, author) -> encode(entry.message, author) }
         page.isUncertain = true
         storage.put(keyOf(page.number), items.takeIf { it.isNotEmpty() }?.let(::JsonArray))?.let { return it }
         page.stored = content
@@ -148,8 +170,8 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
 
     private fun failAll(error: StoreException) = pages.values.flatMap { it.entries }.forEach { it.message.settleStored(error) }
 
-    private fun encode(message: Outgoing, user: String?) = buildJsonObject {
-        put("user", user)
+    private fun encode(message: Outgoing, author: Author) = buildJsonObject {
+        put(author)
         put("key", message.key)
         put("event", message.event)
         put("payload", message.payload)
@@ -160,7 +182,7 @@ internal class Archive(private val core: Core, private val storage: Storage, pri
         val message = Outgoing(topic, stored["event"].text.orEmpty(), payload, stored["key"].text.orEmpty())
         message.settleStored(null)
         message.isHidden = true
-        return Unsent(message, stored["user"].text?.let(::Login) ?: core.login)
+        return Unsent(message, core.users.loginOf(Author(stored)))
     }
 
     private fun decodeRange(stored: JsonElement): IntRange {

@@ -29,12 +29,14 @@ internal val timeout = 10.seconds
 
 internal fun silence(time: Duration = timeout) = TimeoutException("no response in $time")
 
+private const val FORBIDDEN = 403
 private const val NORMAL_CLOSURE = 1000
 private const val DISCONNECTED = 1001
 private const val TOO_LARGE = 1009
 private const val PLANNED_MOVE = 1012
+private const val REFUSED = 4403
 private const val READ_AHEAD = 64 // frames
-private val needToken = setOf(401, 403, 1008)
+private val needToken = setOf(401, FORBIDDEN, 1008)
 
 /** Where and how a client connects. */
 internal class Endpoint(mount: String, params: Map<String, String>, sockets: WebSocket.Factory, val heartbeat: Duration) {
@@ -44,7 +46,8 @@ internal class Endpoint(mount: String, params: Map<String, String>, sockets: Web
     init {
         require(heartbeat.isPositive()) { "heartbeatInterval must be positive, but is $heartbeat" }
         val path = mount.substringBefore('?').trimEnd('/').removeSuffix("/websocket")
-        val added = (params + mapOf("vsn" to "2.0.0", "_skein_wait" to "1")).map { (name, value) -> "${escape(name)}=${escape(value)}" }
+        val own = mapOf("vsn" to "2.0.0", "_skein_wait" to "1", "_skein_identify" to "1")
+        val added = (params + own).map { (name, value) -> "${escape(name)}=${escape(value)}" }
         val query = (listOf(mount.substringAfter('?', "")) + added).filter { it.isNotEmpty() }.joinToString("&")
         request = Request.Builder().url("$path/websocket?$query").build()
     }
@@ -60,8 +63,8 @@ internal class Endpoint(mount: String, params: Map<String, String>, sockets: Web
 }
 
 /** Why a connection has ended. [error] is null if that was planned. */
-internal class Ending(val error: ConnectionException? = null, val retryTime: Duration = Duration.ZERO) {
-    val needsToken get() = error?.code in needToken
+internal class Ending(val error: ConnectionException? = null, val retryTime: Duration = Duration.ZERO, val refusal: String? = null) {
+    val needsToken get() = refusal != null || error?.code in needToken
     val revokesToken get() = error?.code == DISCONNECTED
     val tooLarge get() = error?.code == TOO_LARGE
 }
@@ -93,13 +96,21 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
 
     fun nextRef() = (++lastRef).toString()
 
-    suspend fun open(): Boolean {
+    /** Returns the first frame, because only that shows whether the edge admits the client, and as whom. */
+    suspend fun open(): Frame? {
         val result = withTimeoutOrNull(timeout) { opened.await() }
         if (result == null) end(Ending(ConnectionException("the connection did not open in $timeout")))
         if (result == null || ending.error?.cause is SocketTimeoutException) endpoint.dialer.skipAddress()
         wasOpen = result == true
-        return wasOpen
+        // An edge can admit a client without a user if its token has expired during the handshake.
+        if (!wasOpen || validToken?.isExpired == true) return null
+        beat() // An older edge sends nothing unasked.
+        val first = withTimeoutOrNull(timeout) { frames.receiveCatching().getOrNull() } ?: Result.failure(silence())
+        first.onFailure { end(Ending(ConnectionException("cannot read the first frame", cause = it))) }
+        return first.getOrNull().takeUnless { isClosed }
     }
+
+    fun refuse(reason: String, status: Int?) = end(Ending(ConnectionException("$REFUSAL: $reason", status), refusal = reason))
 
     /** Passes on frames until the connection ends. */
     suspend fun receive(onError: (SkeinException) -> Unit, onFrame: (Frame) -> Unit): Unit = coroutineScope {
@@ -136,12 +147,14 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     /** Sends a heartbeat, and drops the connection unless something arrives in time. */
     suspend fun probe(patience: Duration) {
         val before = arrivals.get()
-        write(Frame(null, nextRef(), HEARTBEAT_TOPIC, "heartbeat"))
+        beat()
         delay(patience)
         if (arrivals.get() != before) return
         end(Ending(ConnectionException("no reply to a heartbeat in $patience")))
         socket.cancel()
     }
+
+    private fun beat() = write(Frame(null, nextRef(), HEARTBEAT_TOPIC, "heartbeat"))
 
     private fun end(ending: Ending) {
         firstEnding.compareAndSet(null, ending)
@@ -159,8 +172,10 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
         override fun onMessage(webSocket: WebSocket, bytes: ByteString) = pass { Frame.decode(bytes.toByteArray()) }
 
         override fun onClosing(webSocket: WebSocket, code: Int, reason: String) {
+            val details = parseOrNull(reason)
+            if (code == REFUSED) return refuse(details["reason"].text ?: "rejected", details["status"].text?.toIntOrNull() ?: FORBIDDEN)
             val error = ConnectionException("the server closed the connection with $code $reason".trim(), code)
-            end(Ending(error.takeIf { code != PLANNED_MOVE }, retryTimeIn(parseOrNull(reason))))
+            end(Ending(error.takeIf { code != PLANNED_MOVE }, retryTimeIn(details)))
         }
 
         override fun onFailure(webSocket: WebSocket, t: Throwable, response: Response?) {

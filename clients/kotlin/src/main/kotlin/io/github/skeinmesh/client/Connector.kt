@@ -16,33 +16,30 @@ import kotlin.time.Duration
 internal class Connector(private val core: Core, private val endpoint: Endpoint, private val getToken: (suspend () -> String)?) {
     private val host = core.host
     private val networkBack = Channel<Unit>(Channel.CONFLATED)
-    private var session: Job? = null // It stays after a disconnect, so it is null only before the first connect.
+    private val users = core.users
+    private var session: Job? = null
     private var tokens: Tokens? = null
-    private var namedUser: String? = null
-    private var subject: String? = null // of the latest token of this session that had one
+    private var latest: Connection? = null // It may still be in its handshake.
+    private var hasWarned = false
 
     fun connect(user: String?) {
-        if (core.closed || (session?.isActive == true && (user == null || user == namedUser))) return
+        val continues = user == null || user == users.current.name || user == users.formerName
+        if (core.closed || (session?.isActive == true && continues)) return
         disconnect()
-        // Messages from before the first connect belong to its user.
-        if (session != null) {
-            core.login = Login()
-            core.storage?.forgetUser()
-        }
         val scope = host.scope + Job(host.scope.coroutineContext.job)
         session = scope.coroutineContext.job
-        namedUser = user
-        subject = null
         tokens = getToken?.let { Tokens(host, scope, it, ::learn) }
-        if (user != null || getToken == null) core.identify(user.orEmpty())
+        users.begin(user, hasTokens = getToken != null)
+        core.userLearned()
         scope.launch { stayConnected(tokens) }
     }
 
     fun disconnect() {
         session?.cancel()
-        core.login.isOver = session != null
+        users.end()
         tokens = null
         core.detach()
+        core.refusal.value = null
         core.state.value = ConnectionState.Closed
     }
 
@@ -62,14 +59,11 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
     }
 
     private fun learn(token: Token) {
-        if (subject != null && token.subject == null) return
-        if (subject != null && token.subject != subject) {
-            namedUser = null // The name has outlasted its user.
+        if (!users.learn(token)) {
+            latest?.close()
             core.detach()
-            core.login = Login()
         }
-        subject = token.subject
-        if (namedUser == null && token.user != core.login.user) core.identify(token.user, isNamed = subject != null)
+        core.userLearned()
     }
 
     private suspend fun stayConnected(tokens: Tokens?) {
@@ -82,9 +76,9 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
                 continue
             }
             val ending = serve(tokens, backoff)
+            report(ending)
             if (ending.revokesToken) tokens?.forget()
             if (ending.needsToken) tokens?.current?.refused = true
-            ending.error?.let(host::report)
             pause(backoff.next(least = 0.0), ending.retryTime)
         }
     }
@@ -93,15 +87,17 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
         val connection = attempt { Connection(endpoint, tokens) }.getOrElse {
             return Ending(ConnectionException("httpClient cannot open a WebSocket", cause = it))
         }
-        val login = core.login
+        latest = connection
         try {
-            // An edge can admit a client without a user if its token has expired during the handshake.
-            if (connection.open() && login === core.login && connection.validToken?.isExpired != true) {
+            val first = connection.open()
+            if (first != null && admit(connection, first)) {
                 networkBack.tryReceive()
+                backoff.reset()
                 core.attach(connection)
                 connection.receive(onError = host::report) { frame ->
-                    backoff.reset()
-                    core.receive(frame)
+                    // A handshake with the newer token shows whose it is.
+                    val isInDoubt = frame.isAboutUser && tokens?.current?.fingerprint != connection.token?.fingerprint
+                    if (isInDoubt) core.detach() else core.receive(frame)
                 }
             }
         } finally {
@@ -110,6 +106,28 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
         currentCoroutineContext().ensureActive()
         if (connection.ending.tooLarge) connection.onLargestRefused()
         return connection.ending
+    }
+
+    private fun admit(connection: Connection, first: Frame): Boolean {
+        val user = first.payload["user"].text.takeIf { first.event == USER_EVENT }
+        if (user == null && users.expected != null && !hasWarned) {
+            hasWarned = true
+            host.report(UncheckedUserException())
+        }
+        val isAdmitted = users.admit(user, connection.token)
+        if (isAdmitted) connection.token?.hasConnected = true else connection.refuse(ANOTHER_USER, status = null)
+        core.userLearned()
+        return isAdmitted
+    }
+
+    // Each attempt has an error with its status, because apps can rely on that. Only a new refusal has its own class.
+    private fun report(ending: Ending) {
+        val newTokenMayHelp = latest?.token?.let { it.hasConnected && !it.refused } == true
+        val refusal = ending.refusal.takeUnless { newTokenMayHelp }
+        val isNews = refusal != core.refusal.value
+        core.refusal.value = refusal
+        val error = ending.error ?: return
+        host.report(if (refusal != null && isNews) RefusedException(refusal, error.code) else error)
     }
 
     private suspend fun pause(pause: Duration, retryTime: Duration): Unit = coroutineScope {

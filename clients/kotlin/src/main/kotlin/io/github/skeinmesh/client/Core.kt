@@ -13,22 +13,13 @@ import kotlinx.coroutines.withContext
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentMap
 
-/** The time from a connect of the app to its disconnect, or to a change of the user. [user] is null until it is known. */
-internal class Login(var user: String? = null) {
-    /** The app has disconnected, so another user may have the device by now. */
-    var isOver = false
-
-    /** Without a name or a subject, [user] only stands for a token. */
-    var isNamed = true
-}
-
-/** How the user of a login compares with that of the previous one. */
-internal enum class UserChange { None, Possible, Certain }
-
 /** What the channels of a client share: the open connection, the user, and the store. */
-internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) {
+internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, expectedUser: String?) {
     val storage = store?.let { Storage(host, it) }
+    val users = Users(storage, expectedUser)
+    val index = storage?.takeIf { expectedUser != null }?.let { Index(host, it, "${users.prefix}topics") }
     val state = MutableStateFlow(ConnectionState.Closed)
+    val refusal = MutableStateFlow<String?>(null)
     val finished = Job()
 
     /** Without shared channels, other threads use this, so that a second join of a topic can fail at once. */
@@ -39,11 +30,9 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
     // The end of the client does not cancel these, because a channel can store its messages only after it has read the earlier ones.
     private val starts = host.scope + SupervisorJob()
 
-    /** Its user is always that of [login], and so is the user of each queued message. */
+    /** Its user is always the current one, and so is the user of each queued message. */
     var connection: Connection? = null
         private set
-    var login = Login()
-    private var identified: Login? = null // the latest one whose user became known
     var closed = false
         private set
 
@@ -59,8 +48,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
 
     fun open(screen: Screen) {
         if (closed) return screen.close(null)
-        val channel = channels.getOrPut(screen.topic) { Subscription(this, screen.topic).also { starts.launch { it.start() } } }
-        channel.open(screen)
+        channelOf(screen.topic).open(screen)
     }
 
     fun remove(channel: Subscription) {
@@ -71,8 +59,10 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
 
     fun attach(opened: Connection) {
         connection = opened
+        refusal.value = null
         state.value = ConnectionState.Open
         eachChannel { it.joinIfDue() }
+        if (index != null) host.scope.launch { sendStored(index) }
     }
 
     /** Ends the connection, if there is one. Channels get none of its later frames. */
@@ -86,26 +76,25 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
         channels[frame.topic]?.receive(frame)
     }
 
-    /** Makes [user] the user of the current login. */
-    fun identify(user: String, isNamed: Boolean = true) {
-        login.isNamed = isNamed
-        login.user = user
-        storage?.rememberUser(user)
-        val previous = identified ?: login
-        val change = when {
-            previous.user == user -> UserChange.None
-            previous.isNamed || isNamed -> UserChange.Certain
-            else -> UserChange.Possible
-        }
-        identified = login
+    /** Passes on what [users] has learned. */
+    fun userLearned() {
+        val change = users.settle()
         eachChannel { it.userKnown(change) }
+    }
+
+    /** Follows a channel that has another user than at its last join. Unless a guest has connected, that is only a nickname. */
+    fun channelUserChanged() {
+        if (users.expected != null || !users.current.isGuest) return
+        users.replace(connection?.tokens?.current)
+        detach()
+        userLearned()
     }
 
     /** Returns whether the app may see a message of [author]. */
     fun mayShow(author: Login): Boolean {
         // As in 0.4.0, an app can read a store without connecting, but only one on which nobody has logged in.
         val isUnclaimed = storage != null && storage.lastUser == null && state.value == ConnectionState.Closed
-        return !login.isOver && (author === login || (isUnclaimed && !sharesChannels))
+        return !users.hasEnded && (users.isSame(author) == true || (isUnclaimed && !sharesChannels))
     }
 
     /** Sends what may be sent. A message that may be too large travels alone, so that the next close can only be its own. */
@@ -123,6 +112,15 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean) 
         detach()
         state.value = ConnectionState.Closed
         host.scope.cancel()
+    }
+
+    private fun channelOf(topic: String) = channels.getOrPut(topic) { Subscription(this, topic).also { starts.launch { it.start() } } }
+
+    // The storage reports a read that fails, and the next connection repeats it.
+    private suspend fun sendStored(index: Index) {
+        for ((topic, params) in attempt { index.read() }.getOrNull().orEmpty()) {
+            if (!closed && topic !in channels) channelOf(topic).begin(params, first = null)
+        }
     }
 
     private suspend fun finish() {

@@ -24,9 +24,9 @@ internal class Position private constructor(val history: String, val offset: Lon
 }
 
 /** Follows the position of a channel in the history of its topic, and passes each message to its [screens], of which [first] opened it. */
-internal class Cursor(private val core: Core, topic: String, private val first: Screen, private val screens: List<Screen>) {
+internal class Cursor(private val core: Core, private val topic: String, private val first: Screen?, private val screens: List<Screen>) {
     private var storage = core.storage
-    private val key = "skein:cursor:$topic"
+    private val key = "${core.users.prefix}cursor:$topic"
     private var stored: JsonElement? = null // until the first join, because the user is known only then
     private var written: JsonElement? = null
     private var login: Login? = null // of the latest successful join
@@ -38,8 +38,12 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
         private set
 
     suspend fun restore() {
-        if (first.storeCursor) {
-            stored = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
+        if (first?.storeCursor != false) {
+            stored = read(key)
+            written = stored.takeIf { it != emptyObject }
+            if (stored == emptyObject && core.users.expected != null) {
+                stored = read("${SHARED_PREFIX}cursor:$topic")?.takeIf { core.users.inherits(Author(it)) } ?: emptyObject
+            }
             if (stored == null) storage = null
         }
         isRestored = true
@@ -59,11 +63,11 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
     }
 
     fun forJoin(): JsonObject {
-        if (stored["user"].text == core.login.user) {
+        if (stored["user"] != null && core.users.isSame(core.users.loginOf(Author(stored))) == true) {
             position = stored["cursor"].text
             storable = position
             connections = (stored["connections"] as? JsonArray).orEmpty().mapNotNull { it.text }
-            first.hasBegun = position != null
+            first?.hasBegun = position != null
         }
         stored = null
         return buildJsonObject {
@@ -74,13 +78,14 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
 
     fun joined(reply: JsonElement?) {
         val isGap = position == null || reply["recovered"].text != "true"
+        val hasPosition = position != null || reply["cursor"].text != null
         val connection = reply["connection"].text
         position = reply["cursor"].text
         everyPosition = connection != null
         connections = (listOfNotNull(connection) + connections).distinct().take(MAX_CONNECTIONS)
         while (connections.toJson().toString().utf8Size() > MAX_CONNECTIONS_BYTES) connections = connections.dropLast(1)
-        login = core.login
-        screens.forEach { it.joined(isGap) }
+        login = core.users.current
+        screens.forEach { it.joined(isGap, hasPosition) }
         save()
     }
 
@@ -106,21 +111,23 @@ internal class Cursor(private val core: Core, topic: String, private val first: 
 
     /** Stores the position of the slowest screen. If none receives, the position stays, but the connections that send still count. */
     fun save() {
-        val user = login?.user
-        if (storage == null || user == null) return
+        val author = login?.let(core.users::authorOf)
+        if (storage == null || author == null) return
         val storing = screens.filter { it.storeCursor }
         when {
             storing.all { it.onlySends } -> if (storable == null) return
             storing.none { it.isLoading } -> storable = storing.map { it.inbox.handledUpTo(position) }.minBy(::progress)
         }
         val entry = buildJsonObject {
-            put("user", user)
+            put(author)
             put("cursor", storable)
             put("connections", connections.toJson())
-        }
+        }.takeIf { storable != null || connections.isNotEmpty() } // A topic without a history leaves no trace.
         if (entry != written) storage?.write(key, entry)
         written = entry
     }
+
+    private suspend fun read(key: String) = storage?.read(key, missing = emptyObject) { it.jsonObject }?.getOrNull()
 
     // A position of an earlier history comes before all of the current one.
     private fun progress(of: String?): Long = Position.parse(of)?.takeIf { it.history == Position.parse(position)?.history }?.offset ?: -1

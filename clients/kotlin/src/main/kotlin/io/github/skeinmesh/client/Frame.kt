@@ -11,6 +11,8 @@ import kotlinx.serialization.json.contentOrNull
 import kotlinx.serialization.json.jsonArray
 import kotlinx.serialization.json.put
 
+internal const val USER_EVENT = "skein:user"
+internal const val ANOTHER_USER = "another user"
 private const val MAX_DEPTH = 512
 private val jsonNumber = Regex("""-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?""")
 
@@ -30,6 +32,10 @@ internal class Frame(
     val status get() = payload["status"].text
     val response get() = payload["response"] ?: JsonNull
     val reason get() = response["reason"].text ?: status.orEmpty()
+
+    /** The edge has found a user other than that of the connection. */
+    val isAboutUser
+        get() = if (event == "phx_reply") status == "error" && reason.endsWith(ANOTHER_USER) else event == USER_EVENT && ref == null
 
     fun encode() = JsonArray(listOf(joinRef, ref, topic, event).map(::JsonPrimitive) + payload).toString()
 

@@ -142,7 +142,7 @@ internal class Inbox(
             onRoom(refused.after)
         }
         // Until the user of a new login is known, the messages may be those of another one.
-        while ((items.isEmpty() || isHeld || core.login.user == null) && !closed) changed.receive()
+        while ((items.isEmpty() || isHeld || !core.users.mayDeliver) && !closed) changed.receive()
         return items.firstOrNull()
     }
 }

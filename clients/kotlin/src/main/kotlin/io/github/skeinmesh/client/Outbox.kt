@@ -30,7 +30,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private var size = 0
     private var probing = false // After a temporary error, one message finds out whether the next attempt succeeds.
     private var pause: Job? = null
-    private var archive: Archive? = null // while the queue is the truth about the entries of the store
+    private var archives = emptyList<Archive>() // while the queue is the truth about the store; new messages go to the last
     private var discardsStored = false
     private var readError: Throwable? = null
 
@@ -41,28 +41,30 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
     /** Puts the messages of an earlier run at the front of the queue, and returns them. */
     suspend fun restore(): List<Unsent> {
-        val source = Archive(core, core.storage ?: return emptyList(), channel.topic)
-        val stored = attempt { source.read() }.getOrElse { error ->
+        val storage = core.storage ?: return emptyList()
+        val inherited = core.users.expected?.let { Archive(core, storage, channel, inherits = true) }
+        val sources = listOfNotNull(inherited, Archive(core, storage, channel, inherits = false))
+        val stored = attempt { sources.flatMap { it.read() } }.getOrElse { error ->
             readError = error
             queue.forEach { it.message.settleStored(error) }
             return emptyList()
         }
         val later = queue.toList()
         queue.clear()
-        stored.forEach(if (discardsStored) source::remove else ::append)
+        for (entry in stored) if (discardsStored) sources.forEach { it.remove(entry) } else append(entry)
         queue += later
-        later.forEach(source::add)
-        archive = source
+        later.forEach(sources.last()::add)
+        archives = sources
         checkUsers()
         return stored.filter { it in queue }
     }
 
     fun add(message: Outgoing) {
         if (queue.size >= MAX_QUEUED || size + message.size > MAX_QUEUED_SIZE) return message.fail(core.host, SendException.QUEUE_FULL)
-        val entry = Unsent(message, core.login)
+        val entry = Unsent(message, core.users.current)
         append(entry)
         readError?.let(message::settleStored)
-        archive?.add(entry)
+        archives.lastOrNull()?.add(entry)
         core.flush()
     }
 
@@ -107,18 +109,19 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
     /** Fails the messages of other users, as soon as the current one is known. */
     fun checkUsers() {
-        archive?.saveAll()
-        val user = core.login.takeUnless { it.isOver }?.user ?: return
+        archives.forEach { it.saveAll() }
+        val users = core.users.takeUnless { it.hasEnded } ?: return
         for (entry in queue.toList()) {
-            if (entry.login.user == user) entry.login = core.login else giveUp(entry, SendException.USER_CHANGED)
+            if (users.isSame(entry.login) == false) giveUp(entry, SendException.USER_CHANGED)
+            if (users.current.isAdmitted) entry.login = users.current
         }
     }
 
     /** Ends the messages for this client. Those in the store are not lost, so only a caller that waits needs to know. */
     fun abandon() {
-        val keeper = archive ?: return
-        archive = null
-        keeper.close()
+        if (archives.isEmpty()) return
+        archives.forEach { it.close() }
+        archives = emptyList()
         for (entry in queue) entry.message.result.completeExceptionally(SendException(entry.message.event, SendException.CLIENT_CLOSED))
     }
 
@@ -131,7 +134,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     fun close() {
         pause?.cancel()
         discard()
-        archive?.close()
+        archives.forEach { it.close() }
     }
 
     private fun isFull(inFlight: Int) = probing || round.size >= MAX_IN_FLIGHT || inFlight > MAX_IN_FLIGHT_SIZE
@@ -160,7 +163,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         if (!queue.remove(entry)) return false
         round -= entry
         size -= entry.message.size
-        archive?.remove(entry)
+        archives.forEach { it.remove(entry) }
         if (queue.isEmpty()) core.host.post(channel::closeIfUnused)
         return true
     }

@@ -14,8 +14,8 @@ private const val TOKEN_INVALID = "token invalid"
 private const val UNAUTHORIZED = "unauthorized"
 
 // Another token can help after these errors of a join.
-private val joinReasons =
-    setOf(TOKEN_EXPIRED, TOKEN_INVALID, UNAUTHORIZED, "token required", "not allowed by token", "not allowed for this user")
+private val joinReasons = setOf(TOKEN_EXPIRED, TOKEN_INVALID, UNAUTHORIZED, ANOTHER_USER) +
+    setOf("token required", "login required", "not allowed by token", "not allowed for this user")
 
 /** Gives the latest token to one channel, and asks for a new one when the channel needs it. */
 internal class Renewal(private val core: Core, private val channel: Subscription) {

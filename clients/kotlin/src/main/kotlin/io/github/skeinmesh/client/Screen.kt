@@ -34,9 +34,13 @@ internal class Screen(
     /** Such a screen must leave a gap, or the first load, to the next one. */
     val onlySends get() = core.sharesChannels && loader == null && !inbox.hasHadCollector
 
-    fun joined(isGap: Boolean) {
+    fun joined(isGap: Boolean, hasPosition: Boolean) {
         when {
             !hasBegun -> loader?.start()
+
+            loader == null && !hasPosition -> Unit
+
+            // A topic without a history promises nothing between two joins.
             isGap || hasDropped -> skipGap()
         }
         hasBegun = true

@@ -4,6 +4,7 @@ import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.asStateFlow
 import kotlinx.serialization.json.JsonObject
+import kotlinx.serialization.json.JsonPrimitive
 import okhttp3.Dispatcher
 import okhttp3.OkHttpClient
 import okhttp3.WebSocket
@@ -20,7 +21,7 @@ public enum class ConnectionState {
     /** The client gets a token, or opens the WebSocket. */
     Connecting,
 
-    /** The WebSocket is open. */
+    /** The server has admitted the client. */
     Open,
 
     /** The client pauses before its next attempt. */
@@ -41,6 +42,8 @@ public enum class ConnectionState {
  * @param heartbeatInterval is the time between two heartbeats. A connection that stays silent for this long after one is replaced.
  * @param sharedChannels lets several screens join one topic, keeps unsent messages after [SkeinChannel.leave], and lets messages wait for
  * `onLoad`. Set it in new apps.
+ * @param expectedUser is the user as the server names it. The client never sends, shows or deletes anything of another user, and sends its
+ * stored messages without a [join]. Create a new client at each login.
  * @param onError receives the errors that no caller waits for. The client continues after each. By default, they are logged.
  * @throws IllegalArgumentException if [url] is not valid, or [heartbeatInterval] is not positive.
  */
@@ -52,10 +55,24 @@ public class SkeinClient(
     params: Map<String, String> = emptyMap(),
     httpClient: WebSocket.Factory = defaultHttpClient(),
     heartbeatInterval: Duration = 30.seconds,
-    sharedChannels: Boolean,
+    sharedChannels: Boolean = false,
+    expectedUser: String?,
     onError: (SkeinException) -> Unit = ::log,
 ) : Closeable {
-    /** Creates a client without `sharedChannels`. */
+    /** Creates a client without `expectedUser`. */
+    public constructor(
+        url: String,
+        scope: CoroutineScope,
+        getToken: (suspend () -> String)? = null,
+        store: Store? = null,
+        params: Map<String, String> = emptyMap(),
+        httpClient: WebSocket.Factory = defaultHttpClient(),
+        heartbeatInterval: Duration = 30.seconds,
+        sharedChannels: Boolean,
+        onError: (SkeinException) -> Unit = ::log,
+    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, sharedChannels, null, onError)
+
+    /** Creates a client without `sharedChannels` and `expectedUser`. */
     public constructor(
         url: String,
         scope: CoroutineScope,
@@ -65,20 +82,27 @@ public class SkeinClient(
         httpClient: WebSocket.Factory = defaultHttpClient(),
         heartbeatInterval: Duration = 30.seconds,
         onError: (SkeinException) -> Unit = ::log,
-    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, false, onError)
+    ) : this(url, scope, getToken, store, params, httpClient, heartbeatInterval, false, null, onError)
 
-    private val endpoint = Endpoint(url, params, httpClient, heartbeatInterval)
-    private val core = Core(Host(scope, onError), store, sharedChannels)
+    init {
+        requireAcceptable(JsonPrimitive(expectedUser), "expectedUser")
+    }
+
+    private val endpoint = Endpoint(url, params + listOfNotNull(expectedUser?.let { "_skein_user" to it }), httpClient, heartbeatInterval)
+    private val core = Core(Host(scope, onError), store, sharedChannels, expectedUser)
     private val connector = Connector(core, endpoint, getToken)
 
     /** The state of the connection, for example for a sign that the app is offline. */
     public val state: StateFlow<ConnectionState> = core.state.asStateFlow()
 
+    /** Why the server has refused the latest attempt to connect, if it has: `another user`, or the reason of a logout. */
+    public val refusal: StateFlow<String?> = core.refusal.asStateFlow()
+
     /**
      * Connects, and stays connected until [disconnect]. A further call does nothing, unless it names another user.
      *
-     * @param user names the user, to whom messages, cursors and loads belong. The default is the claim `sub` of the tokens.
-     * Name the user if the tokens have no such claim, or if cookies identify the user. If `sub` changes later, it replaces the name.
+     * A client without `expectedUser` follows whoever is logged in. When the server names another user, or this call another [user], unsent
+     * messages fail. A client with `expectedUser` takes over the stored messages that such a client has left under the name [user].
      */
     public fun connect(user: String? = null): Unit = core.host.post { connector.connect(user) }
 

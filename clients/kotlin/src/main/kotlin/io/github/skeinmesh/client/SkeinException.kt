@@ -53,8 +53,20 @@ public class JoinException(public val topic: String, public val reason: String, 
  *
  * @property code the HTTP status of a refused handshake, or the close code of the WebSocket, if there was one.
  */
-public class ConnectionException(message: String, public val code: Int? = null, cause: Throwable? = null) :
+public open class ConnectionException(message: String, public val code: Int? = null, cause: Throwable? = null) :
     SkeinException(message, cause)
+
+internal const val REFUSAL = "the server refuses the connection"
+
+/**
+ * The server does not accept this login. The client keeps trying.
+ *
+ * @property reason is `another user`, or else says why the user counts as logged out.
+ */
+public class RefusedException(public val reason: String, code: Int? = null) : ConnectionException("$REFUSAL: $reason", code)
+
+/** The server is older than 0.6.0, so the client can judge only its tokens. */
+public class UncheckedUserException : ConnectionException("the server cannot check expectedUser; upgrade it to 0.6.0")
 
 /** `getToken` has failed. The client calls it again. */
 public class TokenException(cause: Throwable) : SkeinException("cannot get a token", cause)

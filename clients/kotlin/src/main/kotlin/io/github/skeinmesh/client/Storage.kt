@@ -55,9 +55,6 @@ internal class Storage(private val host: Host, private val store: Store) {
         lastUser = user
     }
 
-    /** A disconnect can be a logout. Until the next user is known, messages are stored under a name that nobody has. */
-    fun forgetUser() = rememberUser("unknown ${randomKey()}")
-
     /** Returns [missing] for a missing or damaged entry. After a failure of the store, the entry may be intact, so do not write it. */
     suspend fun <T : Any> read(key: String, missing: T, decode: (JsonElement) -> T): Result<T> {
         val call = calls.async {
@@ -72,12 +69,12 @@ internal class Storage(private val host: Host, private val store: Store) {
         return Result.failure(reportSilence(key))
     }
 
-    fun write(key: String, value: JsonElement) = schedule(key, onAbort = {}) { put(key, value)?.let(host::report) }
+    fun write(key: String, value: JsonElement?) = schedule(key, onAbort = {}) { put(key, value)?.let(host::report) }
 
     /** Runs [action] when [key] is free, instead of an action that still waits. [onAbort] is called if the client ends first. */
-    fun schedule(key: String, onAbort: (StoreException) -> Unit, action: suspend () -> Unit) {
+    fun schedule(key: String, onAbort: (StoreException) -> Unit, action: suspend () -> Unit): Job {
         pending[key] = Write(onAbort, action)
-        if (key !in writers) writers[key] = calls.launch { drain(key) }
+        return writers.getOrPut(key) { calls.launch { drain(key) } }
     }
 
     /** Writes from within an action of [schedule]. A slow write continues, so a store that recovers gets the latest value. */

@@ -13,12 +13,14 @@ internal class Subscription(private val core: Core, val topic: String) {
     private val screens = mutableListOf<Screen>()
     private val presence = Presence { list -> screens.forEach { it.presence.value = list } }
     private var state: ChannelState = ChannelState.Waiting()
-    private var params = emptyObject
+    var params = emptyObject
+        private set
     private lateinit var cursor: Cursor // Each first screen brings a new one.
     private val renewal = Renewal(core, this)
     private val backoff = Backoff()
     private var restored = false
     private var joinRef: String? = null
+    private var joinedAs: String? = null // the user whom the edge has named for this channel only
     private var timer: Job? = null // for the reply to the join, or for the pause before the next one
     private var retryTime: Job? = null
     private var latestPush: Frame? = null // Pushes without a key need not get a reply, so only this one is kept.
@@ -36,14 +38,14 @@ internal class Subscription(private val core: Core, val topic: String) {
     }
 
     fun open(screen: Screen) {
-        if (screens.isEmpty()) beginWith(screen)
+        if (screens.isEmpty()) begin(screen.params, screen)
         if (screen.params.isNotEmpty() && screen.params != params) core.host.report(JoinException(topic, "joined with other params"))
         screens += screen
         screen.channel = this
         screen.presence.value = presence.list
         screen.state.value = state
         screen.announce(outbox.entries.toList())
-        if (isJoined) screen.joined(isGap = false)
+        if (isJoined) screen.joined(isGap = false, hasPosition = true)
     }
 
     fun leave(screen: Screen, discard: Boolean) {
@@ -65,6 +67,7 @@ internal class Subscription(private val core: Core, val topic: String) {
     fun userKnown(change: UserChange) {
         if (change != UserChange.None) {
             cursor.forgetUser(change)
+            joinedAs = null
             presence.list = emptyMap()
             enter(ChannelState.Waiting())
         }
@@ -125,6 +128,12 @@ internal class Subscription(private val core: Core, val topic: String) {
                 renewal.channelFailed(frame.payload["reason"].text)
             }
 
+            frame.event == USER_EVENT && frame.isAboutUser -> {
+                val before = joinedAs
+                joinedAs = frame.payload["user"].text
+                if (before != null && before != joinedAs) core.channelUserChanged()
+            }
+
             isJoined -> receiveJoined(frame)
 
             frame.event == "phx_reply" && frame.ref == joinRef -> joinReplied(frame)
@@ -142,10 +151,11 @@ internal class Subscription(private val core: Core, val topic: String) {
         close(null)
     }
 
-    private fun beginWith(screen: Screen) {
-        val fresh = Cursor(core, topic, screen, screens)
+    /** Joins anew for the [first] screen, or without one only to send stored messages. */
+    fun begin(params: JsonObject, first: Screen?) {
+        val fresh = Cursor(core, topic, first, screens)
         cursor = fresh
-        params = screen.params
+        this.params = params
         enter(ChannelState.Waiting())
         core.host.scope.launch {
             fresh.restore()

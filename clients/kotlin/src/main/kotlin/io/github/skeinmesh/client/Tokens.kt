@@ -13,30 +13,38 @@ import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.jsonObject
 import kotlin.io.encoding.Base64
 import kotlin.time.Duration.Companion.seconds
+import kotlin.time.TimeMark
+import kotlin.time.TimeSource
 
 private val base64 = Base64.UrlSafe.withPadding(Base64.PaddingOption.ABSENT_OPTIONAL)
 private val changingClaims = setOf("exp", "iat", "nbf", "jti")
 
 /** A token of the app. Only the server can judge one that is not a JWT. */
-internal class Token(val text: String, private val clock: () -> Long = System::currentTimeMillis) {
-    private val claims = runCatching { Json.parseToJsonElement(base64.decode(text.split('.')[1]).decodeToString()).jsonObject }.getOrNull()
+internal class Token(
+    val text: String,
+    private val received: TimeMark = TimeSource.Monotonic.markNow(),
+    private val clock: () -> Long = System::currentTimeMillis,
+) {
+    val claims = runCatching { Json.parseToJsonElement(base64.decode(text.split('.')[1]).decodeToString()).jsonObject }.getOrNull()
+    private val receivedAt = clock()
 
-    // The clock of the device may be behind, so the lifetime counts too. Android's monotonic clock stops while the device sleeps.
-    private var expires = time("exp")?.let { exp -> minOf(exp, clock() + exp - (time("iat") ?: Double.NEGATIVE_INFINITY)) }
+    // The clock of the device may be behind, so the time from iat counts too.
+    private var lifetime = time("exp")?.let { exp -> exp - maxOf(receivedAt.toDouble(), time("iat") ?: 0.0) }
 
     val encoded get() = base64.encode(text.toByteArray())
-    val subject = claims["sub"].text
 
-    /** Without a subject, this only tells whether two tokens mean the same. It is stored, so it must not reveal the token. */
-    val user = subject ?: "token ${sha256(claims?.let { JsonObject(it - changingClaims).toString() } ?: text)}"
+    /** This tells whether two tokens mean the same. It is stored, so it must not reveal the token. */
+    val fingerprint = "token ${sha256(claims?.let { JsonObject(it - changingClaims).toString() } ?: text)}"
 
-    val isExpired get() = expires?.let { it <= clock() } == true
+    // Android's monotonic clock stops while the device sleeps, and the wall clock can be set back.
+    val isExpired get() = lifetime?.let { it <= maxOf(clock() - receivedAt, received.elapsedNow().inWholeMilliseconds) } == true
+    var hasConnected = false
 
     /** The next connection should have another token, but may try this one if the backend is down. */
     var refused = false
 
     fun expire() {
-        expires = 0.0
+        lifetime = 0.0
     }
 
     private fun time(claim: String) = claims[claim].text?.toDoubleOrNull()?.times(1000)

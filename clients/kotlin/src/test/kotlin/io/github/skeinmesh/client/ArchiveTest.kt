@@ -96,24 +96,32 @@ class ArchiveTest {
 
     // The chat in the README of 0.4.0 wrote these files. It received three messages, lost its network, and was killed after 40 lines.
     @Test
-    fun `the files of the first release open whole`() {
-        File(checkNotNull(javaClass.getResource("/store-0.4.0")).toURI()).copyRecursively(folder.root)
-        val files = FileStore(folder.root)
+    fun `the files of the first release open whole`() = listOf(null, "ada").forEach { opensWhole("0.4.0", it) }
+
+    // The FileStore of 0.5.0 wrote these for the same messages, in a Scene.
+    @Test
+    fun `the files of the second release open whole`() = listOf(null, "ada").forEach { opensWhole("0.5.0", it) }
+
+    private fun opensWhole(release: String, expectedUser: String?) {
+        val directory = folder.newFolder()
+        File(checkNotNull(javaClass.getResource("/store-$release")).toURI()).copyRecursively(directory)
+        val files = FileStore(directory)
         val atOnce = object : Store {
             override suspend fun read(key: String) = runBlocking { files.read(key) }
 
             override suspend fun write(key: String, value: String?) = runBlocking { files.write(key, value) }
         }
-        scene(atOnce) { step { client.join("room:lobby").enqueue("message", text(1)) } }
-        scene(atOnce) {
+        scene(atOnce, expectedUser) { step { client.join("room:lobby").enqueue("message", text(1)) } }
+        scene(atOnce, expectedUser) {
             client.join("room:lobby")
-            connect()
+            connect(known = "ada")
             assertEquals(3L, Position.parse(join.payload["_skein"]["since"].text)?.offset)
             accept()
             repeat(41) { reply(socket.all("message")[it]) }
             assertEquals((1..40).map { "line $it \"ö\" 😀" } + "x", socket.all("message").map { it.payload["text"].text })
             assertEquals(emptyList(), errors)
         }
-        assertEquals(setOf(sha256("skein:user"), sha256("skein:cursor:room:lobby")), folder.root.list()?.toSet())
+        val keys = listOfNotNull("skein:user", "skein:cursor:room:lobby", expectedUser?.let { "skein:user:$it:cursor:room:lobby" })
+        assertEquals(keys.map(::sha256).toSet(), directory.list()?.toSet())
     }
 }

@@ -6,6 +6,8 @@ import kotlin.test.assertEquals
 import kotlin.test.assertFalse
 import kotlin.test.assertNotEquals
 import kotlin.test.assertTrue
+import kotlin.time.Duration.Companion.seconds
+import kotlin.time.TestTimeSource
 
 class FormatTest {
     @Test
@@ -30,6 +32,18 @@ class FormatTest {
     }
 
     @Test
+    fun `a token expires although the clock is set back`() {
+        val time = TestTimeSource()
+        var now = 5_000_000L
+        val token = Token(jwt("""{"exp": 5060}"""), time.markNow()) { now }
+        now -= 3_600_000
+        time += 59.seconds
+        assertFalse(token.isExpired)
+        time += 1.seconds
+        assertTrue(token.isExpired)
+    }
+
+    @Test
     fun `a token expires after its lifetime, also if the clock is behind`() {
         for ((claims, expiry) in mapOf("""{"exp": 100}""" to 100_000L, """{"iat": 5000, "exp": "5060"}""" to 60_000L)) {
             var now = 0L
@@ -44,9 +58,9 @@ class FormatTest {
 
     @Test
     fun `the user of a token without a subject does not reveal it`() {
-        assertEquals("jörg", Token(jwt("""{"sub": "jörg"}""")).user)
-        assertEquals(Token(jwt("""{"team": 1, "exp": 1}""")).user, Token(jwt("""{"team": 1, "exp": 2}""")).user)
-        assertNotEquals(Token(jwt("""{"team": 1}""")).user, Token(jwt("""{"team": 2}""")).user)
-        assertFalse("secret" in Token("secret").user)
+        assertEquals("jörg", Token(jwt("""{"sub": "jörg"}""")).claims["sub"].text)
+        assertEquals(Token(jwt("""{"team": 1, "exp": 1}""")).fingerprint, Token(jwt("""{"team": 1, "exp": 2}""")).fingerprint)
+        assertNotEquals(Token(jwt("""{"team": 1}""")).fingerprint, Token(jwt("""{"team": 2}""")).fingerprint)
+        assertFalse("secret" in Token("secret").fingerprint)
     }
 }

@@ -24,6 +24,7 @@ import kotlin.coroutines.resume
 import kotlin.io.encoding.Base64
 import kotlin.time.Duration
 import kotlin.time.Duration.Companion.minutes
+import kotlin.time.Duration.Companion.seconds
 
 internal fun json(text: String) = Json.parseToJsonElement(text).jsonObject
 
@@ -111,7 +112,7 @@ internal class MemoryStore : Store {
 }
 
 /** A client in virtual time. Each step runs until nothing more happens without a pause. */
-internal class Scene(store: Store? = null, sharedChannels: Boolean = false) {
+internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expectedUser: String? = null) {
     val time = VirtualTime()
     val scope = CoroutineScope(time + Engine(time))
     val sockets = mutableListOf<FakeSocket>()
@@ -130,16 +131,31 @@ internal class Scene(store: Store? = null, sharedChannels: Boolean = false) {
         httpClient = { request, listener -> FakeSocket(request, listener).also(sockets::add) },
         heartbeatInterval = 60.minutes,
         sharedChannels = sharedChannels,
+        expectedUser = expectedUser,
         onError = { errors += it },
     )
 
     fun <T> step(action: () -> T): T = action().also { time.pass() }
 
-    fun open() = step { socket.listener.onOpen(socket, socket.response(101).build()) }
+    fun upgrade() = step { socket.listener.onOpen(socket, socket.response(101).build()) }
 
-    fun connect(user: String? = null) {
+    /** Admits the client. If it does not name the user, the edge is older than 0.6.0. */
+    fun open(known: String? = null) {
+        upgrade()
+        val greeting = socket.written.removeAt(0)
+        if (known == null) reply(greeting) else receive(Frame(null, null, "phoenix", "skein:user", json("""{"user": "$known"}""")))
+    }
+
+    fun connect(user: String? = null, known: String? = null) {
         step { client.connect(user) }
-        open()
+        open(known)
+    }
+
+    /** Closes the connection, and waits for the next attempt. */
+    fun closeWith(code: Int, reason: String = "") {
+        val ended = socket
+        step { ended.listener.onClosing(ended, code, reason) }
+        repeat(20) { if (socket === ended) time.pass(1.seconds) }
     }
 
     fun receive(frame: Frame) = step { socket.listener.onMessage(socket, frame.encode()) }
@@ -176,4 +192,5 @@ internal class Scene(store: Store? = null, sharedChannels: Boolean = false) {
 
 internal val Message.number get() = payload.jsonObject.getValue("n").jsonPrimitive.content.toInt()
 
-internal fun scene(store: Store? = null, test: Scene.() -> Unit) = Scene(store).test()
+internal fun scene(store: Store? = null, expectedUser: String? = null, test: Scene.() -> Unit) =
+    Scene(store, expectedUser = expectedUser).test()

@@ -100,6 +100,50 @@ class UsersTest {
     }
 
     @Test
+    fun `the edge decides whether a stored message is the user's, whatever the names are`() {
+        for (next in listOf("7", "8")) {
+            val store = MemoryStore()
+            scene(store) {
+                connect("Ada", known = "7")
+                step { client.join("room").enqueue("secret", emptyObject) }
+            }
+            scene(store) {
+                client.join("room")
+                connect("Ada", known = next)
+                accept()
+                assertEquals(next == "7", socket.all("secret").isNotEmpty())
+                assertEquals(next == "7", store.has("secret"))
+                assertFalse("_skein_user" in socket.request().toString())
+            }
+        }
+    }
+
+    @Test
+    fun `a join handler that names another user counts only on the connection of a guest`() {
+        for ((known, failure) in mapOf("" to "user changed", "ada" to null)) {
+            scene {
+                val message = client.join("room").enqueue("message", emptyObject)
+                connect(known = known)
+                for (nickname in listOf("one", "two")) {
+                    closeWith(1012)
+                    open(known)
+                    receive(Frame(join.ref, null, "room", "skein:user", json("""{"user": "$nickname"}""")))
+                }
+                assertEquals(failure, failureOf(message))
+            }
+        }
+    }
+
+    @Test
+    fun `a token of another user that comes during a handshake replaces it`() = scene {
+        step { client.connect() }
+        upgrade()
+        token = { jwt("""{"sub": "bob"}""") }
+        step { client.refreshToken() }
+        assertEquals(listOf(1000, null), sockets.map { it.closeCode })
+    }
+
+    @Test
     fun `after a disconnect by the backend, only the token of a later request connects`() = scene {
         connect()
         val valid = token

@@ -1,0 +1,136 @@
+package io.github.skeinmesh.client
+
+import org.junit.Test
+import kotlin.test.assertEquals
+import kotlin.test.assertFalse
+import kotlin.test.assertIs
+import kotlin.test.assertTrue
+import kotlin.time.Duration.Companion.seconds
+
+class ExpectedUserTest {
+    private val store = MemoryStore()
+    private val Scene.sentKeys get() = socket.all("message").map { it.ref?.substringAfter("key=") }
+
+    private fun leaveUnsent(user: String) = scene(store, user) {
+        val room = client.join("room", json("""{"page": 2, "token": "secret"}"""))
+        step { room.enqueue("message", emptyObject, key = user) }
+    }
+
+    @Test
+    fun `a refused client tells each new reason once, but not for a used token`() = scene(expectedUser = "a&b") {
+        client.join("room")
+        connect(known = "a&b")
+        closeWith(1012)
+        val refusals = listOf("unauthorized", "unauthorized", "unauthorized", "another user").map { reason ->
+            upgrade()
+            assertEquals(listOf("heartbeat"), socket.written.map { it.event })
+            closeWith(4403, """{"reason": "$reason", "status": 401}""")
+            client.refusal.value
+        }
+        assertEquals(listOf(null, "unauthorized", "unauthorized", "another user"), refusals)
+        val reported = errors.map { (it as? RefusedException)?.reason }
+        assertEquals(listOf(null, "unauthorized", null, "another user"), reported)
+        assertEquals(List(4) { 401 }, errors.map { (it as ConnectionException).code })
+        assertTrue("_skein_user=a%26b" in socket.request().toString())
+        closeWith(1012)
+        assertEquals(null, client.refusal.value)
+    }
+
+    @Test
+    fun `users share a store, and each sends its own messages without a screen`() {
+        val users = listOf("ada", "ada:page:1") // Without escaping, these two could share keys.
+        users.forEach(::leaveUnsent)
+        assertFalse(store.has("secret"))
+        for (user in users) {
+            scene(store, user) {
+                connect(known = user)
+                assertEquals("2", join.payload["page"].text)
+                accept()
+                assertEquals(listOf<String?>(user), sentKeys)
+                reply(socket.all("message").single())
+                assertEquals(1, socket.all("phx_leave").size)
+            }
+        }
+        assertEquals(emptyMap(), store.values)
+    }
+
+    @Test
+    fun `the index has each stored message after every write, and a failed write is repeated`() {
+        val index = "skein:user:ada:topics"
+        store.beforeWrite = { assertFalse(store.has("message") && index !in store.values) }
+        scene(store, "ada") {
+            val room = client.join("room")
+            val first = step { room.enqueue("message", emptyObject) }
+            first.cancel()
+            step { room.enqueue("message", emptyObject) }.cancel()
+            time.pass()
+            assertEquals(emptyList(), errors)
+            assertEquals(emptyMap(), store.values)
+
+            store.beforeWrite = { check(it != index) }
+            step { room.enqueue("message", emptyObject) }
+            assertIs<StoreException>(errors.single())
+            store.beforeWrite = {}
+            time.pass(1.seconds)
+            assertTrue(index in store.values)
+        }
+    }
+
+    @Test
+    fun `an expected user takes only its own from the keys of all users`() {
+        store.values["skein:unsent:room"] = mapOf(
+            "by-label" to """ "user": "7" """,
+            "of-bob" to """ "user": "7", "known": "8" """,
+            "by-former-name" to """ "user": "Ada" """,
+            "of-anybody" to """ "user": null """,
+            "by-edge" to """ "user": "other", "known": "7" """,
+        ).map { (key, author) -> """{$author, "key": "$key", "event": "message", "payload": {}}""" }.toString()
+        scene(store, "7") {
+            connect("Ada", known = "7")
+            val room = step { client.join("room") }
+            accept()
+            assertEquals(listOf("by-label", "by-former-name", "by-edge"), sentKeys)
+            assertIs<StoreException>(errors.single())
+            step { room.leave() }
+        }
+        val remaining = parseOrNull(store.values.getValue("skein:unsent:room")) as List<*>
+        assertEquals(2, remaining.size)
+        assertEquals(listOf(false, true, true), listOf("by-", """"known":"8"""", "of-anybody").map(store::has))
+    }
+
+    @Test
+    fun `with an older edge, the client judges the tokens`() {
+        val cases = listOf(
+            Triple("""{"id": 7}""", """{"id": 8}""", false),
+            Triple("""{"id": 7, "sub": "a"}""", """{"id": 7, "sub": "b"}""", true),
+            Triple("""{"sub": "a"}""", """{"sub": "b"}""", false),
+            Triple("""{"sub": "a"}""", """{"sub": "a", "jti": 2}""", true),
+        )
+        for ((first, second, isSame) in cases) {
+            scene(expectedUser = "7") {
+                token = { jwt(first) }
+                connect()
+                token = { jwt(second) }
+                client.refreshToken()
+                time.pass(1.seconds)
+                if (sockets.size > 1) open()
+                assertEquals(isSame, client.state.value == ConnectionState.Open, second)
+                assertEquals(if (isSame) null else "another user", client.refusal.value)
+                assertEquals(1, errors.count { it is UncheckedUserException })
+            }
+        }
+    }
+
+    @Test
+    fun `a topic without a history leaves no trace`() = scene(store, "ada") {
+        collect(client.join("room"))
+        step { client.connect() }
+        repeat(2) {
+            open(known = "ada")
+            reply(join)
+            closeWith(1012)
+        }
+        assertEquals(emptyList(), errors)
+        assertEquals(emptyMap(), store.values)
+    }
+}
