@@ -1954,14 +1954,20 @@ class PhoenixSocket {
 
   useToken(current, param) {
     const { socket } = this;
-    const { params } = socket;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
     if (!param && "authToken" in socket) {
       // The first versions of 1.8 expect a string, later ones a function.
       socket.authToken = Object.assign(() => current(), { toString: current });
     } else {
-      socket.params = () => ({ ...params(), [param ?? "token"]: current() });
+      this.addParams(() => ({ [param ?? "token"]: current() }));
     }
+  }
+
+  addParams(further) {
+    const { socket } = this;
+    const { params } = socket;
+    if (socket.conn) throw new Error("SkeinClient: the Socket is connected already, so params would have no effect");
+    socket.params = () => ({ ...params(), ...further() });
   }
 
   dial() {
@@ -3088,8 +3094,10 @@ class Client {
 
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
-  if (options.params || options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass params, transport and heartbeatIntervalMs to the Socket instead");
-  return adoptSocket(url);
+  if (options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  const wire = adoptSocket(url);
+  if (options.params) wire.addParams(() => currentParams(options.params));
+  return wire;
 }
 
 // src/stream-topic.js

@@ -38,7 +38,7 @@ export class Admission {
     this.ownCheck = new OwnCheck(user);
   }
 
-  /** @returns {Record<string, string>} Browsers hide the response to a handshake, so these also ask for close frames. */
+  /** @returns {Record<string, string>} Browsers hide the response to a handshake, so these ask for close frames. */
   params() {
     const { expected } = this.logins;
     return { _skein_wait: "1", _skein_identify: "1", ...(expected !== null && { _skein_user: expected }) };
@@ -103,7 +103,7 @@ export class Admission {
     this.owner.identified();
   }
 
-  /** @returns {void} lets a handshake show whose the latest token is, unless it has only renewed that of the connection */
+  /** @returns {void} lets a handshake show whose the latest token is, unless only its times have changed */
   doubtToken() {
     const token = this.owner.authenticator?.token.text;
     if (this.checked && token && hintsOf(token).mark !== hintsOf(this.credentials).mark) this.reconnect();

@@ -9,7 +9,7 @@ import { Screen, handleOf, subscribe } from "./screen.js";
 import { ChannelStore } from "./store.js";
 import { SharedTopic } from "./topic.js";
 import { UnsentTopics, prefixOfUser } from "./unsent-topics.js";
-import { WebSocketWire } from "./websocket.js";
+import { WebSocketWire, currentParams } from "./websocket.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Socket } from "../phoenix.js" */
@@ -132,6 +132,8 @@ class Client {
 /** @type {(url: string | Socket, options: api.ClientOptions) => import("./wire.js").Wire} */
 function wireFor(url, options) {
   if (typeof url === "string" || typeof url?.channel !== "function") return new WebSocketWire(String(url), options);
-  if (options.params || options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass params, transport and heartbeatIntervalMs to the Socket instead");
-  return adoptSocket(url);
+  if (options.transport || options.heartbeatIntervalMs) throw new TypeError("SkeinClient: pass transport and heartbeatIntervalMs to the Socket instead");
+  const wire = adoptSocket(url);
+  if (options.params) wire.addParams(() => currentParams(options.params));
+  return wire;
 }

@@ -46,7 +46,7 @@ export class OwnCheck {
     report(Object.assign(new Error(text), { name: "UncheckedError" }));
   }
 
-  /** @type {(credentials: string) => boolean} A connect handler may translate the names, so a token need not have one. */
+  /** @type {(credentials: string) => boolean} A connect handler may translate names, so a token need not have one. */
   allows(credentials) {
     const claims = claimsOf(credentials);
     if (!claims) return true;

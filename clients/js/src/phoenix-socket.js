@@ -179,14 +179,21 @@ class PhoenixSocket {
   /** @type {(current: () => string, param?: string) => void} */
   useToken(current, param) {
     const { socket } = this;
-    const { params } = socket;
     if (socket.conn) throw new Error("authenticate: the socket is connected already; call authenticate before connect");
     if (!param && "authToken" in socket) {
       // The first versions of 1.8 expect a string, later ones a function.
       socket.authToken = Object.assign(() => current(), { toString: current });
     } else {
-      socket.params = () => ({ ...params(), [param ?? "token"]: current() });
+      this.addParams(() => ({ [param ?? "token"]: current() }));
     }
+  }
+
+  /** @type {(further: () => Params) => void} */
+  addParams(further) {
+    const { socket } = this;
+    const { params } = socket;
+    if (socket.conn) throw new Error("SkeinClient: the Socket is connected already, so params would have no effect");
+    socket.params = () => ({ ...params(), ...further() });
   }
 
   /** @returns {void} */
