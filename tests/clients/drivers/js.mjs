@@ -43,7 +43,7 @@ const deviceStates = {
 
 /** App has the commands that are the same for both kinds of apps. */
 class App {
-  screens = reactive(new Map()); // it returns each channel behind a Proxy
+  screens = SkeinClient ? reactive(new Map()) : new Map(); // channels work behind a Proxy since 0.5.0
 
   constructor({ client, transport, heartbeat_ms, store, ask_store, throwing, tokens = true }) {
     this.print = (event, fields) => print({ event, client, ...fields });
@@ -203,7 +203,8 @@ class PhoenixApp extends App {
 }
 
 const apps = new Map();
-print({ event: "ready", features: ["store", "presence", "longpoll", "app", "screens", "users"] });
+const ofClient = SkeinClient ? ["app", "screens", "users"] : []; // the package of 0.4.0 has only the functions
+print({ event: "ready", features: ["store", "presence", "longpoll", ...ofClient] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);
   if (command.do === "create") apps.set(command.client, command.shared ? new ClientApp(command) : new PhoenixApp(command));

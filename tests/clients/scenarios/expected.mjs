@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { allNeed, needs } from "../scene.mjs";
 
-const authors = (scene, topic) => scene.stage.calls.filter((call) => call.topic === topic).map(({ id, user }) => `${id} of ${user}`);
+const callsOf = (scene, topic) => scene.stage.calls.filter((call) => call.topic === topic);
+const authors = (scene, topic) => callsOf(scene, topic).map(({ id, user }) => `${id} of ${user}`);
 const stores = (app, text) => app.scene.until(`the store must contain "${text}"`, () => app.stores(text));
 
 /** switchTo gives the device the session of a user. The backend ends the old one, so that no token outlasts it. */
@@ -35,14 +36,16 @@ const waitsForItsUser = (options, { older = false } = {}) => async (scene) => {
   app.send(chat, "a");
   await scene.stage.publish(chat, "meanwhile");
   const attempts = app.network.handshakes.length;
-  await scene.until("the client must keep trying", () => app.network.handshakes.length > attempts + 1 || (older && app.all("token").length > 3));
-  assert.deepEqual([authors(scene, chat), app.ids(chat)], [[], []], "the client must neither send nor receive as another user");
+  const keepsTrying = () => app.network.handshakes.length > attempts + 1 || (older && app.all("token").length > 3);
+  await scene.until("the client must keep trying", keepsTrying);
+  assert.deepEqual([authors(scene, chat), app.ids(chat)], [[], []], "the client must not act as another user");
   app.user = ada;
   await app.succeeds("a");
   await app.receives(chat, ["meanwhile"]);
   assert.deepEqual(authors(scene, chat), [`a of ${ada}`]);
   assert.deepEqual(app.refusals(), ["another user"], "onError must receive the refusal once");
-  assert.equal(app.all("error").filter(({ unchecked }) => unchecked).length, older ? 1 : 0, "only an older edge must be reported, and once");
+  const warnings = app.all("error").filter(({ unchecked }) => unchecked);
+  assert.equal(warnings.length, older ? 1 : 0, "only an older edge must be reported, and once");
 };
 
 const learnsTheUser = (options) => async (scene) => {
@@ -109,9 +112,10 @@ const scenarios = {
     assert.ok(!JSON.stringify(store).includes("access_token"), "the store must contain no token");
     const app = await scene.create({ store, ...options });
     app.connect();
-    await scene.until("the client must leave the topic after its replies", () => app.network.frames("phx_leave", chat).length > 0);
+    await scene.until("the client must leave the topic again", () => app.network.frames("phx_leave", chat).length > 0);
     assert.deepEqual(authors(scene, chat), ["answer of ada", "last-of-answer of ada"]);
-    assert.equal(app.network.frames("phx_join", chat)[0].payload.ticket, "seven", "the join must have the stored parameters");
+    const [join] = app.network.frames("phx_join", chat);
+    assert.equal(join.payload.ticket, "seven", "the join must have the stored parameters");
     await scene.until("the store must lose the topic", () => !JSON.stringify(app.store).includes(chat));
   }),
 
@@ -119,7 +123,8 @@ const scenarios = {
     const [chat, closed] = [scene.topic("chat"), scene.topic("unknown")];
     scene.stage.handlers.set(chat, () => ({ reply: { status: "error", response: { reason: "too rude" } } }));
     const first = await leftBehind(scene, chat, "rude", { expects: true });
-    const app = await scene.create({ expects: true, store: await leftBehind(scene, closed, "stuck", { expects: true, store: first }) });
+    const store = await leftBehind(scene, closed, "stuck", { expects: true, store: first });
+    const app = await scene.create({ expects: true, store });
     app.connect();
     await app.complains("too rude");
     await app.complains("unmatched topic");
@@ -127,12 +132,14 @@ const scenarios = {
 
   "users share a store, and each keeps the own messages": needs("store", async (scene) => {
     const chat = scene.topic("chat");
-    const bob = await scene.start(chat, { user: "bob", expects: true, store: await leftBehind(scene, chat, "secret", { expects: true }) });
+    const store = await leftBehind(scene, chat, "secret", { expects: true });
+    const bob = await scene.start(chat, { user: "bob", expects: true, store });
     bob.send(chat, "b");
     await bob.succeeds("b");
     bob.leave(chat);
     await bob.caughtUp();
-    assert.ok(!bob.events.some((event) => event.event !== "store" && JSON.stringify(event).includes("secret")), "Bob must not see the message");
+    const shown = JSON.stringify(bob.events.filter(({ event }) => event !== "store"));
+    assert.ok(!shown.includes("secret"), "Bob must not see the message");
     const ada = await scene.start(chat, { expects: true, store: { ...bob.store } });
     await ada.succeeds("secret");
     assert.deepEqual(authors(scene, chat).slice(0, 2), ["b of bob", "secret of ada"]);
@@ -149,11 +156,13 @@ const scenarios = {
     await scene.until("the store must lose the messages", () => !ada.stores("named"));
     assert.deepEqual(authors(scene, chat), ["named of ada", "last-of-named of ada"]);
 
-    const next = await scene.start(other, { expects: true, store: await leftBehind(scene, other, "nameless", { cookies: true }) });
+    const store = await leftBehind(scene, other, "nameless", { cookies: true });
+    const next = await scene.start(other, { expects: true, store });
     next.send(other, "new");
     await next.succeeds("new");
     assert.deepEqual(authors(scene, other), ["new of ada"]);
-    assert.ok(next.stores("nameless") && next.all("error").length > 0, "a message of an unknown user must stay, and be reported");
+    assert.ok(next.stores("nameless"), "a message of an unknown user must stay");
+    assert.ok(next.all("error").length > 0, "a message of an unknown user must be reported");
   }),
 
   "without the option, a named client learns its user from the edge": learnsTheUser({ named: true }),
@@ -167,7 +176,7 @@ const scenarios = {
     await stores(app, "very-last");
     const bob = await scene.start(chat, { user: "bob", cookies: true, store: { ...app.store } });
     await bob.complains("user changed");
-    assert.deepEqual([authors(scene, chat), bob.all("restored")], [[], []], "the next user must neither send nor see the message");
+    assert.deepEqual([authors(scene, chat), bob.all("restored")], [[], []], "Bob must not send or see it");
     const ada = await scene.start(chat, { cookies: true, store: { ...app.store } });
     await ada.succeeds("secret");
   }),
