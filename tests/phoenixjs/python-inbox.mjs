@@ -80,13 +80,12 @@ async function submit(page, form, text) {
 
 /** attempt joins a topic with the cookie of a page, and pushes an event. It returns "ok" or the reason. */
 const attempt = (page, topic, event) => page.evaluate(async ([topic, event]) => {
-  const socket = new (await import("phoenix")).Socket(document.body.dataset.socket, { timeout: 60_000 });
-  const result = (push) => new Promise((resolve) => push.receive("ok", () => resolve("ok")).receive("error", ({ reason }) => resolve(reason)));
-  socket.connect();
-  const channel = socket.channel(topic);
-  const joined = await result(channel.join());
-  const last = joined === "ok" && event ? await result(channel.push(event, { status: "busy" })) : joined;
-  socket.disconnect();
+  const client = new (await import("@skein-mesh/client")).SkeinClient(document.body.dataset.socket, { onError() {} });
+  client.connect();
+  const channel = client.join(topic);
+  await new Promise((resolve) => channel.onChange(() => (channel.state === "joined" || channel.error) && resolve()));
+  const last = channel.error?.reason ?? await channel.send(event, { status: "busy" }).then(() => "ok", ({ reason }) => reason);
+  await client.close();
   return last;
 }, [topic, event]);
 

@@ -12,7 +12,8 @@ import { Feed } from "./feed";
 
 const url = document.body.dataset.socket!;
 const name = new URLSearchParams(location.search).get("name") ?? "";
-const client = new RegExp(`^${namePattern}$`, "u").test(name) ? new SkeinClient(url, { params: { name } }) : null;
+const isName = new RegExp(`^${namePattern}$`, "u").test(name);
+const client = isName ? new SkeinClient(url, { expectedUser: name, params: { name } }) : null;
 client?.connect();
 
 function Login() {

@@ -1,13 +1,13 @@
 // Connects the page to Skein and to the web app.
 
-import { Socket } from "phoenix";
-import { SkeinClient, backoff } from "@skein-mesh/client";
+import { SkeinClient } from "@skein-mesh/client";
 import { api, LoggedOut } from "./api.js";
 import * as view from "./view.js";
 
 const { $ } = view;
-const socket = new Socket(document.body.dataset.socket ?? "", { ...backoff });
-const client = new SkeinClient(socket, { onError: console.warn });
+
+/** @type {SkeinClient} of the user who is logged in */
+let client;
 
 /**
  * follow shows a list of the app, and each item that is added later.
@@ -64,9 +64,13 @@ function joinTeam() {
 /** @type {(user: view.User) => void} */
 function start(user) {
   view.showUser(user);
-  client.onState((state) => view.showConnection(state === "open"));
-  socket.onError(() => api("GET", "/session")); // browsers hide why a socket was rejected
-  client.connect(user.name);
+  client = new SkeinClient(document.body.dataset.socket ?? "", { expectedUser: user.name, onError: console.warn });
+  client.onState((state) => {
+    view.showConnection(state === "open");
+    if (client.refusal === "another user") location.reload(); // after a login in another tab
+    else if (client.refusal) showLogin();
+  });
+  client.connect();
 
   follow(`inbox:${user.name}`, "ticket", "/tickets", view.showTicket);
   joinTeam();
@@ -74,14 +78,16 @@ function start(user) {
   addEventListener("hashchange", () => openTicket(user.name));
 }
 
+/** @returns {void} */
+function showLogin() {
+  client?.close();
+  view.showUser(null);
+}
+
 addEventListener("unhandledrejection", (event) => {
   event.preventDefault();
-  if (event.reason instanceof LoggedOut) {
-    client.disconnect();
-    view.showUser(null);
-  } else {
-    $("#error").textContent = event.reason.message;
-  }
+  if (event.reason instanceof LoggedOut) showLogin();
+  else $("#error").textContent = event.reason.message;
 });
 for (const button of $("#login").querySelectorAll("button")) {
   button.onclick = () => api("PUT", `/session/${button.value}`).then(() => location.reload());
