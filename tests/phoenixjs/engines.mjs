@@ -1,0 +1,113 @@
+// The chat of docs/chat.md in three browser engines. tests/clients runs this file in make check.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { after, before, beforeEach, describe, test } from "node:test";
+import { ChatApp } from "./chat-app.mjs";
+import { eventually } from "./wait.mjs";
+import { WebDriver, engines } from "./webdriver.mjs";
+
+const chat = new ChatApp();
+before(() => chat.start());
+after(() => chat.stop());
+
+async function freePort() {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address();
+  await once(server.close(), "close");
+  return port;
+}
+
+const until = (tab, check, ...args) => eventually(`${check} for [${args}]`, () => tab.run(check, ...args));
+const has = (tab, status) => until(tab, (expected) => window.seen?.status === expected, status);
+const joins = (tab) => until(tab, () => window.room?.state === "joined");
+
+async function shows(tab, ...messages) {
+  await until(tab, (count) => window.seen?.messages.length >= count, messages.length);
+  assert.deepEqual(await tab.run(() => window.seen.messages), messages);
+}
+
+/** saysOffline stops the edge, and leaves a message in the store of a tab. */
+async function saysOffline(tab, text) {
+  await chat.edge.stop("SIGKILL");
+  await tab.run((text) => void window.say(text), text);
+  await until(tab, (text) => Object.values(localStorage).join().includes(text), text);
+}
+
+test("the handlers refuse a request without a signature", async () => {
+  assert.equal((await fetch(`${chat.url}/skein/join`, { method: "POST", body: "{}" })).status, 400);
+});
+
+for (const engine of Object.keys(engines)) {
+  describe(engine, () => {
+    const browser = new WebDriver(engine);
+    let first, second;
+    before(async () => {
+      await browser.start(await freePort());
+      [first, second] = [await browser.tab(), await browser.tab()];
+    });
+    after(() => browser.stop());
+    beforeEach(async () => {
+      await chat.db.query("TRUNCATE messages");
+      await first.visit(`${chat.url}/login/ada`);
+      await joins(first);
+    });
+
+    test("a second tab sees typing, and a message that has waited through a reload", async () => {
+      await second.visit(chat.url);
+      await joins(second);
+      await first.run(() => void (window.type(), window.say("")));
+      await until(first, () => window.seen.errors.join() === "invalid text");
+      await until(second, () => window.seen.typing.join() === "ada");
+      await saysOffline(first, "größer 😀");
+      await first.visit(chat.url);
+      await chat.edge.start();
+      for (const tab of [first, second]) await shows(tab, "ada: größer 😀");
+      assert.deepEqual(await chat.stored(), ["ada: größer 😀"]);
+    });
+
+    test("a message waits for its author while another tab has logged in somebody else", async () => {
+      await saysOffline(first, "hers");
+      await second.visit(`${chat.url}/login/bob`);
+      await chat.edge.start();
+      await has(first, "another user");
+      await second.visit(chat.url); // the refused tab must not keep a new connection out
+      await second.run(() => void window.say("his"));
+      await shows(second, "bob: his");
+      await shows(first);
+      await second.visit(`${chat.url}/login/ada`);
+      await shows(second, "bob: his", "ada: hers");
+      await has(first, "open");
+      assert.deepEqual(await chat.stored(), ["bob: his", "ada: hers"]);
+    });
+
+    test("a tab learns of a logout in another one", async () => {
+      await second.visit(`${chat.url}/logout`);
+      await has(first, "not logged in");
+    });
+
+    test("a client falls back to long-poll with its params, and reconnects behind another tab", async () => {
+      await first.run(async (engine) => {
+        const [{ Socket }, { SkeinClient, backoff }] = window.packages;
+        await window.client.close();
+        document.onvisibilitychange = () => (window.wasHidden ||= document.hidden);
+        const socket = new Socket("/socket", { ...backoff, longPollFallbackMs: 2500 });
+        const client = new SkeinClient(socket, { expectedUser: "ada", params: { engine } });
+        client.connect();
+        window.room = client.join("room:1");
+      }, engine);
+      await joins(first);
+      await second.visit(`${chat.url}/messages/room:1`);
+      await chat.edge.stop("SIGKILL");
+      chat.calls.length = 0;
+      await chat.edge.start();
+      const { body } = await eventually("a connect", () => chat.calls.find(({ body }) => body.params?.engine));
+      assert.deepEqual([body.info.transport, body.params.engine], ["longpoll", engine]);
+      assert.ok(engine === "webkit" || (await first.run(() => window.wasHidden)), "the tab was never hidden");
+      await first.run(() => window.room.send("say", { text: "polled" }));
+      assert.deepEqual(await chat.stored(), ["ada: polled"]);
+    });
+  });
+}
