@@ -33,10 +33,10 @@ func TestKeysOfPushesSurviveAnUpgrade(t *testing.T) {
 			f := startFleet(t, all[len(all)-1], fmt.Sprintf(`{history_store: %q, connect: handler, connect_handler: %q, namespaces: [
   {topics: "relayed:*", history: {size: 9}}, {topics: "handled:*", history: {size: 9}, push: handler, handler: %[2]q}]}`, store, app.URL))
 			for step, p := range f.processes {
-				sendAtEachEdge(t, f, step, `{"a":1,"b":2}`, 1)
+				sendAtEachEdge(t, f, step, `{"a":1.0,"b":"\/"}`, 1)
 				p.Replace(current(t))
 				p.Restart(t)
-				sendAtEachEdge(t, f, step, `{"b":2,"a":1}`, 1)
+				sendAtEachEdge(t, f, step, `{"b":"\/","a":1.0}`, 1)
 			}
 			for room := range rooms {
 				sendAtEachEdge(t, f, 100+room, `{"a":1}`, 1)
