@@ -78,14 +78,15 @@ func TestLinkedFilesExist(t *testing.T) {
 }
 
 func TestIndexListsEveryPage(t *testing.T) {
-	const index = "docs/README.md"
-	rows := pageText(t, index)
+	indexed := map[string]string{"docs": "docs/", "docs/reference": "docs/", "docs/decisions": "docs/decisions/"}
 	for _, page := range files(t, ".md") {
-		if page == index || !slices.Contains([]string{"docs", "docs/reference"}, path.Dir(page)) {
+		folder, listed := indexed[path.Dir(page)]
+		index := folder + "README.md"
+		if !listed || page == index {
 			continue
 		}
 		moved := strings.Contains(pageText(t, page), "\nThis page has moved to ")
-		if !moved && !strings.Contains(rows, "]("+strings.TrimPrefix(page, "docs/")+")") {
+		if !moved && !strings.Contains(pageText(t, index), "]("+strings.TrimPrefix(page, folder)+")") {
 			t.Errorf("%s has no link to %s", index, page)
 		}
 	}
