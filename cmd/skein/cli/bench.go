@@ -12,7 +12,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
-	"github.com/skein-mesh/skein/pkg/conf"
 )
 
 func benchCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
@@ -38,7 +37,8 @@ func joinCommand(out *output.Printer, api *remote.Client, env *command.Env) *cob
 		Args:    command.Exactly(),
 		Example: "  skein bench join --sockets 10000 --topics 100 --pids edge=$(pidof skein-edge) --floor",
 	}
-	return scenario(out, api, env, cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+	env.Bind(cmd, &options)
+	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.Join(ctx, options)
 	})
 }
@@ -53,7 +53,8 @@ func fanoutCommand(out *output.Printer, api *remote.Client, env *command.Env) *c
 			"  skein bench fanout --topics 200 --sockets 10 --publishers 200 --rate 2000\n" +
 			"  skein bench fanout --publishers 8 --rate 0 --via grpc",
 	}
-	return scenario(out, api, env, cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+	env.Bind(cmd, &options)
+	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.FanOut(ctx, options, api.Router)
 	})
 }
@@ -67,7 +68,8 @@ func benchPresenceCommand(out *output.Printer, api *remote.Client, env *command.
 		Example: "  skein bench presence --users 10000 --topics 100 --edge 127.0.0.1:4000,127.0.0.1:4010 --hold 30s\n" +
 			"  skein bench presence --users 2000 --pids edge=$(pidof skein-edge)",
 	}
-	return scenario(out, api, env, cmd, &options, &options.Common, func(ctx context.Context) (*bench.Report, error) {
+	env.Bind(cmd, &options)
+	return scenario(out, api, cmd, &options.Common, func(ctx context.Context) (*bench.Report, error) {
 		return bench.Presence(ctx, options, func() {
 			fmt.Fprintf(out.Stderr, "skein: all users are online, for %s\n", options.Hold)
 		})
@@ -88,12 +90,11 @@ func floorCommand() *cobra.Command {
 }
 
 // scenario completes the command of a scenario. The command prints the measurements, and fails if
-// messages were lost. common is a part of options.
+// messages were lost. common is a part of its options.
 func scenario(
-	out *output.Printer, api *remote.Client, env *command.Env, cmd *cobra.Command, options conf.Config,
-	common *bench.Common, run func(context.Context) (*bench.Report, error),
+	out *output.Printer, api *remote.Client, cmd *cobra.Command, common *bench.Common,
+	run func(context.Context) (*bench.Report, error),
 ) *cobra.Command {
-	env.Bind(cmd, options)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		config, err := publicTLS(api)
 		if err != nil {

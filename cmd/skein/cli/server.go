@@ -18,7 +18,7 @@ import (
 
 func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.Default()
-	return serverCommand(out, env, &cfg, &cfg.Admin, server.Load, &cobra.Command{
+	return serverCommand(out, env, serverMode{&cfg, &cfg.Admin, server.Load}, &cobra.Command{
 		Use:   "dev",
 		Short: "Run Skein for development and tests, with a demo page",
 		Long:  "Runs Skein for development and tests. It opens only the port for clients, unless you enable more ports.",
@@ -32,7 +32,7 @@ func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
 
 func serveCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.DefaultProduction()
-	return serverCommand(out, env, &cfg, &cfg.Admin, server.LoadProduction, &cobra.Command{
+	return serverCommand(out, env, serverMode{&cfg, &cfg.Admin, server.LoadProduction}, &cobra.Command{
 		Use:   "serve",
 		Short: "Run Skein in one process, for one production server",
 		Long: "Runs Skein with defaults for production. Clients can join only the topics of your namespaces, and other machines\n" +
@@ -44,14 +44,18 @@ func serveCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	})
 }
 
-// serverCommand completes a command that runs all services. cfg has its defaults, and admin is a field of cfg.
-func serverCommand(
-	out *output.Printer, env *command.Env, cfg conf.Config, admin *string,
-	load func(conf.Source) (*server.Reloading, error), cmd *cobra.Command,
-) *cobra.Command {
+// serverMode is what differs between skein dev and skein serve.
+type serverMode struct {
+	cfg   conf.Config // with its defaults
+	admin *string     // a field of cfg
+	load  func(conf.Source) (*server.Reloading, error)
+}
+
+// serverCommand completes a command that runs all services.
+func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *cobra.Command) *cobra.Command {
 	cmd.DisableFlagParsing = true // conf parses the flags, because it reports all problems and not only the first
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) (flags []string, _ cobra.ShellCompDirective) {
-		conf.Flags(cfg).VisitAll(func(f *pflag.Flag) {
+		conf.Flags(mode.cfg).VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden {
 				flags = append(flags, "--"+f.Name+"\t"+f.Usage)
 			}
@@ -71,9 +75,9 @@ func serverCommand(
 			source.Stderr = out.Stderr // receives the warnings
 		}
 		if probe {
-			return probeServer(cmd.Context(), cfg, admin, source)
+			return probeServer(cmd.Context(), mode.cfg, mode.admin, source)
 		}
-		fleet, err := load(source)
+		fleet, err := mode.load(source)
 		switch {
 		case errors.Is(err, conf.ErrHelp):
 			return nil

@@ -48,7 +48,7 @@ func tailCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := subscription(args)
 			if err == nil {
-				err = tail(cmd.Context(), out, api, request, last, count)
+				err = tail(cmd.Context(), out, api, request, amounts{last, count})
 			}
 			if cmd.Context().Err() != nil {
 				return nil //nolint:nilerr // ctrl-C ends the command
@@ -93,8 +93,11 @@ func subscription(patterns []string) (*routerv1.SubscribeRequest, error) {
 	return request, errors.Join(errs...)
 }
 
+// amounts are the flags --last and --count.
+type amounts struct{ last, count int }
+
 func tail(
-	ctx context.Context, out *output.Printer, api *remote.Client, request *routerv1.SubscribeRequest, last, count int,
+	ctx context.Context, out *output.Printer, api *remote.Client, request *routerv1.SubscribeRequest, n amounts,
 ) error {
 	conn, err := api.Router(ctx)
 	if err != nil {
@@ -103,8 +106,8 @@ func tail(
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	client := routerv1.NewRouterServiceClient(api.Bounded(conn))
 	printed := 0
-	if last > 0 {
-		if printed, err = printHistories(ctx, out, client, request, last); err != nil {
+	if n.last > 0 {
+		if printed, err = printHistories(ctx, out, client, request, n.last); err != nil {
 			return fmt.Errorf("read the history through %s: %w", conn.Target(), err)
 		}
 	}
@@ -112,7 +115,7 @@ func tail(
 	if err != nil {
 		return fmt.Errorf("subscribe through %s: %w", conn.Target(), remote.Plain(err))
 	}
-	for count == 0 || printed < count {
+	for n.count == 0 || printed < n.count {
 		step, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return fmt.Errorf("%s ended the subscription: it may be restarting", conn.Target())

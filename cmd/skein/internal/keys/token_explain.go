@@ -42,7 +42,15 @@ func tokenExplainCommand(out *output.Printer, api *remote.Client, env *command.E
 			if err := rules.Validate(); err != nil {
 				return command.Usage(cmd, err)
 			}
-			return tokenExplain(cmd.Context(), out, api, env, rules, args[0])
+			text := args[0]
+			if text == "-" {
+				read, err := io.ReadAll(io.LimitReader(env.Stdin, maxToken+1))
+				if err != nil {
+					return fmt.Errorf("read the token: %w", err)
+				}
+				text = string(read)
+			}
+			return tokenExplain(cmd.Context(), out, api, rules, text)
 		},
 	}
 	flags := cmd.Flags()
@@ -64,16 +72,7 @@ func tokenExplainCommand(out *output.Printer, api *remote.Client, env *command.E
 // errBadToken ends explain after it has printed why the token is invalid.
 var errBadToken = errors.New("the token is invalid")
 
-func tokenExplain(
-	ctx context.Context, out *output.Printer, api *remote.Client, env *command.Env, rules token.Config, text string,
-) error {
-	if text == "-" {
-		read, err := io.ReadAll(io.LimitReader(env.Stdin, maxToken+1))
-		if err != nil {
-			return fmt.Errorf("read the token: %w", err)
-		}
-		text = string(read)
-	}
+func tokenExplain(ctx context.Context, out *output.Printer, api *remote.Client, rules token.Config, text string) error {
 	text = strings.TrimPrefix(keyfile.Value([]byte(text)), "Bearer ")
 	contents, err := token.Inspect(text)
 	if err != nil {

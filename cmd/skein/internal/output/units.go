@@ -8,12 +8,16 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// Numbers that text output shows in words, and JSON output as they are.
+// Text output shows these numbers in words, and JSON output as they are.
 type (
+	// Milliseconds is a duration.
 	Milliseconds uint64
-	Seconds      float64
-	Ago          float64 // seconds
-	Percent      uint32
+	// Seconds is a duration.
+	Seconds float64
+	// Ago is the time since an event, in seconds.
+	Ago float64
+	// Percent is a share.
+	Percent uint32
 )
 
 // InMilliseconds converts a duration of the API.

@@ -56,7 +56,7 @@ func apply(ctx context.Context, out *output.Printer, api *remote.Client, f follo
 		return err
 	}
 	var w planWatch
-	return follow(ctx, out, api, f.interval, planContinues, w.update)
+	return f.follow(ctx, out, api, planContinues, w.update)
 }
 
 // planWatch stores the latest plan.

@@ -61,7 +61,7 @@ func drain(ctx context.Context, out *output.Printer, api *remote.Client, edge st
 		return err
 	}
 	missed := 0
-	return follow(ctx, out, api, f.interval, edge+" continues to drain.", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+	return f.follow(ctx, out, api, edge+" continues to drain.", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
 		edges, err := c.Edges(ctx)
 		if err != nil {
 			return output.Update{}, err

@@ -45,8 +45,8 @@ const maxTimeouts = 6
 
 // follow shows the progress until it is done or ctx ends; then it prints what
 // continues. It repeats failed calls, also to another instance.
-func follow(
-	ctx context.Context, out *output.Printer, api *remote.Client, interval time.Duration, goesOn string,
+func (f *follower) follow(
+	ctx context.Context, out *output.Printer, api *remote.Client, goesOn string,
 	at func(context.Context, remote.Fleet) (output.Update, error),
 ) error {
 	p := output.NewProgress(out.Stdout, out.JSON)
@@ -61,7 +61,7 @@ func follow(
 				}
 				lastResponse = time.Now()
 				p.Show(last)
-				if !last.Done && !wait.Sleep(ctx, interval) {
+				if !last.Done && !wait.Sleep(ctx, f.interval) {
 					return ctx.Err()
 				}
 			}
@@ -79,6 +79,6 @@ func follow(
 			return err
 		}
 		p.Show(output.Update{Line: "Retrying: " + err.Error(), View: map[string]string{"error": err.Error()}})
-		wait.Sleep(ctx, interval) // the loop checks ctx next
+		wait.Sleep(ctx, f.interval) // the loop checks ctx next
 	}
 }

@@ -10,30 +10,29 @@ import (
 )
 
 func pauseCommand(out *output.Printer, api *remote.Client) *cobra.Command {
-	return pausing(out, api, "pause", true, "Stop moving connections until resume",
-		"Stops all moves, and gives all edges the same load-balancer weight, until: skein rebalance resume.\n"+
+	return pausing(out, api, true, "Paused. No connection moves until: skein rebalance resume", &cobra.Command{
+		Use:   "pause",
+		Short: "Stop moving connections until resume",
+		Long: "Stops all moves, and gives all edges the same load-balancer weight, until: skein rebalance resume.\n" +
 			"The edges store the pause, so that it survives a restart of presence. Drains continue.",
-		"Paused. No connection moves until: skein rebalance resume")
+	})
 }
 
 func resumeCommand(out *output.Printer, api *remote.Client) *cobra.Command {
-	return pausing(out, api, "resume", false, "Continue rebalancing after a pause", "",
-		"Resumed. The planner balances the fleet again.")
+	return pausing(out, api, false, "Resumed. The planner balances the fleet again.", &cobra.Command{
+		Use:   "resume",
+		Short: "Continue rebalancing after a pause",
+	})
 }
 
-func pausing(
-	out *output.Printer, api *remote.Client, name string, paused bool, short, long, done string,
-) *cobra.Command {
-	return &cobra.Command{
-		Use:   name,
-		Short: short,
-		Long:  long,
-		Args:  command.Exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
-				req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Paused{Paused: paused}}
-				return override(cmd.Context(), out, c, req, done)
-			})
-		},
+// pausing completes a command that pauses or resumes the planner, and then prints done.
+func pausing(out *output.Printer, api *remote.Client, paused bool, done string, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = command.Exactly()
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+			req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Paused{Paused: paused}}
+			return override(cmd.Context(), out, c, req, done)
+		})
 	}
+	return cmd
 }

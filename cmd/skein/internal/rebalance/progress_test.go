@@ -166,7 +166,7 @@ func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
 			return watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
 		},
 	} {
-		err := follow(t.Context(), out, api, 0, "", update)
+		err := new(follower).follow(t.Context(), out, api, "", update)
 		if err == nil || !strings.Contains(err.Error(), "changed nothing. Turn off sticky sessions") {
 			t.Errorf("got %v", err)
 		}

@@ -107,7 +107,7 @@ func roll(ctx context.Context, out *output.Printer, api *remote.Client, r *fleet
 	if err != nil || f.detach {
 		return err
 	}
-	return follow(ctx, out, api, f.interval, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+	return f.follow(ctx, out, api, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
 		return watchRollout(ctx, c, &t)
 	})
 }
