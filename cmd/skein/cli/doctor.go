@@ -109,11 +109,12 @@ func (d diagnosis) text() []any {
 		text = append(text, fmt.Sprintf("%d. %s: %s", i+1, f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do, "")
 	}
 	found := "Nothing is wrong"
-	if len(d.Findings) > 0 {
+	switch {
+	case len(d.Findings) > 0:
 		found = output.Counted(len(d.Findings), "finding")
-	} else if slices.ContainsFunc(d.Notes, isLoose) {
+	case slices.ContainsFunc(d.Notes, isLoose):
 		found = "Nothing has failed, but without strict: true, clients may get in by accident"
-	} else if len(d.Notes) > 0 {
+	case len(d.Notes) > 0:
 		found += ", unless a note below concerns your own app"
 	}
 	checked := fmt.Sprintf("%s, %s and %s", output.Counted(d.Routers, "router"), output.Counted(d.Presence, "presence instance"), output.Counted(d.Edges, "edge"))
