@@ -110,6 +110,8 @@ async function listenerThrows() {
     await (await fetch(`http://${api}/v1/publish`, { method: "POST", body })).text();
     await eventually(`message ${n} arrives`, () => latest === n);
   }
+  // 0.5.0 calls onGap after its first pause between joins. Timers fire in order, so this one follows on any machine.
+  await sleep(3000);
   await settle();
   return reloads ? "the page reloads" : "the page stays";
 }
