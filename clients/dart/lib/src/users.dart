@@ -137,7 +137,8 @@ final class Users {
     }
     // A cookie shows nothing of its user, so only the edge can tell.
     final looksSame = login._looks == current._looks;
-    if (looksSame && current._looks != (text: '')) return true;
+    final hasCookie = current._looks == (text: '') && !login.isGuest;
+    if (looksSame && !hasCookie) return true;
     return login.known != null && !current.isAdmitted ? null : looksSame;
   }
 

@@ -38,9 +38,9 @@ internal class Screen(
         when {
             !hasBegun -> loader?.start()
 
+            // A topic without a history promises nothing between two joins.
             loader == null && !hasPosition -> Unit
 
-            // A topic without a history promises nothing between two joins.
             isGap || hasDropped -> skipGap()
         }
         hasBegun = true

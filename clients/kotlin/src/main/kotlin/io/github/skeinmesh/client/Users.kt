@@ -127,9 +127,9 @@ internal class Users(private val storage: Storage?, val expected: String?) {
 
             areKnown && !(login.isGuest && current.isGuest) -> login.known == current.known
 
-            login.label == current.label && login.label != "" -> true
+            // The empty label is that of a cookie, which shows nothing of its user.
+            login.label == current.label && (login.label != "" || login.isGuest) -> true
 
-            // A cookie shows nothing of its user.
             login.known != null && !current.isAdmitted -> null
 
             else -> login.label == current.label

@@ -112,7 +112,7 @@ internal class MemoryStore : Store {
 }
 
 /** A client in virtual time. Each step runs until nothing more happens without a pause. */
-internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expectedUser: String? = null) {
+internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expectedUser: String? = null, hasTokens: Boolean = true) {
     val time = VirtualTime()
     val scope = CoroutineScope(time + Engine(time))
     val sockets = mutableListOf<FakeSocket>()
@@ -123,10 +123,10 @@ internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expe
     val client = SkeinClient(
         "wss://example.com/socket",
         scope,
-        getToken = {
+        getToken = suspend {
             requests++
             token()
-        },
+        }.takeIf { hasTokens },
         store = store,
         httpClient = { request, listener -> FakeSocket(request, listener).also(sockets::add) },
         heartbeatInterval = 60.minutes,

@@ -119,6 +119,25 @@ class UsersTest {
     }
 
     @Test
+    fun `without tokens, only the stored messages of a guest are shown offline`() {
+        for (known in listOf("", "ada")) {
+            val store = MemoryStore()
+            with(Scene(store, hasTokens = false)) {
+                connect(known = known)
+                step { client.join("room").enqueue("message", emptyObject) }
+            }
+            with(Scene(store, hasTokens = false)) {
+                var restored = 0
+                client.connect()
+                step { client.join("room", onRestore = { restored++ }) }
+                assertEquals(if (known == "") 1 else 0, restored)
+                open(known)
+                assertEquals(1, restored)
+            }
+        }
+    }
+
+    @Test
     fun `a join handler that names another user counts only on the connection of a guest`() {
         for ((known, failure) in mapOf("" to "user changed", "ada" to null)) {
             scene {
