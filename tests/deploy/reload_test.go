@@ -144,9 +144,9 @@ func TestUnitsReload(t *testing.T) {
 		for _, line := range regexp.MustCompile(`(?m)^ExecReload=(.*)$`).FindAllStringSubmatch(read(t, filepath.Join(root, "deploy/systemd/skein-"+service+".service")), -1) {
 			script += strings.Replace(line[1], "/usr/bin/skein-"+service, program, 1) + "\n"
 		}
-		const valid = "log_level: debug\n...\n"
+		const valid = "log_level: debug\nstrict: true\n...\n"
 		// Only the running process knows that the last file lacks the end marker of the one before it.
-		for _, text := range []string{"log_level: loud\n", "", valid, "log_level: info\n"} {
+		for _, text := range []string{"log_level: loud\n", "", valid, "log_level: info\nstrict: true\n"} {
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
