@@ -35,10 +35,12 @@ type hostFleet struct {
 	primary  *machine // of Redis, at the start
 }
 
-func startHostFleet(t *testing.T, p hostPlan) *hostFleet {
+// startHostFleet returns a fleet that is ready. The folder logs receives the output of its processes at the end.
+func startHostFleet(t *testing.T, p hostPlan, logs string) *hostFleet {
 	t.Helper()
 	newSwitch(t)
 	f := &hostFleet{hostPlan: p, folder: t.TempDir()}
+	t.Cleanup(func() { f.saveLogs(t, logs) })
 	f.write(t, "skein.yaml", "namespaces: [{topics: 'room:*', push: relay, history: {size: 1000, ttl: 1h}}]")
 	for _, services := range p.services() {
 		f.add(services)

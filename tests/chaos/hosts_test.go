@@ -155,8 +155,7 @@ func runPlan(t *testing.T, folder string) {
 	t.Helper()
 	var p hostPlan
 	restore(t, folder, "plan.json", &p)
-	f := startHostFleet(t, p)
-	defer f.saveLogs(t, folder)
+	f := startHostFleet(t, p, folder)
 	a := startApplication(t, f)
 	defer a.locked(func() { save(t, folder, "ledger.json", a.ledger) })
 	step := func(name string, do func(*testing.T)) {
