@@ -113,7 +113,8 @@ func TestReleasedRoutersShareAHistory(t *testing.T) {
 				limits.Bytes = 1200
 			}
 			publishes := rapid.SliceOfN(rapid.Custom(drawPublish), 0, 4).Draw(t, "publishes")
-			want, got := alone.append(t, limits, publishes), ""
+			want := alone.append(t, limits, publishes)
+			var got string
 			if rapid.IntRange(0, 3).Draw(t, "router") == 3 {
 				got = beside.append(t, limits, publishes)
 			} else {
