@@ -10,7 +10,7 @@ import path from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Presence } from "phoenix";
-import { resume } from "../../clients/js/index.js";
+import { resume, send } from "../../clients/js/index.js";
 import { Client, Member, versions } from "./client.mjs";
 import { addresses, Fleet, host } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
@@ -127,7 +127,7 @@ test("a site that is cut off works alone, and comes back", async () => {
   await eventually("all are online again", () => ada.online() === "ada,ben,bob" && ben.online() === "ada,ben,bob");
   await eventually("clients are notified of lost messages", () => bob.gaps > 0 && ben.gaps > 0);
   await eventually("a message that waited arrives, or the client is notified", () => texts(ada).includes("local") || ada.gaps > 0);
-  await ada.push("say", { text: "back" });
+  await send(ada.channel, "say", { text: "back" }); // a notice can end the channel under a plain push
   await eventually("the next message arrives", () => texts(ben).includes("back"));
   assert.deepEqual(texts(ben), ["local", "back"]);
 });
