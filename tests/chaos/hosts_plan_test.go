@@ -108,7 +108,7 @@ func randomPlan(seed uint64, store string) hostPlan {
 	}
 	comesBack := p.End == returns || p.End == reboots
 	p.PrimaryLost = p.PrimaryLost && (store == inSentinel || store == inRedis && comesBack)
-	p.Snapshot = p.Snapshot && store == inRedis
+	p.Snapshot = p.Snapshot && store != inMemory
 	return p
 }
 

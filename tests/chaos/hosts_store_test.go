@@ -36,9 +36,6 @@ func (f *hostFleet) storeCommands(t *testing.T, m *machine) map[string][]string 
 	}
 	common := fmt.Sprintf("bind %s\nprotected-mode no\ndir %s", m.address, f.folder)
 	server := []string{common, fmt.Sprintf("dbfilename %d.rdb", m.number), "repl-diskless-sync-delay 0"}
-	if f.Store == inSentinel { // as docs/redis.md recommends
-		server = append(server, `save ""`, "rdb-del-sync-files yes")
-	}
 	if m != f.primary {
 		server = append(server, "replicaof "+f.primary.address+" "+redisPort)
 	}

@@ -80,7 +80,7 @@ channel_ended channel_left connection_rejected join_rejected socket_closed
 build-arg connection_limit search_path grace_ms new-ca trace_id
 handler-down handler-queues handler-saturated phx_join phx_leave retry_after_ms stop_grace_period
 email_verified error_handler gossip_cluster gossip_key handle_errors handle_out http-api invalid_scope ip_local_port_range least_conn
-least_outstanding_requests rdb-del-sync-files maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
+least_outstanding_requests maxmemory-policy nf_conntrack_max no_certificate no_key no_owner not_mesh password_file
 peer_queue_full postgres_changes presence_count presence_state proxy-read-timeout proxy-send-timeout replication_ready
 pg_locks pool_discard schema_filter server_reset_query_always step-refuses verify-ca
 last_event_id sse_request sentinel_password_file sentinel_user server-template service_role socket_ref stream_close_delay subscriber_queue_full
