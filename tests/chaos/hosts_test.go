@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/tests/namespaces"
+	"github.com/skein-mesh/skein/tests/internal/rerun"
 )
 
 var (
@@ -107,7 +107,7 @@ func startPlan(t *testing.T, p hostPlan) *verdict {
 	}
 	save(t, folder, "plan.json", p)
 	save(t, folder, "verdict.json", nil)
-	cmd := namespaces.Command("-test.run=^TestHosts$", "-test.v", "-test.timeout=10m",
+	cmd := rerun.Command("-test.run=^TestHosts$", "-test.v", "-test.timeout=10m",
 		fmt.Sprint("-history-wait=", *historyWait))
 	cmd.Env = append(cmd.Env, planFolder+"="+folder, "GOMAXPROCS=1") // idle processes then need less CPU time
 	output, err := cmd.CombinedOutput()

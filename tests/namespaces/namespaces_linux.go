@@ -8,18 +8,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
-)
 
-// inside is set in the process that runs in the namespaces.
-const inside = "SKEIN_TESTS_INSIDE"
+	"github.com/skein-mesh/skein/tests/internal/rerun"
+)
 
 // Run runs the tests and returns the status to exit with. TestMain calls it.
 func Run(m *testing.M) int {
-	if os.Getenv(inside) == "" {
+	if os.Getenv(rerun.Inside) == "" {
 		return enter()
 	}
 	if err := setUp(); err != nil {
@@ -29,21 +27,9 @@ func Run(m *testing.M) int {
 	return m.Run()
 }
 
-// Command prepares another run of this test binary in new namespaces. Tests that need the same addresses
-// can run at the same time in this way.
-func Command(args ...string) *exec.Cmd {
-	cmd := exec.Command("/proc/self/exe", args...) //nolint:gosec,noctx // this program, whose own -timeout bounds it
-	cmd.Env = append(os.Environ(), inside+"=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS,
-		Pdeathsig:  syscall.SIGKILL,
-	}
-	return cmd
-}
-
 // enter runs this program again in new namespaces and returns its status.
 func enter() int {
-	cmd := Command(os.Args[1:]...)
+	cmd := rerun.Command(os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	err := cmd.Run()
 	var exit *exec.ExitError
