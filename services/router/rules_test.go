@@ -1,6 +1,7 @@
 package router
 
 import (
+	"maps"
 	"net"
 	"strings"
 	"testing"
@@ -22,10 +23,12 @@ func TestEveryCallHasARule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	unserved := maps.Clone(methods)
 	for service, info := range r.server.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
 			row, declared := methods[name]
+			delete(unserved, name)
 			switch {
 			case !declared && strings.HasPrefix(service, "skein.") && !betweenServices(name):
 				t.Errorf("%s: add a row to methods in methods.go", name)
@@ -35,5 +38,8 @@ func TestEveryCallHasARule(t *testing.T) {
 				t.Errorf("%s: only a unary method can be audited or delayed", name)
 			}
 		}
+	}
+	for name := range unserved {
+		t.Errorf("%s: register its service in router.go", name)
 	}
 }
