@@ -56,7 +56,7 @@ type Sockets struct {
 
 	Mounts           []Mount       `conf:"mounts" reload:"rows" usage:"additional mounts next to /socket, as a list of mappings; missing values are those of the options with the same names"`
 	SupabaseKeys     []string      `conf:"supabase-keys" reload:"true" usage:"API keys of which clients of the mount /realtime/v1 need one, such as the publishable key of your project; such a client connects without a token. Empty accepts every key" secret:"true"`
-	MaxPendingPushes int           `conf:"max-pending-pushes" reload:"true" usage:"number of pushes of one socket without a reply at which Skein stops reading it for up to 4s; if the backlog lasts, further pushes of its channel get the error overloaded"`
+	MaxPendingPushes int           `conf:"max-pending-pushes" reload:"true" usage:"number of pushes of one socket without a reply at which Skein stops reading it for some seconds; if the backlog lasts, further pushes of its channel get the error overloaded"`
 	MaxConnections   int           `conf:"max-connections" reload:"true" usage:"maximum number of client connections, including HTTP requests; 0 uses the descriptor limit (ulimit -n) minus a reserve. Further clients get status 503"`
 	SocketsPerIP     int           `conf:"sockets-per-ip" reload:"true" usage:"maximum number of sockets for each IPv4 address or IPv6 /64 network; 0 turns the limit off"`
 	ConnectInfo      []string      `conf:"connect-info" reload:"true" usage:"parts of the connection request that handlers receive: any of peer_data, x_headers, uri, user_agent, trace_context_headers, sec_websocket_headers, auth_token"`

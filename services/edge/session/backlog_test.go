@@ -20,6 +20,7 @@ type load struct {
 	window        int           // pushes without a reply at which the client waits; 0 for no limit
 	keyed         bool
 	crowded       bool // other clients have used up the memory of the edge
+	others        int  // bytes that they use otherwise, of a budget of 32 MiB; 0 for none of 512 MiB
 }
 
 // traffic is what the client of a load has observed.
@@ -47,10 +48,17 @@ func (l load) run(t *testing.T) traffic {
 	t.Helper()
 	limits := session.DefaultLimits()
 	limits.Rate = 0
+	limits.AllWaiting = 512 << 20
 	if l.crowded {
 		limits.AllWaiting = 1
+	} else if l.others > 0 {
+		limits.AllWaiting = 32 << 20
 	}
 	b := newBusy(t, limits)
+	if l.others > 0 && !l.crowded {
+		b.say(b.admitted(2), `["1","2","t","m",%s]`, filler(l.others))
+		defer b.call().push(session.PushResponse{}, nil)
+	}
 	c := b.admitted(1)
 	b.say(c, `["2","2","free","phx_join",{}]`)
 	b.say(c, `["3","3","fast","phx_join",{}]`)
@@ -140,32 +148,44 @@ func readReply(t *testing.T, text string) (topic string, ref int, result string)
 }
 
 func TestABacklogStopsNeitherHeartbeatsNorOtherChannels(t *testing.T) {
-	const ms = time.Millisecond
+	const ms, little, half = time.Millisecond, 1, 16 << 20
 	for name, test := range map[string]struct {
 		load
 		refuses bool
+		seconds int // for which other messages may wait
+		mib     int // that may wait above the usual limit
 	}{
-		"a burst for a slow handler":    {load{pushes: 600, bytes: 1000, work: 100 * ms}, false},
-		"a burst of small pushes":       {load{pushes: 5000, work: 5 * ms}, false},
-		"a burst with keys":             {load{pushes: 600, bytes: 1000, work: 50 * ms, keyed: true}, false},
-		"10 MB for a fast handler":      {load{pushes: 100, bytes: 100_000, work: 40 * ms}, false},
-		"an upload with a window":       {load{pushes: 200, bytes: 100_000, work: 200 * ms, window: 8}, false},
-		"one large message at a time":   {load{pushes: 8, bytes: 3 << 20, work: 2000 * ms, window: 1}, false},
-		"an editor with a slow handler": {load{pushes: 800, bytes: 1000, every: 50 * ms, work: 200 * ms}, true},
-		"many short pauses":             {load{pushes: 2000, bytes: 10_000, every: 10 * ms, work: 20 * ms}, true},
-		"a pause after each message":    {load{pushes: 60, bytes: 300 << 10, every: 200 * ms, work: 500 * ms}, true},
-		"a flood of small pushes":       {load{pushes: 12_000, work: 5 * ms}, true},
-		"a flood with keys":             {load{pushes: 3000, bytes: 2000, work: 20 * ms, keyed: true}, true},
-		"an edge without memory": {
-			load{pushes: 300, bytes: 1000, every: 50 * ms, work: 200 * ms, crowded: true}, true,
-		},
+		"a burst for a slow handler":  {load{pushes: 600, bytes: 1000, work: 100 * ms}, false, 4, 2},
+		"a burst of small pushes":     {load{pushes: 5000, work: 5 * ms}, false, 4, 2},
+		"a burst with keys":           {load{pushes: 600, bytes: 1000, work: 50 * ms, keyed: true}, false, 4, 2},
+		"10 MB for a fast handler":    {load{pushes: 100, bytes: 100_000, work: 40 * ms}, false, 4, 2},
+		"an upload with a window":     {load{pushes: 200, bytes: 100_000, work: 200 * ms, window: 8}, false, 4, 2},
+		"one large message at a time": {load{pushes: 8, bytes: 3 << 20, work: 2000 * ms, window: 1}, false, 4, 2},
+
+		// Each of these pushes can have its reply within 10 s.
+		"8 MB in 8 s":       {load{pushes: 80, bytes: 100_000, work: 100 * ms}, false, 4, 4},
+		"64 MB in 10 s":     {load{pushes: 64, bytes: 1 << 20, work: 150 * ms}, false, 9, 32},
+		"a lag that grows":  {load{pushes: 300, bytes: 50_000, every: 70 * ms, work: 100 * ms}, false, 4, 5},
+		"a small edge":      {load{pushes: 95, bytes: 100_000, work: 100 * ms, others: little}, false, 9, 4},
+		"a tight edge":      {load{pushes: 95, bytes: 100_000, work: 100 * ms, others: half}, false, 10, 0},
+		"a crowded edge":    {load{pushes: 95, bytes: 1000, work: 100 * ms, crowded: true}, false, 10, 0},
+		"a window if tight": {load{pushes: 99, bytes: 100_000, work: 200 * ms, window: 8, others: half}, false, 10, 2},
+
+		"an editor":          {load{pushes: 800, bytes: 1000, every: 50 * ms, work: 200 * ms}, true, 4, 2},
+		"many short pauses":  {load{pushes: 3000, bytes: 10_000, every: 10 * ms, work: 20 * ms}, true, 4, 11},
+		"a pause after each": {load{pushes: 99, bytes: 300 << 10, every: 200 * ms, work: 500 * ms}, true, 4, 16},
+		"a flood":            {load{pushes: 50, bytes: 1 << 20, work: 1000 * ms}, true, 9, 32},
+		"a flood if tight":   {load{pushes: 300, bytes: 100_000, work: 100 * ms, others: half}, true, 10, 2},
+		"a flood of small":   {load{pushes: 20_000, work: 5 * ms, others: little}, true, 9, 4},
+		"a flood with keys":  {load{pushes: 3000, bytes: 2000, work: 20 * ms, keyed: true, others: little}, true, 9, 4},
+		"a flood if crowded": {load{pushes: 400, bytes: 1000, work: 200 * ms, crowded: true}, true, 10, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				tr := test.run(t)
 				served, refused := tr.count("ok"), tr.count("overloaded")
 				t.Logf("%d served, %d refused, other messages waited up to %s", served, refused, tr.longest)
-				if tr.longest > 4*time.Second+2*loadStep {
+				if tr.longest > time.Duration(test.seconds)*time.Second+2*loadStep {
 					t.Errorf("a heartbeat or another channel has waited for %s", tr.longest)
 				}
 				if test.refuses != (refused > 0) || served+refused+tr.count("earlier push failed") != test.pushes {
@@ -177,7 +197,8 @@ func TestABacklogStopsNeitherHeartbeatsNorOtherChannels(t *testing.T) {
 				if test.keyed && (!slices.IsSorted(tr.replied) || tr.handled[served-1] != served-1) {
 					t.Error("a push with a key or its reply has overtaken an earlier one")
 				}
-				if waited := tr.mostPending * test.bytes; !test.keyed && waited > 2<<20+6*test.bytes {
+				waited := tr.mostPending * test.bytes
+				if !test.keyed && waited > test.mib<<20+256<<10+6*test.bytes {
 					t.Errorf("%d bytes have waited", waited)
 				}
 			})
@@ -187,10 +208,10 @@ func TestABacklogStopsNeitherHeartbeatsNorOtherChannels(t *testing.T) {
 
 // The error for a push with a key waits for its turn, so only a pause can bound these errors.
 func TestRefusalsThatWaitAreBounded(t *testing.T) {
-	for crowded, most := range map[bool]int{false: 16_000, true: 130} {
+	for crowded, most := range map[bool]int{false: 32_000, true: 130} {
 		bubble.Test(t, func(t *testing.T) {
-			work := 5*time.Second/time.Duration(most/8) + loadStep
-			tr := load{pushes: 2 * most, work: work, keyed: true, crowded: crowded}.run(t)
+			work := 11*time.Second/time.Duration(most/8) + loadStep
+			tr := load{pushes: 2 * most, work: work, keyed: true, crowded: crowded, others: 1}.run(t)
 			if tr.mostPending > most || !slices.IsSorted(tr.replied) {
 				t.Errorf("crowded: %t: %d messages have waited, or their replies are out of order", crowded, tr.mostPending)
 			}

@@ -77,7 +77,9 @@ func (s *Session) step(e protocol.Input) []protocol.Effect {
 	before := len(fx.Queue)
 	env := protocol.Env{Settings: &shared.rules().settings, Now: now, Connection: s.connection(), OpaqueEdge: shared.OpaqueEdge}
 	waiting, all := s.client.Waiting(), &shared.Budget.waiting
-	env.Crowded = env.Limits.AllWaiting > 0 && all.Load() >= int64(env.Limits.AllWaiting)
+	if used, limit := all.Load(), int64(env.Limits.AllWaiting); limit > 0 {
+		env.Crowded, env.Tight = used >= limit, 2*used >= limit
+	}
 	s.client.Step(env, e, fx)
 	if more := s.client.Waiting() - waiting; more != 0 {
 		all.Add(int64(more))

@@ -43,6 +43,7 @@ type Env struct {
 	*Settings
 	Now        time.Time
 	Crowded    bool // the edge is above [Limits.AllWaiting]
+	Tight      bool // it is above half of that, and keeps the rest for clients without a backlog
 	Connection channel.Connection
 	OpaqueEdge string // name of the edge in the connection ids that clients receive
 }

@@ -39,13 +39,17 @@ type intake uint8
 const (
 	flowing   intake = iota // little is pending
 	throttled               // much is pending, so further messages wait in the client
-	shedding                // that has lasted for maxThrottle, so they are read, and refused if they do not fit
+	shedding                // the pause has ended, so they are read, and refused if they do not fit
 	blocked                 // even the refusals that wait for their turn do not fit, so the client is not read
 )
 
-// maxThrottle is how long heartbeats and other channels can wait behind a backlog. It is less than
-// half of the time for which phoenix.js waits for a reply.
-const maxThrottle = 4 * time.Second
+// How long heartbeats and other channels can wait behind a backlog.
+const (
+	// usualThrottle applies while the edge has room for the backlog. Their replies are then in time.
+	usualThrottle = 4 * time.Second
+	// maxThrottle applies otherwise, so that no push of a burst is refused while its client still waits.
+	maxThrottle = staleBacklog
+)
 
 // throttle pauses a client with too many pending messages, until half of them are done. Many short
 // pauses delay a heartbeat as much as a long one, so they share maxThrottle. The client regains that
@@ -69,8 +73,24 @@ func (s *step) throttle() {
 			s.intake = throttled
 		}
 	}
-	if s.intake == throttled && !s.closed && s.reached(s.Start.Add(s.identity.spent)) {
-		s.intake = shedding
+	if (s.intake == throttled || s.intake == shedding) && !s.closed {
+		s.intake = throttled
+		if s.reached(s.pauseEnd()) {
+			s.intake = shedding
+		}
+	}
+}
+
+// pauseEnd returns when the edge reads on behind a backlog. A pause can thus begin again when the room ends.
+func (s *step) pauseEnd() time.Time {
+	latest := s.Start.Add(s.identity.spent)
+	switch {
+	case s.Tight:
+		return latest
+	case s.Waiting() >= s.burstBytes():
+		return latest.Add(-time.Second) // The work of this second is in the edge, and other channels need it.
+	default:
+		return latest.Add(usualThrottle - maxThrottle)
 	}
 }
 

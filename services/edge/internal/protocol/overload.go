@@ -20,8 +20,10 @@ const (
 	crowdedBytes = 16 << 10
 	// crowdedWait is the time after which a client should repeat a message that found no room.
 	crowdedWait = 2 * time.Second
-	// burstFactor times [Limits.Waiting] may wait after a pause has ended, so that a burst is not refused.
+	// burstFactor times [Limits.Waiting] may wait after a pause has ended, also if the edge is tight.
 	burstFactor = 8
+	// Otherwise, a client can use this part of [Limits.AllWaiting], up to maxBurst bytes.
+	burstShare, maxBurst = 8, 32 << 20
 	// staleBacklog is the wait from which a backlog is no burst. phoenix.js has given up its pushes by then.
 	staleBacklog = 10 * time.Second
 	// staleJoin is the age from which a join that its client has given up gets no call. A younger
@@ -37,12 +39,17 @@ func (c *Client) Waiting() int {
 	return int(c.bytes) + int(c.pending)*messageOverhead
 }
 
+// burstBytes returns the memory for a backlog while the edge is not tight.
+func (s *step) burstBytes() int {
+	return max(min(s.Limits.AllWaiting/burstShare, maxBurst), burstFactor*s.Limits.Waiting)
+}
+
 // ceiling returns the memory that a client can get, also for refusals that wait for their turn.
 func (s *step) ceiling() int {
 	if s.Crowded {
 		return 2 * crowdedBytes
 	}
-	return 2 * burstFactor * s.Limits.Waiting
+	return 2 * s.burstBytes()
 }
 
 // fits reports whether a message may wait in c, which may be nil. Half of the ceiling is reserved for
@@ -52,14 +59,16 @@ func (s *step) fits(c *Channel, m message) bool {
 	switch {
 	case s.Crowded:
 		return s.Waiting()+int(sizeOf(m.Message)) <= crowdedBytes
-	case s.intake < shedding:
+	case s.intake < shedding || s.Now.Before(s.pauseEnd()): // a pause follows if necessary
 		return true
 	case len(queue) > 0 && m.arrived-queue[0].arrived > staleBacklog && s.full():
 		return false
-	case exceeds(queue, crowdedBytes):
-		return s.Waiting() < s.ceiling()/2
-	default:
+	case !exceeds(queue, crowdedBytes):
 		return s.Waiting() < s.ceiling()
+	case s.Tight:
+		return s.Waiting() < burstFactor*s.Limits.Waiting
+	default:
+		return s.Waiting() < s.burstBytes()
 	}
 }
 
