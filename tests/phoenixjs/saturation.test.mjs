@@ -74,7 +74,7 @@ test("a flood waits at the router, another tenant passes it, and doctor names th
   assert.ok(ahead < 20, `${ahead} calls of the flood went first`);
 
   const report = await run("skein", ["doctor", "--router", fleet.routers[0].grpc, "--for", "0s"]).catch((error) => error.message);
-  assert.match(report, /handler-saturated/);
+  assert.match(report, /Note handler-saturated/);
   assert.match(report.replace(/\s+/g, " "), /tenant "acme"/);
   assert.doesNotMatch(report, /handler-down/);
 });

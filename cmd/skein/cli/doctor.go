@@ -100,7 +100,8 @@ func isLoose(f doctor.Finding) bool { return f.Check == steps.LooseConsent }
 // isNote reports whether a visitor can cause f on a correct server. Only the operator knows whose
 // clients were refused or sent a burst, so f does not change the exit code.
 func isNote(f doctor.Finding) bool {
-	return isLoose(f) || f.Check == steps.Refuses || f.Check == "handler-rejects-all" || f.Check == "handler-queues"
+	notes := []doctor.Check{steps.Refuses, "handler-rejects-all", "handler-queues", "handler-saturated"}
+	return isLoose(f) || slices.Contains(notes, f.Check)
 }
 
 func (d diagnosis) text() []any {
