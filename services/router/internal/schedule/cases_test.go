@@ -87,6 +87,31 @@ func TestMostOfABurstOutlastsAShortOutage(t *testing.T) {
 	}
 }
 
+func TestLimitsOfManyUsersDoNotFailTheBurstOfOthers(t *testing.T) {
+	for _, every := range []int{2, 4, 8} {
+		w := newWorld(1, 1, 1000, constant(100*ms))
+		w.routers[0].Scheduler = New(Limits{Calls: 64, Bytes: defaults.Bytes}, 1)
+		w.app.refuses = func(c *Call) (bool, time.Duration) { return c.Kind.Event == "ask", 0 }
+		failed, slowest := 0, time.Duration(0)
+		for i := range 100 * every {
+			w.after(w.within(200*ms), func() {
+				if i%every > 0 {
+					w.routers[0].call(turns.Push, "ask", user(i), func(bool, time.Duration) {})
+					return
+				}
+				w.routers[0].call(turns.Push, "push", user(i), func(ok bool, _ time.Duration) {
+					if slowest = w.elapsed(); !ok {
+						failed++
+					}
+				})
+			})
+		}
+		if w.run(time.Minute, nil); failed > 0 || slowest > maxSilence+2*time.Second {
+			t.Errorf("one of %d is allowed: %d of these failed, and the last ended after %s", every, failed, slowest)
+		}
+	}
+}
+
 func TestRefusalsOfOthersDoNotKeepDelayingAPush(t *testing.T) {
 	for name, c := range map[string]struct {
 		refused func(int) turns.Caller

@@ -14,12 +14,14 @@ type rests struct {
 	caller        turns.Caller // of the latest refused push, without the user if it has a tenant
 	began, latest time.Time    // of the refusals that follow each other without a pause
 	served        time.Time    // when the latest of the successful calls was sent
+	selective     bool         // these refusals concern their callers, and not the load
 }
 
 // refused notes that the backend has refused a call. The place does not rest in these cases:
 //
 //   - The previous refusal had the same tenant or user, whose own limit concerns no other caller.
 //   - The refusals have lasted for a timeout. They are then no burst, and rests would delay every push.
+//   - A backend that serves others has refused its only call. It is neither full nor down, but limits users.
 func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 	caller := c.Caller
 	if caller.Tenant != "" {
@@ -29,10 +31,13 @@ func (r *rests) refused(now time.Time, c *Call, othersWait bool) {
 		return
 	}
 	if now.Sub(r.latest) > maxSilence {
-		r.began = now
+		r.began, r.selective = now, false
 	}
 	r.caller, r.latest = caller, now
-	if othersWait && now.Sub(r.began) < c.Timeout {
+	if c.flight.load == 1 && r.stillServes() {
+		r.ends, r.selective = nil, true
+	}
+	if othersWait && !r.selective && now.Sub(r.began) < c.Timeout {
 		r.ends = append(r.ends, now.Add(maxSilence))
 	}
 }
