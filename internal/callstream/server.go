@@ -159,7 +159,7 @@ func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *mes
 	began := time.Now()
 	ctx = e.instruments.begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method)
 	defer func() {
-		if status.Code(err) == codes.Internal {
+		if code := status.Code(err); code == codes.Internal || code == codes.OutOfRange {
 			e.log.ErrorContext(ctx, "call failed", "method", call.Method, "error", err)
 		}
 		e.instruments.end(ctx, began, err)

@@ -2,6 +2,11 @@
 // bytes. docs/limits.md lists them with the limits of single parts.
 package limits
 
+import "errors"
+
+// ErrHandler means that a join or a push is above a limit of the application, such as that of its body parser.
+var ErrHandler = errors.New("too large for the handler")
+
 const (
 	// Request is the maximum size of a gRPC message, and so of everything that one call can
 	// publish.

@@ -117,6 +117,8 @@ const cases = [
   ["an event that is not listed", { namespace: { client_events: ["typing"] } }, /every push fails.*"say".*client_events/s],
   ["a string as the payload", { namespace: { push: "relay" }, payload: "hello" }, /every push fails: payload must be a JSON object/],
   ["a push route that crashes", { routes: { push: [500, {}] } }, /500.*every push fails/s],
+  ["a push above the limit of the application", { routes: { push: [413, {}] } }, /every push fails: too large/],
+  ["a join above the limit of the application", { routes: { join: [413, {}] } }, /every join fails: too large/],
   ["a form in place of JSON", { publish: { body: "topic=room:1" } }, /every publish fails: InvalidArgument/],
   ["a batch without events", { publish: { path: "/v1/publish/batch", body: '{"messages":[{"topic":"room:1"}]}' } }, /every publish fails: InvalidArgument.*event/],
   ["another path of the API", { publish: { path: "/api/publish" } }, /every publish fails.*\/api\/publish not found/],

@@ -308,7 +308,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 		case outcome == overloaded:
 			done(refusedByRouter(callstream.RetryAfter(err)))
 		default:
-			done(outcome.err())
+			done(withCause(outcome.err(), err))
 		}
 	}})
 }

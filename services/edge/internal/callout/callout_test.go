@@ -2,6 +2,7 @@ package callout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -137,6 +139,12 @@ func TestErrorsOfRouters(t *testing.T) {
 				want = channel.ErrOverloaded
 			}
 			owner.before = fails(code)
+			if code == codes.OutOfRange {
+				if r := <-w.join(room("room:*"), "room:1"); !errors.Is(r.err, want) || !errors.Is(r.err, limits.ErrHandler) {
+					t.Errorf("a call that is too large: %v", r.err)
+				}
+				continue
+			}
 			expect(t, w.join(room("room:*"), "room:1"), want, 0)
 		}
 		if got := strings.Count(w.log.String(), "no router can call the handler"); got != 1 {

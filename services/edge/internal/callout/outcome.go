@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 )
 
@@ -44,6 +45,14 @@ func outcomeOf(err error) outcome {
 		return unconfigured
 	}
 	return crashed
+}
+
+// withCause marks the error of an outcome if the router blames the size of the call.
+func withCause(err, ofRouter error) error {
+	if status.Code(ofRouter) == codes.OutOfRange {
+		return errors.Join(err, limits.ErrHandler)
+	}
+	return err
 }
 
 // err returns the error for [session.Backend]. If the configurations of routers and edges

@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	"github.com/skein-mesh/skein/internal/congestion"
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -393,6 +394,8 @@ func (e JoinReplied) apply(s *step) {
 		j.next(s)
 	case j.abandoned(s):
 		j.next(s)
+	case errors.Is(e.Err, limits.ErrHandler):
+		j.reject(s, limits.ErrHandler.Error(), rejection{j.refusal(errJoinCrashed), errJoinCrashed, JoinRefused})
 	case errors.Is(e.Err, channel.ErrCrashed):
 		j.refuse(s, JoinRefused, errJoinCrashed)
 	case errors.Is(e.Err, channel.ErrOverloaded):

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -167,6 +168,8 @@ func (p *Push) endCall(s *step, counted Outcome, err error) {
 		s.do(PushWorked{p.c})
 	case counted == pushDenied:
 		s.do(PushRejected{topic, event, "refused by the handler", Reason(err)})
+	case errors.Is(err, limits.ErrHandler):
+		s.do(PushRejected{topic, event, limits.ErrHandler.Error(), ""})
 	case counted == crashed:
 		s.do(PushRejected{topic, event, "handler crashed", err.Error()})
 	default:

@@ -85,8 +85,12 @@ func forward[Req, Resp any](
 		load = schedule.Failed
 	}
 	retryAfter := max(b.queue.done(ticket, load), asked)
-	b.outage.called(outcome)
 	r.metrics.end(ctx, counted, outcome, took)
+	if status.Code(err) == codes.OutOfRange && (r.kind.Class == turns.Push || r.kind.Class == turns.Join) {
+		// The client has chosen the size, so the failure says nothing about the health of the backend.
+		return nil, status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
+	}
+	b.outage.called(outcome)
 	b.health.called(ctx, outcome, err)
 	if (outcome == crashed || outcome == invalidResponse) && r.kind.Class != turns.Background {
 		b.health.crashed(err)

@@ -97,6 +97,8 @@ func failure(at endpoint, resp *http.Response, body []byte, rejectable bool) err
 		return status.Error(codes.Unauthenticated, reason(body))
 	case s == http.StatusForbidden && rejectable:
 		return status.Error(codes.PermissionDenied, reason(body))
+	case s == http.StatusRequestEntityTooLarge:
+		code = codes.OutOfRange
 	case s == http.StatusTooManyRequests:
 		code = codes.ResourceExhausted
 	case s == http.StatusBadGateway, s == http.StatusServiceUnavailable:
