@@ -109,9 +109,13 @@ func (f *feed) Deliver(b channel.Broadcast) {
 // Stray implements [follow.Sink]. Subscribers that resume notice the position.
 func (f *feed) Stray(b channel.Broadcast) { f.Deliver(b) }
 
-// failInterval is the time between the ends of two channels after histories were lost, over all
-// topics. Otherwise, all clients would join and reload at the same time.
-const failInterval = 300 * time.Microsecond
+const (
+	// failInterval is the time between the ends of two channels after histories were lost, over all
+	// topics. Otherwise, all clients would join and reload at the same time.
+	failInterval = 300 * time.Microsecond
+	// failSpread limits the wait behind other topics, because a channel receives nothing until it ends.
+	failSpread = 10 * time.Second
+)
 
 // failTurns gives each of these channels its time.
 type failTurns struct {
@@ -119,14 +123,14 @@ type failTurns struct {
 	next time.Time
 }
 
-// take returns the time until the next free turn.
+// take returns the time until the next turn. If all within [failSpread] are taken, channels share them.
 func (t *failTurns) take() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	wait := max(t.next.Sub(now), 0)
 	t.next = now.Add(wait + failInterval)
-	return wait
+	return wait % failSpread
 }
 
 // Lost implements [follow.Sink]. It ends the channels that resume, and all others too if
@@ -141,22 +145,22 @@ func (f *feed) end(matches func(*Subscription) bool) {
 	if !t.confirmed { // no join is complete, so no subscriber has missed anything
 		return
 	}
-	ended := false
+	var after time.Duration
 	for _, s := range slices.Backward(t.members) { // remove changes the list after s only
 		if !matches(s.subscription()) {
 			continue
 		}
 		t.remove(s)
 		f.hub.counts.members.Add(-1)
-		time.AfterFunc(f.hub.failTurns.take(), func() {
+		time.AfterFunc(max(after, f.hub.failTurns.take()), func() {
 			defer f.hub.later.run()
 			f.shard.mu.Lock()
 			defer f.shard.mu.Unlock()
 			s.Failed()
 		})
-		ended = true
+		after += failInterval
 	}
-	if ended && len(t.members) == 0 {
+	if after > 0 && len(t.members) == 0 {
 		f.hub.vacate(f.shard, t)
 	}
 }
