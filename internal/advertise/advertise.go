@@ -29,8 +29,9 @@ var (
 
 // Machine is the network of this machine. Tests replace its functions.
 type Machine struct {
-	// Private is the first private address that is not on a bridge, and Bridge the first that is.
-	Private, Bridge netip.Addr
+	// Private is the first private address that is not on a bridge, and Bridges are those that are.
+	Private netip.Addr
+	Bridges []netip.Addr
 	// Several reports whether there is more than one address to choose from, or no private one.
 	Several bool
 
@@ -50,18 +51,18 @@ func Read() (Machine, error) {
 		if err != nil {
 			return m, fmt.Errorf("list the addresses of %s: %w", i.Name, err)
 		}
-		first := &m.Private
-		if bridge.MatchString(i.Name) {
-			first = &m.Bridge
-		}
 		for _, a := range addresses {
 			network, err := netip.ParsePrefix(a.String())
 			if err != nil || !network.Addr().IsGlobalUnicast() {
 				continue
 			}
 			count++
-			if network.Addr().IsPrivate() && !first.IsValid() {
-				*first = network.Addr()
+			switch {
+			case !network.Addr().IsPrivate():
+			case bridge.MatchString(i.Name):
+				m.Bridges = append(m.Bridges, network.Addr())
+			case !m.Private.IsValid():
+				m.Private = network.Addr()
 			}
 		}
 	}
@@ -77,13 +78,14 @@ func (m Machine) Route(ctx context.Context, peers []netip.AddrPort) (route netip
 		internal := from.IsPrivate() || shared.Contains(from)
 		switch {
 		case !from.IsGlobalUnicast(), m.Private.IsValid() && from.Is4() != m.Private.Is4():
+		case m.Private.IsValid() && slices.Contains(m.Bridges, from): // a container of this machine
 		case route.IsValid() && from != route, m.Private.IsValid() && !internal:
 			return netip.Addr{}
 		default:
 			route = from
 		}
 	}
-	if !route.IsValid() && !m.Private.IsValid() && m.Bridge.IsValid() {
+	if !route.IsValid() && !m.Private.IsValid() && len(m.Bridges) > 0 {
 		return m.source(ctx, anywhere)
 	}
 	return route
@@ -95,8 +97,8 @@ func (m Machine) Route(ctx context.Context, peers []netip.AddrPort) (route netip
 func (m Machine) Service(ctx context.Context, peers []netip.AddrPort) netip.Addr {
 	route := m.Route(ctx, peers)
 	switch {
-	case !route.IsValid() && !m.Private.IsValid():
-		return m.Bridge
+	case !route.IsValid() && !m.Private.IsValid() && len(m.Bridges) > 0:
+		return m.Bridges[0]
 	case !route.IsValid(), route == m.Private, m.Private.IsValid() && m.reachesPrivate(ctx, route, peers):
 		return m.Private
 	}

@@ -19,6 +19,7 @@ func TestAddressThatPeersReach(t *testing.T) {
 		{"a bridge", "", "172.17.0.1", "100.75.0.1/24", "100.75.0.2", false, "100.75.0.1", "100.75.0.1"},
 		{"a bridge without seeds", "", "172.17.0.1", "203.0.113.1/24", "", false, "203.0.113.1", "203.0.113.1"},
 		{"only a bridge", "", "172.17.0.1", "", "", false, "172.17.0.1", ""},
+		{"a seed on a bridge", "10.0.0.1", "172.17.0.1", "10.0.0.1/24 172.17.0.1/16", "172.17.0.2", false, "10.0.0.1", ""},
 		{"only a public network", "", "", "203.0.113.1/24", "203.0.113.2", false, "203.0.113.1", "203.0.113.1"},
 		{"the same without seeds", "", "", "203.0.113.1/24", "", false, "", ""},
 		{"NAT on the first network", "10.0.2.15", "", "10.0.2.15/24 10.9.0.1/24", "10.9.0.2", false, "10.9.0.1", "10.9.0.1"},
@@ -31,7 +32,10 @@ func TestAddressThatPeersReach(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			address := func(text string) netip.Addr { a, _ := netip.ParseAddr(text); return a }
-			m := Machine{Private: address(c.private), Bridge: address(c.bridge)}
+			m := Machine{Private: address(c.private)}
+			if c.bridge != "" {
+				m.Bridges = []netip.Addr{address(c.bridge)}
+			}
 			m.responds = func(context.Context, netip.Addr, netip.AddrPort) bool { return c.reachPrivate }
 			m.source = func(_ context.Context, to netip.AddrPort) (from netip.Addr) {
 				for text := range strings.FieldsSeq(c.networks) {
