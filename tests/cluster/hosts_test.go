@@ -230,6 +230,10 @@ func TestCrashOfARouterReloadsOnlyItsTopics(t *testing.T) {
 	for _, away := range []time.Duration{0, 12 * time.Second, time.Minute} {
 		t.Run(away.String(), func(t *testing.T) {
 			p.runHosts(t, 3, oneSite, *firstSeed, func(hs *hosts) {
+				stopped := hs.addEdge("stopped") // as planned, so it cannot be with the crashed router
+				stopped.awaitReady(t)
+				stopped.end(t)
+				hs.forgetEdge(stopped)
 				hs.notices(topics)
 				crashed, own := hs.all[0], 0
 				for i := range topics {
@@ -248,4 +252,32 @@ func TestCrashOfARouterReloadsOnlyItsTopics(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRestartsLongAfterALostHostCauseOneRoundOfReloads(t *testing.T) {
+	startPrograms(t).runHosts(t, 3, oneSite, *firstSeed, func(hs *hosts) {
+		count := hs.notices(30)
+		hs.powerOff(hs.all[0])
+		count(9 * time.Minute)
+		hs.roll()
+		count(20 * time.Second)
+		before := hs.world.checker.Notices()
+		hs.roll()
+		count(20 * time.Second)
+		if n := hs.world.checker.Notices() - before; n != 0 {
+			t.Errorf("%d reloads after the second rolling restart, want none", n)
+		}
+	})
+}
+
+func TestResetOfAllConnectionsCausesNoReload(t *testing.T) {
+	startPrograms(t).runHosts(t, 3, oneSite, *firstSeed, func(hs *hosts) {
+		count := hs.notices(30)
+		for _, h := range hs.all {
+			hs.network.reset(h.router.host, everyHost)
+		}
+		if total, _ := count(time.Minute); total != 0 {
+			t.Errorf("%d reloads, want none", total)
+		}
+	})
 }

@@ -40,7 +40,7 @@ func (x *Exchange) Attach(hello *meshv1.Hello, stream EdgeStream) (e *Edge, repl
 			return nil, nil, ErrAttached
 		case has == is:
 			continued = replaced
-		default: // its host may have restarted before the stream timed out
+		case !old.Stopping: // its host may have restarted before the stream timed out
 			x.absence.EdgeLost(x.opts.Now())
 		}
 	}
@@ -70,6 +70,11 @@ func (x *Exchange) Detach(e *Edge) {
 // that this router had after it had applied the complete change.
 func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {
 	edges := x.audience.Edges
+	if i.GetStopping() {
+		x.begin()
+		e.edge.Stopping = true
+		x.commit()
+	}
 	if fanout.Begins(i) {
 		x.begin()
 		edges.Begin(e.edge, i)

@@ -202,14 +202,19 @@ func (c *core) sweep(now time.Time, fx *effects) {
 	c.watchReady()
 }
 
-// finished reports whether no publish waits for a response.
+// finished reports whether no publish and no step waits for a response.
 func (c *core) finished() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, p := range c.streams {
+		if p.acked < p.steps {
+			return false
+		}
+	}
 	return len(c.flows) == 0
 }
 
-// close rejects new publishes and fails the buffered ones.
+// close rejects new publishes, fails the buffered ones, and tells the routers that this edge stops.
 func (c *core) close(fx *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -224,4 +229,7 @@ func (c *core) close(fx *effects) {
 		c.removeIdleFlow(f)
 	}
 	c.bufferedBytes = 0
+	for _, p := range c.streams {
+		p.step(&meshv1.Interest{View: c.adopted.hash, Stopping: true})
+	}
 }

@@ -184,6 +184,7 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	}
 	u.core.close(&fx)
 	u.apply(&fx, local)
+	tick.Reset(flushStep)
 	for deadline := time.Now().Add(flushTime); !u.core.finished() && time.Now().Before(deadline); {
 		<-tick.C
 	}
@@ -191,8 +192,10 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	return nil
 }
 
-// flushTime is the maximum time that a stopping uplink waits for responses.
-const flushTime = time.Second
+const (
+	flushTime = time.Second          // the maximum time that a stopping uplink waits for responses
+	flushStep = 5 * time.Millisecond // between two looks at them
+)
 
 // apply applies and clears fx. The core's lock must not be held.
 func (u *Uplink) apply(fx *effects, local Local) {

@@ -22,16 +22,18 @@ const (
 // topic, and nobody can list these messages once it has ended.
 //
 // So the histories do not outlive a view that lacks such a router. They end when the view gains a router, when this
-// router leaves it or serves again, and as time passes. Two cases need no end:
+// router leaves it or serves again, and as time passes. Three cases need no end:
 //   - No edge was lost with the routers. They have crashed, or refuse publishes (see [Isolation]).
 //   - The same processes have all returned. They report their topics themselves.
+//   - They return one by one within [Lately]. Should one stay away, the next end covers that time too.
 type Absence struct {
 	members *Members
 	owners  *Owners
 
 	routers []ring.Member // empty without an absence
 	fleet   int           // the number of routers with which the absent ones count as replaced
-	since   time.Time     // when the latest one left the view
+	began   time.Time     // when the first one left the view; zero if a peer has reported them
+	since   time.Time     // when the latest one did
 	next    time.Duration // the age at which the histories end next
 	serving bool          // an edge was lost too, so the routers may still serve
 
@@ -65,12 +67,13 @@ func (a *Absence) Update(now time.Time) (end bool) {
 	}
 	a.serving = a.serving || now.Sub(a.edgeLost) < Lately
 
-	allReturned := len(gained) == len(a.routers) &&
-		!slices.ContainsFunc(gained, func(r ring.Member) bool { return !slices.Contains(a.routers, r) })
+	same := !slices.ContainsFunc(gained, func(r ring.Member) bool { return !slices.Contains(a.routers, r) })
+	brief := now.Sub(a.began) < Lately && a.members.Self() != meshv1.State_STATE_LEAVING
+	returning := same && (len(gained) == len(a.routers) || brief)
 	a.routers = slices.DeleteFunc(a.routers, func(r ring.Member) bool { return view.Has(r.ID) })
 	leaves := before.Has(a.owners.Self) && !view.Has(a.owners.Self)
-	changed := !allReturned && (len(gained) > 0 || leaves || resumes)
-	givenUp := a.next > LastDoubt
+	changed := !returning && (len(gained) > 0 || leaves || resumes)
+	givenUp := a.givenUp()
 	timeUp := !a.isolated && a.advance(now) // nobody reads the histories of an isolated router
 	end = a.serving && (changed || timeUp)
 
@@ -81,6 +84,9 @@ func (a *Absence) Update(now time.Time) (end bool) {
 	}
 	return end
 }
+
+// givenUp reports whether only the next change of the view is left to end the histories.
+func (a *Absence) givenUp() bool { return a.next > LastDoubt }
 
 // advance reports whether a time to end the histories has come, and chooses the next one.
 func (a *Absence) advance(now time.Time) (due bool) {
@@ -94,6 +100,9 @@ func (a *Absence) advance(now time.Time) (due bool) {
 func (a *Absence) add(before ring.Ring, now time.Time) {
 	for _, r := range a.others(before, a.view) {
 		if a.members.Router(r.ID).GetState() != meshv1.State_STATE_LEAVING {
+			if len(a.routers) == 0 {
+				a.began = now
+			}
 			a.routers, a.since, a.next = append(a.routers, r), now, FirstDoubt
 			a.fleet = max(a.fleet, len(before.Members()))
 		}
@@ -111,8 +120,9 @@ func (a *Absence) others(in, notIn ring.Ring) (routers []ring.Member) {
 }
 
 // LinkUp reports the absence to a peer. A new router would otherwise keep the histories that it takes over.
+// After the last time, its arrival ends the absence, which restarts would otherwise pass on for ever.
 func (a *Absence) LinkUp(id string, now time.Time) {
-	if !a.serving {
+	if !a.serving || a.givenUp() {
 		return
 	}
 	report := &meshv1.Absence{Fleet: int64(a.fleet), Age: durationpb.New(now.Sub(a.since))}
@@ -127,7 +137,7 @@ func (a *Absence) Reported(report *meshv1.Absence, now time.Time) {
 	if a.members.Self() == meshv1.State_STATE_READY || a.serving {
 		return
 	}
-	a.routers = nil
+	a.routers, a.began = nil, time.Time{}
 	for _, id := range report.GetRouters() {
 		if id != a.owners.Self {
 			a.routers = append(a.routers, ring.Member{ID: id})

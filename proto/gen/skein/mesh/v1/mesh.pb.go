@@ -431,7 +431,10 @@ type Interest struct {
 	// Routers are the ids of the ready routers of the view, in the first step under that view.
 	// Without reset, the entries stay, and the steps until complete have only the topics whose
 	// owner has changed. That needs Hello.keeps_interests.
-	Routers       []string `protobuf:"bytes,7,rep,name=routers,proto3" json:"routers,omitempty"`
+	Routers []string `protobuf:"bytes,7,rep,name=routers,proto3" json:"routers,omitempty"`
+	// Stopping is set when the edge has no clients any more, and is about to exit. The end of its
+	// stream is then no sign of a split.
+	Stopping      bool `protobuf:"varint,8,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -513,6 +516,13 @@ func (x *Interest) GetRouters() []string {
 		return x.Routers
 	}
 	return nil
+}
+
+func (x *Interest) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
 }
 
 // Publish requests the delivery of a broadcast.
@@ -2806,7 +2816,7 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\x06fenced\x18\x04 \x01(\x04R\x06fenced\x12\x1c\n" +
 	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x129\n" +
 	"\tresponses\x18\x06 \x03(\v2\x1b.skein.mesh.v1.EdgeResponseR\tresponses\x12\x1a\n" +
-	"\breceived\x18\a \x01(\x04R\breceived\"\xa6\x01\n" +
+	"\breceived\x18\a \x01(\x04R\breceived\"\xc2\x01\n" +
 	"\bInterest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04view\x18\x02 \x01(\x04R\x04view\x12\x14\n" +
@@ -2814,7 +2824,8 @@ const file_skein_mesh_v1_mesh_proto_rawDesc = "" +
 	"\bcomplete\x18\x04 \x01(\bR\bcomplete\x12\x10\n" +
 	"\x03add\x18\x05 \x03(\tR\x03add\x12\x16\n" +
 	"\x06remove\x18\x06 \x03(\tR\x06remove\x12\x18\n" +
-	"\arouters\x18\a \x03(\tR\arouters\"\xc8\x01\n" +
+	"\arouters\x18\a \x03(\tR\arouters\x12\x1a\n" +
+	"\bstopping\x18\b \x01(\bR\bstopping\"\xc8\x01\n" +
 	"\aPublish\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x126\n" +
 	"\tbroadcast\x18\x02 \x01(\v2\x18.skein.mesh.v1.BroadcastR\tbroadcast\x12\x10\n" +
