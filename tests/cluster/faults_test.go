@@ -351,3 +351,25 @@ func (n *network) close(address string) {
 	defer n.mu.Unlock()
 	delete(n.listeners, address)
 }
+
+// refuse closes an address until open is called, and breaks the streams that one host has opened to it.
+func (n *network) refuse(from, address string) (open func()) {
+	n.mu.Lock()
+	l := n.listeners[address]
+	delete(n.listeners, address)
+	var ends []func()
+	for c := range n.conns {
+		if c.from == from && c.RemoteAddr().String() == address {
+			ends = append(ends, c.abort)
+		}
+	}
+	n.mu.Unlock()
+	for _, end := range ends {
+		end()
+	}
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.listeners[address] = l
+	}
+}

@@ -112,6 +112,23 @@ var losses = []struct {
 		r.connect()
 		here.send(3)
 	}},
+	{"Redis returns with older data while a router cannot connect to the owner", withRedis, func(w *world, here, _ *site) {
+		here.openReader(rooms...)
+		w.verify()
+		here.send(1)
+		time.Sleep(10 * time.Second) // virtual time: the fleet is calm
+		w.verify()
+		w.redis[firstRedis].Save()
+		owner := here.owner(rooms[0])
+		other := here.routers[1-slices.Index(here.routers, owner)]
+		open := w.network.refuse(other.host, owner.grpc)
+		time.Sleep(10 * time.Second) // virtual time
+		here.through(other, func() { here.send(1) })
+		w.restartRedis(firstRedis)
+		time.Sleep(5 * time.Second) // virtual time
+		open()
+		time.Sleep(5 * time.Second) // virtual time: the owner has the topics again
+	}},
 	{"a router has no history in its configuration", withRedis, func(w *world, here, _ *site) {
 		p := here.openPage("websocket", rooms...)
 		w.verify()

@@ -75,3 +75,17 @@ func TestRestartOfRedisWithAllDataCausesNoReload(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartOfRedisInANewFleetCausesNoReload(t *testing.T) {
+	startPrograms(t).run(t, layout{size{edges: 1, routers: 3, history: 20}, withRedis}, func(w *world) {
+		w.sites[0].openReader(rooms...)
+		w.verify()
+		w.sites[0].send(1)
+		w.redis[firstRedis].Save()
+		w.restartRedis(firstRedis)
+		time.Sleep(5 * time.Second) // virtual time
+		if w.verify(); w.checker.Notices() != 0 {
+			w.t.Errorf("%d notices, want none", w.checker.Notices())
+		}
+	})
+}

@@ -28,7 +28,7 @@ type Owners struct {
 	Gone       string    // the router that was removed, if there is no other difference between the two
 	Adopted    time.Time // when Ring became current
 	Views      uint64    // number of adopted views
-	Unreleased time.Time // when the wait for a previous owner last timed out
+	Unreleased time.Time // when another router last may have ordered topics of this one
 
 	// Isolated is set while this router is cut off. It keeps its topics, but orders nothing.
 	Isolated bool
@@ -38,6 +38,7 @@ type Owners struct {
 	recent   []pastView         // views that may have ended less than Lately ago
 	releases map[string]release // the latest one of each peer
 	released bool               // this router has sent its release of Ring
+	broken   bool               // the stream of an owner has ended since the last call of Converge
 }
 
 type pastView struct {
@@ -105,6 +106,10 @@ func (o *Owners) ownedEarlier(id string) bool {
 // Converge forgets the earlier views when all their owners have released their topics, or
 // after [ReleaseTimeout].
 func (o *Owners) Converge(now time.Time) {
+	if o.Ring.Has(o.Self) && (o.broken || slices.ContainsFunc(o.Ring.Members(), o.unheard)) {
+		o.Unreleased = now
+	}
+	o.broken = false
 	for id := range o.peers {
 		if !o.ownedEarlier(id) || !o.blocks(id) {
 			continue
@@ -116,6 +121,10 @@ func (o *Owners) Converge(now time.Time) {
 	}
 	o.earlier = nil
 }
+
+// unheard reports whether another router has no stream to this one. It then takes over the topics of this
+// router, even if the other direction works.
+func (o *Owners) unheard(r ring.Member) bool { return r.ID != o.Self && o.peers[r.ID].Hello == nil }
 
 // Converged reports whether this router may order all topics that it owns.
 func (o *Owners) Converged() bool { return len(o.earlier) == 0 }
@@ -146,7 +155,11 @@ func (o *Owners) LinkUp(id string) {
 func (o *Owners) Released(id string, view uint64) { o.releases[id] = release{view: view} }
 
 // InboundDown forgets the release of a peer whose stream has ended.
-func (o *Owners) InboundDown(id string) { delete(o.releases, id) }
+func (o *Owners) InboundDown(id string) {
+	_, released := o.releases[id]
+	o.broken = o.broken || released && o.Ring.Has(id)
+	delete(o.releases, id)
+}
 
 // Active reports whether a peer may order messages. A router that is joining or has left as
 // planned does not.

@@ -69,7 +69,8 @@ func newFleet(configs ...Config) *fleet {
 	for i, c := range configs {
 		id, r := strconv.Itoa(i), &router{subscribed: map[string]bool{}, announced: map[string]channel.Position{}}
 		c.Peers, c.Budget, c.Subscribers = publish.Peers{}, &publish.Budget{Limit: 1 << 20}, r
-		c.Members, c.Owners = ownership.NewMembers(id, c.Peers), ownership.NewOwners(id, nil)
+		inbound := publish.Peers{"0": {Hello: &meshv1.Hello{}}, "1": {Hello: &meshv1.Hello{}}} // without links, nothing waits
+		c.Members, c.Owners = ownership.NewMembers(id, c.Peers), ownership.NewOwners(id, inbound)
 		c.Now, c.Wake, c.Lock = func() time.Time { return f.now }, func() {}, func(_ int, do func()) { do() }
 		c.Done = func(_ publish.Request, o publish.Outcome) { r.outcome = o }
 		c.Deliver = func(_ publish.Request, b *meshv1.Broadcast) {
