@@ -36,16 +36,14 @@ func (c *Config) chooseAddresses(ctx context.Context, listen net.Addr, log *slog
 		log.WarnContext(ctx, "choosing the address of this process without some seeds; set grpc-advertise and "+
 			"gossip-advertise if it is wrong", "error", err)
 	}
-	route := machine.Route(ctx, peers)
-	host := route
-	if grpc { // gossip uses this address too, because a further member may reach only that one
-		host = machine.Service(ctx, peers)
+	if route := machine.Route(ctx, peers); gossip && route.IsValid() {
+		c.Advertise = net.JoinHostPort(route.String(), gossipPort)
 	}
-	if grpc && host.IsValid() {
+	if !grpc {
+		return nil
+	}
+	if host := machine.Service(ctx, peers); host.IsValid() {
 		c.GRPCAdvertise = net.JoinHostPort(host.String(), grpcPort)
-	}
-	if gossip && route.IsValid() {
-		c.Advertise = net.JoinHostPort(host.String(), gossipPort)
 	}
 	return nil
 }
