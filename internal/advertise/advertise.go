@@ -22,9 +22,9 @@ var (
 	// address there. A probe cannot show that, because they translate the source of its packets.
 	bridge = regexp.MustCompile(`^(docker|podman|cni|virbr|lx[cd]br|br-[0-9a-f]{12}$)`)
 	// shared is the range that providers and VPNs use like a private one.
-	shared = netip.MustParsePrefix("100.64.0.0/10")
+	shared = netip.MustParsePrefix("100.64.0.0/10") //nolint:gochecknoglobals // a constant
 	// anywhere stands for the default route. No packet is sent to it.
-	anywhere = netip.MustParseAddrPort("192.0.2.1:9")
+	anywhere = netip.MustParseAddrPort("192.0.2.1:9") //nolint:gochecknoglobals // a constant
 )
 
 // Machine is the network of this machine. Tests replace its functions.
