@@ -362,7 +362,18 @@ class OwnCheck {
     this.expected = expected;
     this.reported = false;
     this.named = false; // a token has had the name in a claim, so each token of the user has
+    this.namedInSub = false; // other claims then have the name only by chance
     this.first = (null);
+    this.refuted = false; // the latest edge that checks has found another user, or none
+  }
+
+  confirm(credentials) {
+    [this.refuted, this.first] = [false, null];
+    this.allows(credentials);
+  }
+
+  refused(reason) {
+    this.refuted ||= reason === "another user" || reason === "login required";
   }
 
   warn(report) {
@@ -374,11 +385,13 @@ class OwnCheck {
 
   allows(credentials) {
     const claims = claimsOf(credentials);
-    if (!claims) return true;
-    const hasName = Object.values(claims).some((value) => String(value) === this.expected);
+    if (!claims) return !this.refuted;
+    this.namedInSub ||= hintsOf(credentials).subject === this.expected;
+    const candidates = this.namedInSub ? [claims.sub] : Object.values(claims);
+    const hasName = candidates.some((value) => String(value) === this.expected);
     this.named ||= hasName;
     this.first ??= hintsOf(credentials);
-    return this.named ? hasName : hintsOf(credentials).subject === this.first.subject;
+    return this.named ? hasName : !this.refuted && hintsOf(credentials).subject === this.first.subject;
   }
 }
 
@@ -403,6 +416,7 @@ class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = (null); // the reason for which the latest attempt has failed
     this.reported = (null); // the latest reason since a connection has worked
+    owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
   expect(user) {
@@ -437,13 +451,21 @@ class Admission {
     this.askApp();
     if (logins.current !== before) return; // the token may be older than the name
     if (ownCheck) {
-      if (this.checked === false && !ownCheck.allows(credentials)) this.refuse();
+      // Each token counts, but the next edge may know better, so only an open connection ends.
+      if (!ownCheck.allows(credentials) && this.owner.isOpen && this.greeted && !this.checked) this.refuse();
       return;
     }
     // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
     if (logins.over || (this.checked && logins.current.known)) return;
     if (logins.learn(hintsOf(credentials))) this.reconnect();
     this.owner.identified();
+  }
+
+  mayJoin() {
+    const { owner, ownCheck } = this;
+    if (this.greeted || !ownCheck || ownCheck.allows(this.credentials)) return true;
+    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
+    return false;
   }
 
   receive({ topic, event, payload }) {
@@ -458,7 +480,8 @@ class Admission {
     }
     if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
     [this.admitted, this.refusal, this.reported] = [credentials, null, null];
-    if (ownCheck) return;
+    if (told) ownCheck?.confirm(credentials);
+    if (ownCheck) return owner.identified();
     const { user } = Object(payload);
     const named = told && (user || !owner.authenticator); // an open mount takes an expired token for none
     this.logins.learn({ ...hintsOf(credentials), ...(named && { known: String(user) }), heard: true });
@@ -487,10 +510,22 @@ class Admission {
   refuse() {
     this.reconnect();
     this.admitted = "";
-    this.refused(anotherUser);
+    this.rejected(anotherUser);
   }
 
   refused(reason) {
+    this.ownCheck?.refused(reason);
+    this.rejected(reason);
+  }
+
+  waiting() {
+    const { current } = this.logins;
+    if (this.refusal !== null || current.wasOffline) return;
+    current.wasOffline = true;
+    for (const { outbox } of this.owner.channels) outbox.announce();
+  }
+
+  rejected(reason) {
     const { authenticator, report } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";
@@ -794,6 +829,13 @@ class Logins {
     if (isBlank(current)) return "undecided";
     if (seemSame(login, current)) return "same";
     return login.known && !current.heard ? "undecided" : "other";
+  }
+
+  mayShow(login) {
+    const { current } = this;
+    const verdict = this.compare(login);
+    const isNameless = Boolean(login.known) && (labelOf(login) ?? login.mark ?? labelOf(current)) === undefined;
+    return verdict === "same" || (verdict === "undecided" && isNameless && Boolean(current.wasOffline));
   }
 }
 
@@ -1169,7 +1211,7 @@ class Outbox {
     for (const { due, show } of this.watchers) {
       for (const message of due) {
         const { login, event, payload, key, reply } = message;
-        if (logins.over || logins.compare(login) !== "same") continue; // a disconnect may have been a logout
+        if (logins.over || !logins.mayShow(login)) continue; // a disconnect may have been a logout
         due.delete(message);
         message.announced = true;
         show({ event, payload, key, reply: reply.promise });
@@ -1422,7 +1464,7 @@ class ChannelState {
     this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
 
     this.wanted = false; // the application has asked for the join
-    this.deferred = false; // the join waits for the store
+    this.deferred = false; // the join waits for the store, or for the first frame
     this.failures = 0; // of joins, in a row
     this.hold = new Hold();
     this.timer = (undefined); // of the current join, or before the next
@@ -1462,7 +1504,7 @@ class ChannelState {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = this.store !== null && !this.store.restoreCursor();
+    this.deferred = !this.connection.admission.mayJoin() || (this.store !== null && !this.store.restoreCursor());
     return !this.deferred;
   }
 
@@ -2510,8 +2552,8 @@ class Archive {
   async flush() {
     const { report } = this.owner;
     await this.writeChanges().catch(report); // first, because a full store needs the room
-    await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     await this.writeAdded();
+    await this.owner.listTopic(this);
   }
 
   async isEmpty() {
@@ -2572,6 +2614,7 @@ class Archive {
   }
 
   async append(source, most) {
+    await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     const { first, end } = await this.readRange();
     let page = end - 1;
     let list = await this.readPage(page);
@@ -2627,13 +2670,18 @@ class UnsentTopics {
   }
 
   set(topic, params) {
-    return this.item.inTurn(async () => {
-      const topics = await this.read();
-      const before = JSON.stringify([...topics]);
-      if (params) topics.set(topic, { ...params, token: undefined, access_token: undefined });
-      else topics.delete(topic);
-      if (JSON.stringify([...topics]) !== before) await this.item.write(topics.size > 0 ? [...topics] : null);
+    // inTurn would report an error and hide it from the caller.
+    return new Promise((resolve, reject) => {
+      void this.item.inTurn(() => this.change(topic, params).then(resolve, reject));
     });
+  }
+
+  async change(topic, params) {
+    const topics = await this.read();
+    const before = JSON.stringify([...topics]);
+    if (params) topics.set(topic, { ...params, token: undefined, access_token: undefined });
+    else topics.delete(topic);
+    if (JSON.stringify([...topics]) !== before) await this.item.write(topics.size > 0 ? [...topics] : null);
   }
 }
 
@@ -3320,6 +3368,7 @@ class Follower {
     let [open, renewing, foreign] = [false, false, false];
     const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
       const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
+      if (told) this.ownCheck?.confirm(used ?? "");
       foreign = !open && !told && !this.allows(used ?? "");
       if (foreign) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
@@ -3332,6 +3381,7 @@ class Follower {
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
+    if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
     if (ending.kind === "rejected") return this.rejected(topics, ending);
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
     else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);

@@ -87,7 +87,7 @@ const faults = {
     scenario: "on a silent network connects", complaint: /must report joined|must join/,
   },
   "onRestore gets the messages of any user": {
-    replace: ['if (logins.over || logins.compare(login) !== "same") continue;', ""],
+    replace: ['if (logins.over || !logins.mayShow(login)) continue;', ""],
     scenario: "user of a token does not see", complaint: /next user must not see the message/,
   },
   "the old token returns after a disconnect by the backend": {

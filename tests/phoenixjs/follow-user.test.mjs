@@ -17,16 +17,18 @@ const fleet = new Fleet({ routers: 1, edges: 1, presence: 0, config });
 before(() => fleet.start());
 after(() => fleet.stop());
 
-for (const older of [false, true]) {
-  test(`a stream waits for its user${older ? " on an edge that checks nothing" : ""}`, async (t) => {
-    const [topic, seen, errors] = [`feed:${older}`, [], []];
+const edges = { "that checks": () => false, "that checks nothing": () => true, "that is rolled back": (n) => n > 0 };
+for (const [name, isOlder] of Object.entries(edges)) {
+  test(`a stream waits for its user on an edge ${name}`, async (t) => {
+    const [topic, seen, errors] = [`feed:${name.length}`, [], []];
+    let requests = 0;
     let user = "ada";
     const note = ({ event, payload }) => seen.push(payload.reason ?? payload.text ?? event);
     const listeners = { "entry": note, "skein:joined": note, "skein:rejected": note, "skein:user": note };
     const feed = follow(`${fleet.edges[0].url}/socket/sse?topic=${topic}`, () => sign({ sub: user }), listeners, {
       expectedUser: "ada",
       onError: ({ name }) => errors.push(name),
-      fetch: (url, init) => fetch(older ? url.replace("_skein_user", "ignored") : url, init),
+      fetch: (url, init) => fetch(isOlder(requests++) ? url.replace("_skein_user", "ignored") : url, init),
     });
     t.after(() => feed.close());
     await eventually("the join", () => seen.length > 0);
@@ -38,6 +40,6 @@ for (const older of [false, true]) {
     await eventually("the message", () => seen.includes("meanwhile"), 60_000);
     const changes = seen.filter((each, i) => each !== seen[i - 1]);
     assert.deepEqual(changes, ["skein:joined", "another user", "skein:joined", "meanwhile"]);
-    assert.deepEqual(errors, older ? ["UncheckedError"] : []);
+    assert.deepEqual(errors, isOlder(requests) ? ["UncheckedError"] : []);
   });
 }

@@ -388,6 +388,16 @@ test("a connection sends the messages that a closed tab has stored before later 
   assert.deepEqual([...store.keys()], []);
 });
 
+test("a message that the index lacks does not count as stored", async (t) => {
+  const store = new Storage();
+  store.fits = (value) => !value.includes("room:1");
+  const room = new App(t, { expectedUser: "ada", store }).client.join("room:1");
+  await assert.rejects(room.enqueue("m", { n: 1 }).stored, /quota/);
+  store.fits = () => true;
+  await room.enqueue("m", { n: 2 }).stored;
+  assert.equal(store.get("skein:@ada:topics"), '[["room:1",{}]]');
+});
+
 test("a client with an expected user opens a store of 0.4.0 whole, and leaves that of another user alone", async (t) => {
   const items = Object.entries(JSON.parse(readFileSync(new URL("testdata/store-0.4.0.json", import.meta.url), "utf8")));
   const restoredBy = async (expectedUser, store) => {

@@ -25,6 +25,7 @@ export class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = /** @type {string | null} */ (null); // the reason for which the latest attempt has failed
     this.reported = /** @type {string | null} */ (null); // the latest reason since a connection has worked
+    owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
   /** @type {(user: string) => void} */
@@ -63,13 +64,22 @@ export class Admission {
     this.askApp();
     if (logins.current !== before) return; // the token may be older than the name
     if (ownCheck) {
-      if (this.checked === false && !ownCheck.allows(credentials)) this.refuse();
+      // Each token counts, but the next edge may know better, so only an open connection ends.
+      if (!ownCheck.allows(credentials) && this.owner.isOpen && this.greeted && !this.checked) this.refuse();
       return;
     }
     // After a logout, a token cannot tell who wrote the earlier messages. An edge that names users knows better.
     if (logins.over || (this.checked && logins.current.known)) return;
     if (logins.learn(hintsOf(credentials))) this.reconnect();
     this.owner.identified();
+  }
+
+  /** @returns {boolean} false while a join could be another user's; the first frame then decides */
+  mayJoin() {
+    const { owner, ownCheck } = this;
+    if (this.greeted || !ownCheck || ownCheck.allows(this.credentials)) return true;
+    if (owner.isOpen) owner.probe(); // an older edge sends no frame by itself
+    return false;
   }
 
   /** @type {(frame: Frame) => void} precedes the handling of each frame, and can end the connection */
@@ -85,7 +95,8 @@ export class Admission {
     }
     if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
     [this.admitted, this.refusal, this.reported] = [credentials, null, null];
-    if (ownCheck) return;
+    if (told) ownCheck?.confirm(credentials);
+    if (ownCheck) return owner.identified();
     const { user } = Object(payload);
     const named = told && (user || !owner.authenticator); // an open mount takes an expired token for none
     this.logins.learn({ ...hintsOf(credentials), ...(named && { known: String(user) }), heard: true });
@@ -118,11 +129,25 @@ export class Admission {
   refuse() {
     this.reconnect();
     this.admitted = "";
-    this.refused(anotherUser);
+    this.rejected(anotherUser);
   }
 
   /** @type {(reason: string) => void} follows the end of a connection that the edge has refused */
   refused(reason) {
+    this.ownCheck?.refused(reason);
+    this.rejected(reason);
+  }
+
+  /** @returns {void} follows the end of a connection or an attempt */
+  waiting() {
+    const { current } = this.logins;
+    if (this.refusal !== null || current.wasOffline) return;
+    current.wasOffline = true;
+    for (const { outbox } of this.owner.channels) outbox.announce();
+  }
+
+  /** @type {(reason: string) => void} tells the application about a refusal by the edge or by this client */
+  rejected(reason) {
     const { authenticator, report } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";

@@ -129,8 +129,8 @@ export class Archive {
   async flush() {
     const { report } = this.owner;
     await this.writeChanges().catch(report); // first, because a full store needs the room
-    await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     await this.writeAdded();
+    await this.owner.listTopic(this);
   }
 
   /** @returns {Promise<boolean>} whether no tab has a message in the store */
@@ -198,6 +198,7 @@ export class Archive {
 
   /** @type {(source: Set<Outgoing>, most: number) => Promise<void>} moves the oldest messages of a set to the last page or a new one, up to a length */
   async append(source, most) {
+    await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     const { first, end } = await this.readRange();
     let page = end - 1;
     let list = await this.readPage(page);

@@ -39,7 +39,7 @@ export class ChannelState {
     this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
 
     this.wanted = false; // the application has asked for the join
-    this.deferred = false; // the join waits for the store
+    this.deferred = false; // the join waits for the store, or for the first frame
     this.failures = 0; // of joins, in a row
     this.hold = new Hold();
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the current join, or before the next
@@ -86,7 +86,7 @@ export class ChannelState {
     clearTimeout(this.timer);
     this.wanted = true;
     this.outbox.interrupt();
-    this.deferred = this.store !== null && !this.store.restoreCursor();
+    this.deferred = !this.connection.admission.mayJoin() || (this.store !== null && !this.store.restoreCursor());
     return !this.deferred;
   }
 

@@ -128,6 +128,7 @@ class Follower {
     let [open, renewing, foreign] = [false, false, false];
     const ending = await readStream(this.urlOf(topics, idOf(topics)), this.options, connection.signal, (event, fields) => {
       const told = event?.event === userEvent && !fields.id && (!open || event.topic !== null) && this.ownCheck !== null;
+      if (told) this.ownCheck?.confirm(used ?? "");
       foreign = !open && !told && !this.allows(used ?? "");
       if (foreign) return connection.abort();
       // If the token has expired in the handshake, the edge may have admitted the stream without a user.
@@ -140,6 +141,7 @@ class Follower {
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
+    if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
     if (ending.kind === "rejected") return this.rejected(topics, ending);
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
     else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);

@@ -35,7 +35,20 @@ export class OwnCheck {
     this.expected = expected;
     this.reported = false;
     this.named = false; // a token has had the name in a claim, so each token of the user has
+    this.namedInSub = false; // other claims then have the name only by chance
     this.first = /** @type {Hints | null} */ (null);
+    this.refuted = false; // the latest edge that checks has found another user, or none
+  }
+
+  /** @type {(credentials: string) => void} notes that an edge has found the expected user behind credentials */
+  confirm(credentials) {
+    [this.refuted, this.first] = [false, null];
+    this.allows(credentials);
+  }
+
+  /** @type {(reason: unknown) => void} notes why an edge has refused a connection */
+  refused(reason) {
+    this.refuted ||= reason === "another user" || reason === "login required";
   }
 
   /** @type {(report: (error: unknown) => void) => void} tells the application once that the edge checks nothing */
@@ -49,10 +62,12 @@ export class OwnCheck {
   /** @type {(credentials: string) => boolean} A connect handler may translate names, so a token need not have one. */
   allows(credentials) {
     const claims = claimsOf(credentials);
-    if (!claims) return true;
-    const hasName = Object.values(claims).some((value) => String(value) === this.expected);
+    if (!claims) return !this.refuted;
+    this.namedInSub ||= hintsOf(credentials).subject === this.expected;
+    const candidates = this.namedInSub ? [claims.sub] : Object.values(claims);
+    const hasName = candidates.some((value) => String(value) === this.expected);
     this.named ||= hasName;
     this.first ??= hintsOf(credentials);
-    return this.named ? hasName : hintsOf(credentials).subject === this.first.subject;
+    return this.named ? hasName : !this.refuted && hintsOf(credentials).subject === this.first.subject;
   }
 }

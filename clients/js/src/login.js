@@ -9,6 +9,7 @@ import { labelOf, seemSame } from "./guess.js";
  * @property {string} [name] the user as the application names it
  * @property {string} [offered] the application's latest name, which can have outlasted its user
  * @property {boolean} [heard] an edge has said all that it knows
+ * @property {boolean} [wasOffline] an attempt to connect has failed without a refusal
  * @property {boolean} [replaced] another user has followed
  * @property {Map<string, object>} [stores] those that have had it as their last user, by the key of that item
  */
@@ -75,5 +76,13 @@ export class Logins {
     if (isBlank(current)) return "undecided";
     if (seemSame(login, current)) return "same";
     return login.known && !current.heard ? "undecided" : "other";
+  }
+
+  /** @type {(login: Login) => boolean} While no edge can tell, stored data without a label counts as the user's. */
+  mayShow(login) {
+    const { current } = this;
+    const verdict = this.compare(login);
+    const isNameless = Boolean(login.known) && (labelOf(login) ?? login.mark ?? labelOf(current)) === undefined;
+    return verdict === "same" || (verdict === "undecided" && isNameless && Boolean(current.wasOffline));
   }
 }

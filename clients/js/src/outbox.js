@@ -99,7 +99,7 @@ export class Outbox {
     for (const { due, show } of this.watchers) {
       for (const message of due) {
         const { login, event, payload, key, reply } = message;
-        if (logins.over || logins.compare(login) !== "same") continue; // a disconnect may have been a logout
+        if (logins.over || !logins.mayShow(login)) continue; // a disconnect may have been a logout
         due.delete(message);
         message.announced = true;
         show({ event, payload, key, reply: reply.promise });

@@ -25,12 +25,18 @@ export class UnsentTopics {
 
   /** @type {(topic: string, params: Params | null) => Promise<void>} adds a topic, or removes it with null */
   set(topic, params) {
-    return this.item.inTurn(async () => {
-      const topics = await this.read();
-      const before = JSON.stringify([...topics]);
-      if (params) topics.set(topic, { ...params, token: undefined, access_token: undefined });
-      else topics.delete(topic);
-      if (JSON.stringify([...topics]) !== before) await this.item.write(topics.size > 0 ? [...topics] : null);
+    // inTurn would report an error and hide it from the caller.
+    return new Promise((resolve, reject) => {
+      void this.item.inTurn(() => this.change(topic, params).then(resolve, reject));
     });
+  }
+
+  /** @type {(topic: string, params: Params | null) => Promise<void>} */
+  async change(topic, params) {
+    const topics = await this.read();
+    const before = JSON.stringify([...topics]);
+    if (params) topics.set(topic, { ...params, token: undefined, access_token: undefined });
+    else topics.delete(topic);
+    if (JSON.stringify([...topics]) !== before) await this.item.write(topics.size > 0 ? [...topics] : null);
   }
 }
