@@ -173,6 +173,29 @@ final Tests userTests = {
       [false, null],
     );
   },
+  'a message that the index lacks does not count as stored': (scene) async {
+    final store = MemoryStore();
+    var writes = 0;
+    store.beforeWrite = () async {
+      if (++writes == 1) throw StateError('full');
+    };
+    final room = _client(scene, 'ada', store).join('room');
+    final stored = room.enqueue('message', {}).stored;
+    expect(await stored.then((_) => false, onError: (_) => true), true);
+    await room.enqueue('message', {}).stored;
+    expect(store.values['skein:user:ada:topics'], '{"room":{}}');
+  },
+  'an index that could not be read is read again': (scene) async {
+    final store = MemoryStore();
+    await _leave(_client(scene, 'ada', store), 'k');
+    store.readable = Future.error(StateError('locked'))..ignore();
+    await scene.open(_client(scene, 'ada', store), as: 'ada');
+    store.readable = null;
+    await _cut(scene);
+    scene.socket.open(as: 'ada');
+    await scene.accept();
+    expect(_sentKeys(scene), ['k']);
+  },
   'an expected user takes only its own from the keys of all users':
       (scene) async {
         final store = MemoryStore();
@@ -217,6 +240,7 @@ final Tests userTests = {
       {'id': 7, 'sub': 'b'},
       true,
     ),
+    ('the name by chance', {'sub': '7'}, {'sub': '8', 'team': 7}, false),
     ('a name that only the handler knows', {'sub': 'a'}, {'sub': 'b'}, false),
     ('the same sub', {'sub': 'a'}, {'sub': 'a', 'jti': 2}, true),
   ])

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { sign } from "../../phoenixjs/signed.mjs";
 import { allNeed, needs } from "../scene.mjs";
 
 const callsOf = (scene, topic) => scene.stage.calls.filter((call) => call.topic === topic);
@@ -36,7 +37,7 @@ const waitsForItsUser = (options, { older = false } = {}) => async (scene) => {
   app.send(chat, "a");
   await scene.stage.publish(chat, "meanwhile");
   const attempts = app.network.handshakes.length;
-  const keepsTrying = () => app.network.handshakes.length > attempts + 1 || (older && app.all("token").length > 3);
+  const keepsTrying = () => app.network.handshakes.length > attempts + 1;
   await scene.until("the client must keep trying", keepsTrying);
   assert.deepEqual([authors(scene, chat), app.ids(chat)], [[], []], "the client must not act as another user");
   app.user = ada;
@@ -46,6 +47,30 @@ const waitsForItsUser = (options, { older = false } = {}) => async (scene) => {
   assert.deepEqual(app.refusals(), ["another user"], "onError must receive the refusal once");
   const warnings = app.all("error").filter(({ unchecked }) => unchecked);
   assert.equal(warnings.length, older ? 1 : 0, "only an older edge must be reported, and once");
+};
+
+/** meetsOlderEdge lets the user change between a checking edge and an older one, as during an upgrade. */
+const meetsOlderEdge = ({ refusedFirst, cookies }) => async (scene) => {
+  const [chat, ada] = [scene.topic("chat"), scene.topic("ada")];
+  const app = await scene.create({ user: ada, expects: true, cookies });
+  app.token = () => sign({ sub: app.user, owner: ada }); // the name is in Bob's token too
+  app.connect();
+  await app.join(chat);
+  app.network.older = !refusedFirst;
+  await switchTo(app, "bob");
+  if (refusedFirst) await app.isRefused("another user");
+  app.network.older = true;
+  await app.complains("0.6.0");
+  app.send(chat, "a");
+  const attempts = app.network.handshakes.length;
+  const goesOn = () => app.network.handshakes.length > attempts || app.outcomes.has("a");
+  await scene.until("the client must keep trying", goesOn);
+  assert.deepEqual(authors(scene, chat), [], "the client must not act as another user");
+  const joins = app.network.frames("phx_join", chat).filter(({ user }) => user === "bob");
+  assert.ok(joins.length <= Number(refusedFirst), "the client must not join as another user");
+  [app.user, app.network.older] = [ada, !cookies]; // only a checking edge can tell that a cookie is back
+  await app.succeeds("a");
+  assert.deepEqual(authors(scene, chat), [`a of ${ada}`]);
 };
 
 const learnsTheUser = (options) => async (scene) => {
@@ -71,6 +96,8 @@ const scenarios = {
   "the cookie of another user is refused, and the client continues with its own": waitsForItsUser({ cookies: true }),
   "long-poll reports the refusal too": needs("longpoll", waitsForItsUser({ cookies: true, transport: "longpoll" })),
   "on an older edge, the client judges the token": waitsForItsUser({}, { older: true }),
+  "the tokens for a checking edge count for an older one": meetsOlderEdge({ refusedFirst: false, cookies: false }),
+  "the refusal of a cookie outlasts a rollback of the edge": meetsOlderEdge({ refusedFirst: true, cookies: true }),
 
   async "a message from before the first connection is not sent as another user"(scene) {
     const [chat, app] = [scene.topic("chat"), await scene.create({ expects: true })];
@@ -179,6 +206,22 @@ const scenarios = {
     assert.deepEqual([authors(scene, chat), bob.all("restored")], [[], []], "Bob must not send or see it");
     const ada = await scene.start(chat, { cookies: true, store: { ...app.store } });
     await ada.succeeds("secret");
+  }),
+
+  "without the option or a name, a start without a network shows stored messages": needs("store", async (scene) => {
+    const chat = scene.topic("chat");
+    const app = await scene.start(chat, { cookies: true, store: {} });
+    app.network.disconnect();
+    app.send(chat, "draft", "very-last");
+    await stores(app, "very-last");
+    const next = await scene.create({ cookies: true, store: { ...app.store } });
+    next.network.disconnect();
+    next.connect();
+    next.open(chat);
+    await next.reports("restored", chat);
+    next.user = "bob";
+    next.network.restore();
+    await next.fails("draft", "user changed");
   }),
 
   "a topic without a history leaves no traces": needs("store", async (scene) => {

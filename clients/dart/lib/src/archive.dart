@@ -71,7 +71,7 @@ final class Archive {
         (
           _store.read(_pages.headKey),
           _store.read(_cursorKey),
-          index?.restored ?? _users.restored,
+          index?.read() ?? _users.restored,
         ).wait,
       );
       await _pages.read(head, _decode);
@@ -175,7 +175,9 @@ final class Archive {
         if (!_inherited.contains(message))
           (message: message, author: _users.authorOf(message.login)),
     ];
-    if (messages.isNotEmpty) await index?.put(_topic, params());
+    final error = messages.isEmpty ? null : await index?.put(_topic, params());
+    // The next run would not find them without a screen.
+    if (error != null) _refuse(messages, error);
     await _pages.write(entries);
     if (messages.isEmpty) await index?.put(_topic, null);
   }

@@ -172,6 +172,7 @@ final class Client implements SkeinClient {
           : Tokens(getToken, onToken: _tokenArrived, onError: report),
       heartbeatInterval: heartbeatInterval,
       admit: _admit,
+      onRefused: (reason) => users.current.guess.refused(reason),
       onState: _stateChanged,
       onFrame: (frame) => channels[frame.topic]?.receive(frame),
       onTooLarge: (source) {
@@ -306,10 +307,16 @@ final class Client implements SkeinClient {
       }
     }
     if (connection.isOpen) unawaited(_sendStored());
+    final isOffline =
+        state == ClientState.waiting && connection.refusal == null;
+    if (isOffline && !users.current.isAdmitted && !users.current.wasOffline) {
+      users.current.wasOffline = true;
+      _userLearned();
+    }
   }
 
   Future<void> _sendStored() async {
-    await index?.restored;
+    await index?.read();
     if (!connection.isOpen) return;
     index?.topics.forEach((topic, params) {
       channels[topic] ??= Channel(this, topic, params);

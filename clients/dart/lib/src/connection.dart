@@ -16,6 +16,7 @@ final class Connection {
     required this.tokens,
     required this.heartbeatInterval,
     required this.admit,
+    required this.onRefused,
     required this.onState,
     required this.onFrame,
     required this.onTooLarge,
@@ -36,6 +37,9 @@ final class Connection {
 
   /// Decides about a connection with its user, whom older edges do not name.
   final bool Function(String? user, Token? token) admit;
+
+  /// Receives the reason of each refusal by an edge.
+  final void Function(String reason) onRefused;
   final void Function(ClientState state) onState;
   final void Function(Frame frame) onFrame;
 
@@ -208,10 +212,9 @@ final class Connection {
     final ConnectionException(:closeCode, :httpStatus) = cause;
     final details = _jsonIn(cause.message);
     if (closeCode == _refused) {
-      return _refuse(
-        details.member<String>('reason') ?? 'rejected',
-        status: details.member<int>('status') ?? 403,
-      );
+      final reason = details.member<String>('reason') ?? 'rejected';
+      onRefused(reason);
+      return _refuse(reason, status: details.member<int>('status') ?? 403);
     }
     refusal = null;
     // Browsers report a rejected handshake only as a close code.

@@ -14,17 +14,36 @@ final class Guess {
 
   bool _hasNamedExpected = false;
 
+  // Other claims then have the name only by chance.
+  bool _isNamedInSub = false;
+
+  // The latest edge that checks has found another user, or none.
+  bool _isRefuted = false;
+
+  /// Notes that an edge has found the [expected] user behind a token.
+  void confirm(Token? token, String expected) {
+    _isRefuted = false;
+    subject = null;
+    accepts(token, expected: expected);
+  }
+
+  /// Notes why an edge has refused a connection.
+  void refused(String reason) =>
+      _isRefuted |= reason == 'another user' || reason == 'login required';
+
   /// Notes a token, and returns whether it may be that of the same user.
   bool accepts(Token? token, {String? expected, bool isNamed = false}) {
     final claims = token?.claims;
     fingerprint = (text: token?.lasting ?? '');
+    final sub = claims.member<Object>('sub')?.toString();
     if (expected != null) {
-      if (claims == null) return true;
+      if (claims == null) return !_isRefuted;
+      if (_isNamedInSub |= sub == expected) return sub == expected;
       // Only the server knows which claim names the user, if any does.
       final namesExpected = claims.values.any((claim) => '$claim' == expected);
       if (_hasNamedExpected |= namesExpected) return namesExpected;
+      if (_isRefuted) return false;
     }
-    final sub = claims.member<Object>('sub')?.toString();
     return (subject ??= sub) == sub || (sub == null && isNamed);
   }
 }

@@ -35,6 +35,9 @@ final class Login {
   /// Whether an edge has admitted the login, and so has told what it knows.
   bool isAdmitted = false;
 
+  /// Whether an attempt to connect has failed without a refusal.
+  bool wasOffline = false;
+
   /// Whether another user has followed without a disconnect.
   bool isReplaced = false;
 
@@ -114,7 +117,10 @@ final class Users {
   ///
   /// An older edge names no user.
   bool admit(String? user, Token? token) {
-    if (expected != null) return user != null || _accepts(token);
+    if (expected case final expected?) {
+      if (user != null) current.guess.confirm(token, expected);
+      return user != null || _accepts(token);
+    }
     // A guest with a token may only have one that has expired.
     final known = user == '' && token != null ? null : user;
     final isSame = known == null
@@ -143,7 +149,12 @@ final class Users {
   }
 
   /// Whether the app may see the data of [login].
-  bool mayShow(Login login) => !hasEnded && (isSame(login) ?? false);
+  ///
+  /// While no edge can tell, a cookie counts as the same user's.
+  bool mayShow(Login login) {
+    final looksSame = !current.isBlank && login._looks == current._looks;
+    return !hasEnded && (isSame(login) ?? (current.wasOffline && looksSame));
+  }
 
   /// Whether the [expected] user takes an entry from the keys of all users.
   bool inherits(Author author) => author.known != null

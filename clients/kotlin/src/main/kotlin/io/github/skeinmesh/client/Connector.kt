@@ -76,6 +76,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
                 continue
             }
             val ending = serve(tokens, backoff)
+            core.attemptEnded(ending.refusal.takeIf { ending.error?.code != null }) // The client's own has no status.
             report(ending)
             if (ending.revokesToken) tokens?.forget()
             if (ending.needsToken) tokens?.current?.refused = true

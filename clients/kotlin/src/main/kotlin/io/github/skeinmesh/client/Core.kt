@@ -82,6 +82,12 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
         eachChannel { it.userKnown(change) }
     }
 
+    /** Follows a connection or an attempt that has ended, with the reason if an edge has refused it. */
+    fun attemptEnded(refusal: String?) {
+        users.attemptEnded(refusal)
+        eachChannel { it.announce() }
+    }
+
     /** Follows a channel that has another user than at its last join. Unless a guest has connected, that is only a nickname. */
     fun channelUserChanged() {
         if (users.expected != null || !users.current.isGuest) return
@@ -94,7 +100,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
     fun mayShow(author: Login): Boolean {
         // As in 0.4.0, an app can read a store without connecting, but only one on which nobody has logged in.
         val isUnclaimed = storage != null && storage.lastUser == null && state.value == ConnectionState.Closed
-        return !users.hasEnded && (users.isSame(author) == true || (isUnclaimed && !sharesChannels))
+        return !users.hasEnded && (users.seemsSame(author) || (isUnclaimed && !sharesChannels))
     }
 
     /** Sends what may be sent. A message that may be too large travels alone, so that the next close can only be its own. */

@@ -11,17 +11,33 @@ internal class Guess(var fingerprint: String? = null) {
     var subject: String? = null
         private set
     private var hasNamedExpected = false
+    private var isNamedInSub = false // Other claims then have the name only by chance.
+    private var isRefuted = false // The latest edge that checks has found another user, or none.
+
+    /** Notes that an edge has found the [expected] user behind a token. */
+    fun confirm(token: Token?, expected: String) {
+        isRefuted = false
+        subject = null
+        accepts(token, expected)
+    }
+
+    /** Notes why an edge has refused a connection. */
+    fun refused(reason: String) {
+        isRefuted = isRefuted || reason == ANOTHER_USER || reason == "login required"
+    }
 
     /** Notes a token, and returns whether it may be that of the same user. */
     fun accepts(token: Token?, expected: String?): Boolean {
         fingerprint = token?.fingerprint.orEmpty()
-        val claims = token?.claims ?: return true
+        val claims = token?.claims ?: return !isRefuted
+        val sub = claims["sub"].text
+        isNamedInSub = isNamedInSub || (expected != null && sub == expected)
+        if (isNamedInSub) return sub == expected
         // Only the server knows which claim names the user, if any does.
         val namesExpected = expected != null && claims.values.any { it.text == expected }
         hasNamedExpected = hasNamedExpected || namesExpected
         if (hasNamedExpected) return namesExpected
-        val sub = claims["sub"].text
         subject = subject ?: sub
-        return sub == subject || (sub == null && expected == null)
+        return !isRefuted && (sub == subject || (sub == null && expected == null))
     }
 }

@@ -75,6 +75,8 @@ internal class Subscription(private val core: Core, val topic: String) {
         screens.forEach { it.userKnown(change) }
     }
 
+    fun announce() = screens.forEach { it.announce() }
+
     fun saveCursor() = cursor.save()
 
     /** Fetches the messages behind [position] again. Returns false if other screens are open, because a new join could cost them a gap. */

@@ -27,6 +27,7 @@ internal fun JsonObjectBuilder.put(author: Author) {
  */
 internal class Login(var name: String? = null, var known: String? = null, val guess: Guess = Guess()) {
     var isAdmitted = false // An edge has told what it knows.
+    var wasOffline = false // An attempt to connect has failed without a refusal.
     var isReplaced = false // Another user has followed without a disconnect.
 
     /** It is null while the login waits for a name or its first token. */
@@ -95,13 +96,22 @@ internal class Users(private val storage: Storage?, val expected: String?) {
 
     /** Notes the [user] of a new connection, whom an older edge does not name. Returns whether it may be used. */
     fun admit(user: String?, token: Token?): Boolean {
-        if (expected != null) return user != null || accepts(token)
+        if (expected != null) {
+            if (user != null) current.guess.confirm(token, expected)
+            return user != null || accepts(token)
+        }
         val known = user.takeUnless { it == "" && token != null } // The token of this guest may only have expired.
         val isSame = if (known == null) accepts(token) else known == (current.known ?: known)
         if (!isSame) replace(token)
         current.known = current.known ?: known
         current.isAdmitted = true
         return true
+    }
+
+    /** Notes the end of a connection or an attempt, with the reason if an edge has refused it. */
+    fun attemptEnded(refusal: String?) {
+        if (refusal == null) current.wasOffline = true
+        if (refusal != null && expected != null) current.guess.refused(refusal)
     }
 
     /** Returns what has become of the channels' user. Their data keeps its login until an edge confirms the user. */
@@ -135,6 +145,9 @@ internal class Users(private val storage: Storage?, val expected: String?) {
             else -> login.label == current.label
         }
     }
+
+    /** Returns whether the app may see data of [login]. While no edge can tell, a cookie counts as the same user's. */
+    fun seemsSame(login: Login) = isSame(login) ?: (current.wasOffline && login.label == "" && current.label == "")
 
     /** Returns whether the expected user takes an entry from the keys of all users. */
     fun inherits(author: Author): Boolean = when {

@@ -103,6 +103,7 @@ class ExpectedUserTest {
         val cases = listOf(
             Triple("""{"id": 7}""", """{"id": 8}""", false),
             Triple("""{"id": 7, "sub": "a"}""", """{"id": 7, "sub": "b"}""", true),
+            Triple("""{"sub": "7"}""", """{"sub": "8", "team": 7}""", false),
             Triple("""{"sub": "a"}""", """{"sub": "b"}""", false),
             Triple("""{"sub": "a"}""", """{"sub": "a", "jti": 2}""", true),
         )

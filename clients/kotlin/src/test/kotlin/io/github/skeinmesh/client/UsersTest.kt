@@ -119,7 +119,7 @@ class UsersTest {
     }
 
     @Test
-    fun `without tokens, only the stored messages of a guest are shown offline`() {
+    fun `without tokens, the stored messages of a user are shown once an attempt fails without a refusal`() {
         for (known in listOf("", "ada")) {
             val store = MemoryStore()
             with(Scene(store, hasTokens = false)) {
@@ -130,7 +130,10 @@ class UsersTest {
                 var restored = 0
                 client.connect()
                 step { client.join("room", onRestore = { restored++ }) }
+                closeWith(4403, """{"reason": "unauthorized"}""")
                 assertEquals(if (known == "") 1 else 0, restored)
+                closeWith(1012)
+                assertEquals(1, restored)
                 open(known)
                 assertEquals(1, restored)
             }
