@@ -27,6 +27,7 @@ type Process struct {
 // Late decides about the publishes that arrive when clients are being disconnected.
 type Late struct {
 	Store bool // histories outlast the process
-	// Accepts reports whether a call may publish. stored means that the next process has all its messages.
-	Accepts func(stored bool) bool
+	// Accepts reports whether a call may publish, and can wait before that. stored means that the next process
+	// has all its messages.
+	Accepts func(ctx context.Context, stored bool) bool
 }

@@ -55,15 +55,16 @@ func (r *Router) limitAPI(ctx context.Context) {
 	r.awaitEdges(ctx)
 }
 
-// latePublishes returns the exceptions to the refusal of [Router.limitAPI], or nil in a fleet. The stop waits
-// for handlers, and they wait for their publishes. These look like those of any other caller.
+// latePublishes returns the exceptions to the refusal of [Router.limitAPI], or nil in a fleet.
 func (r *Router) latePublishes() *solo.Late {
 	if r.deps.Solo == nil {
 		return nil
 	}
-	return &solo.Late{Store: r.deps.Histories != nil, Accepts: func(stored bool) bool {
-		return r.handlers.Busy() || stored && r.deps.Membership.Self().State != cluster.StateLeaving
-	}}
+	stop := &stalls{patience: r.deps.Solo.Patience}
+	accepts := func(ctx context.Context, stored bool) bool {
+		return stored && r.deps.Membership.Self().State != cluster.StateLeaving || stop.waitsFor(ctx, r.handlers)
+	}
+	return &solo.Late{Store: r.deps.Histories != nil, Accepts: accepts}
 }
 
 // closePort gives gRPC backends a short time to disconnect, and then closes their connections.

@@ -109,8 +109,8 @@ func (s *Server) leave() {
 }
 
 // checkLate returns the error for a call after [Server.Refuse], unless late accepts it.
-func (s *Server) checkLate(late *solo.Late, messages ...*routerv1.PublishRequest) error {
-	if late != nil && late.Accepts(!slices.ContainsFunc(messages, s.endsWithProcess)) {
+func (s *Server) checkLate(ctx context.Context, late *solo.Late, messages ...*routerv1.PublishRequest) error {
+	if late != nil && late.Accepts(ctx, !slices.ContainsFunc(messages, s.endsWithProcess)) {
 		return nil
 	}
 	return failure(codes.Unavailable, notPublished, "router "+s.config.ID+" is stopping, use another router or try again").Err()
@@ -137,7 +137,7 @@ func (s *Server) Publish(ctx context.Context, req *routerv1.PublishRequest) (*ro
 	inTime := s.enter()
 	if inTime {
 		defer s.leave()
-	} else if err := s.checkLate(s.config.Late, req); err != nil {
+	} else if err := s.checkLate(ctx, s.config.Late, req); err != nil {
 		return nil, err
 	}
 	done := make(result, 1)
@@ -187,7 +187,7 @@ func (s *Server) publishAll(
 	inTime := s.enter()
 	if inTime {
 		defer s.leave()
-	} else if err := s.checkLate(late, messages...); err != nil {
+	} else if err := s.checkLate(ctx, late, messages...); err != nil {
 		return nil, err
 	}
 	results := make([]*routerv1.PublishResult, len(messages))

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"testing"
 
 	"github.com/skein-mesh/skein/internal/solo"
@@ -21,9 +22,9 @@ func TestOnlyALateMessageInTheStoreNeedsNoWarning(t *testing.T) {
 		"without a history": {true, false, &routerv1.PublishRequest{Topic: "other", Event: "e"}},
 		"past the history":  {true, false, &routerv1.PublishRequest{Topic: "kept", Event: "e", SkipHistory: true}},
 	} {
-		late := &solo.Late{Store: c.store, Accepts: func(stored bool) bool { return stored }}
+		late := &solo.Late{Store: c.store, Accepts: func(_ context.Context, stored bool) bool { return stored }}
 		s := &Server{config: Config{Late: late}, histories: oneHistory{}}
-		err, warning := s.checkLate(late, c.message), s.warning(c.message, false)
+		err, warning := s.checkLate(t.Context(), late, c.message), s.warning(c.message, false)
 		if (err == nil) != c.stored || (warning == nil) != c.stored || s.warning(c.message, true) != nil {
 			t.Errorf("%s: got %v, and the warning %v", name, err, warning)
 		}

@@ -20,6 +20,9 @@ func (p *Proxy) Finish() {
 // Busy reports whether a call is in flight.
 func (p *Proxy) Busy() bool { return p.calls.count.Load() > 0 }
 
+// Ended returns the number of calls that have ended.
+func (p *Proxy) Ended() uint64 { return p.calls.ended.Load() }
+
 // Any reports whether a handler can be called, also one that a reload has just removed.
 func (r *Routes) Any() bool { return len(r.uses) > 0 || len(r.former) > 0 }
 
@@ -33,6 +36,7 @@ type gate struct {
 	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
 	count    atomic.Int64 // of running
+	ended    atomic.Uint64
 }
 
 // enter begins a call. If it returns true, the caller must call leave after the call.
@@ -48,5 +52,6 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() {
 	g.count.Add(-1)
+	g.ended.Add(1)
 	g.running.Done()
 }
