@@ -1,6 +1,6 @@
 # The settings of one-server.yaml. Skein reloads its rules when this file changes.
 log_level: info
-strict: true # handlers must consent explicitly; releases before 0.6.0 reject this option
+# strict: true # set it for a new application, so that handlers must consent explicitly
 
 # Clients can join only the topics of these namespaces.
 # check_origin: ["https://app.example"]
