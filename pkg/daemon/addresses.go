@@ -21,7 +21,7 @@ const lookupTime = 2 * time.Second
 
 // chooseAddresses fills in the advertised addresses of the ports that listen on all interfaces, if this
 // machine has several addresses. listen is the address of the gRPC port.
-func (c *Config) chooseAddresses(ctx context.Context, listen net.Addr, log *slog.Logger) error {
+func chooseAddresses(ctx context.Context, c *Config, listen net.Addr, log *slog.Logger) error {
 	grpcPort, grpc := wildcardPort(listen.String(), c.GRPCAdvertise)
 	gossipPort, gossip := wildcardPort(c.Gossip, c.Advertise)
 	if !grpc && !gossip {
@@ -55,13 +55,13 @@ func wildcardPort(listen, advertised string) (port string, ok bool) {
 }
 
 // peers returns addresses on the network of the fleet: the seeds, and the gossip address of this process.
-func (c *Config) peers(ctx context.Context) (peers []netip.AddrPort, err error) {
+func (c Config) peers(ctx context.Context) (peers []netip.AddrPort, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
 	sources, err := c.Join.Sources("join", serf.DefaultPort)
 	names := []string{c.Advertise, c.Gossip}
 	for _, s := range sources {
-		found, failure := s.Strategy.Addresses(ctx)
+		found, failure := s.Addresses(ctx)
 		names, err = append(names, found...), errors.Join(err, failure)
 	}
 	for _, name := range names {

@@ -62,7 +62,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.chooseAddresses(ctx, services.Addr(), tel.Log); err != nil {
+	if err := chooseAddresses(ctx, &cfg, services.Addr(), tel.Log); err != nil {
 		return nil, fmt.Errorf("grpc-advertise: %w", err)
 	}
 	address, err := cluster.Reachable(services.Addr(), cfg.GRPCAdvertise)

@@ -32,7 +32,7 @@ func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 	case "router":
 		f.Meaning = "The remaining routers took over its topics. If it has only lost its network, it may still acknowledge publishes."
 		f.Advice = "Find out whether it still runs. If it does, repair its network before you restart or replace it, because histories " +
-			"in memory end with it. " + f.Advice
+			"in memory end with it. " + f.GetAdvice()
 	case "presence":
 		f.Meaning = "The remaining presence instances took over its topics; without any, presence lists miss the joins and leaves at other edges."
 	}
