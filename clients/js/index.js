@@ -2142,6 +2142,7 @@ class Loader {
     const { reader } = this;
     this.cancel();
     if (reader.finished) return;
+    if (reader.foreign()) return this.pause();
     const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
     const call = { abort: () => controller?.abort() };
     this.call = call;
@@ -2183,13 +2184,14 @@ class Loader {
 const maxWaiting = 10_000; // messages of one reader; more are a gap
 
 class Reader {
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
     this.listens = listens;
     this.held = held;
+    this.foreign = foreign;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
@@ -2357,6 +2359,7 @@ class Screen {
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
       listens: hook?.listens ?? (() => this.listeners.size > 0),
       held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
+      foreign: () => channel.connection.admission.refusal === anotherUser,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),

@@ -463,3 +463,20 @@ test("onState reports the beginning and the end of a refusal", async (t) => {
   await settle();
   assert.equal(seen.at(-1), "open null");
 });
+
+test("a load that has failed is not repeated with the cookie of another user", async (t) => {
+  const app = new App(t, { expectedUser: "ada" });
+  let loads = 0;
+  app.client.join("room:1", { onLoad: () => assert.ok(++loads > 1, "the backend is down") });
+  const admit = () => app.write(null, null, "phoenix", "skein:user", { user: "ada" });
+  app.conns.at(-1).onopen();
+  admit();
+  await app.reply({ _skein: { cursor: "s:1:0", recovered: true, connection: "c" } });
+  app.conns.at(-1).onclose({ code: 4403, reason: '{"reason":"another user"}' });
+  await app.pass(5000);
+  assert.equal(loads, 1);
+  app.conns.at(-1).onopen();
+  admit();
+  await app.pass(5000);
+  assert.equal(loads, 2);
+});

@@ -57,6 +57,7 @@ export class Loader {
     const { reader } = this;
     this.cancel();
     if (reader.finished) return;
+    if (reader.foreign()) return this.pause();
     const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
     const call = { abort: () => controller?.abort() };
     this.call = call;

@@ -14,6 +14,7 @@ import { Loader } from "./loader.js";
  * @property {(event: string) => MessageListener[]} [listenersOf]
  * @property {() => boolean} [listens] false if it only sends or shows presence, and so neither misses nor handles messages
  * @property {() => boolean} [held] the waiting messages may be those of another user
+ * @property {() => boolean} [foreign] the edge has refused another user, whose cookie a load would carry
  * @property {boolean} [ordered] messages wait for a running load, and for the promises of listeners
  * @property {boolean} [stored] the store keeps the cursor
  * @property {() => void} [onProgress] follows whatever may have moved the cursor
@@ -32,13 +33,14 @@ export class Reader {
    * @param {Pick<import("../index.js").JoinOptions, "since" | "onLoad" | "onGap">} app
    * @param {ReaderOptions} options
    */
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, ordered = false, stored = false, onProgress = () => {} }) {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
     this.topic = topic;
     this.app = app;
     this.report = report;
     this.listenersOf = listenersOf;
     this.listens = listens;
     this.held = held;
+    this.foreign = foreign;
     this.ordered = ordered;
     this.stored = stored;
     this.onProgress = onProgress;
