@@ -2,8 +2,9 @@ package router
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
 // timedCalls end one after the other, until the stop no longer waits for any.
@@ -29,7 +30,7 @@ func TestAStopAcceptsOnlyPublishesThatItMayWaitFor(t *testing.T) {
 		"one waits, and others end": {100 * ms, never, true, 2000 * ms, 2000 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				s, calls := &stalls{patience: 500 * ms}, timedCalls{time.Now(), c.each, c.until}
 				for _, want := range []time.Duration{c.first, c.second} {
 					began := time.Now()
