@@ -42,9 +42,10 @@ func TestASaturatedHandlerRefusesWithATimeAndIsNotReportedAsDown(t *testing.T) {
 					t.Errorf("got %v", err)
 				}
 			})
+			time.Sleep(time.Microsecond) // virtual time; the worker then takes the calls in their order
 		}
 		time.Sleep(950 * time.Millisecond) // virtual time
-		if s := w.chatState(); s.GetWaitingJoins() < 75 || s.GetOldestWaitMs() != 950 || s.GetCapacity() > 12 {
+		if s := w.chatState(); s.GetWaitingJoins() < 75 || int(s.GetOldestWaitMs()) != 950 || s.GetCapacity() > 12 {
 			t.Errorf("got %v", s)
 		}
 		calls.Wait()
