@@ -118,8 +118,8 @@ func (s *Server) checkLate(ctx context.Context, late *solo.Late, messages ...*ro
 
 // endsWithProcess reports whether the next process will not have a message. It needs [Config.Late].
 func (s *Server) endsWithProcess(m *routerv1.PublishRequest) bool {
-	p, _ := s.prepare(m) // an invalid message is not stored
-	return !s.config.Late.Store || len(p.GetKey()) == 0
+	p, invalid := s.prepare(m)
+	return !s.config.Late.Store || invalid != nil || !s.histories.Has(m.GetTopic()) || p.GetBroadcast().GetSkipHistory()
 }
 
 // result receives the outcome of one publish. It implements [exchange.Origin].

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"crypto/rand"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
@@ -19,18 +18,8 @@ func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, key
 	if hasHistory && !b.GetSkipHistory() {
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)
-		if keys.Idempotency == "" {
-			p.Key = newKey()
-		}
 	}
 	s.publish(ctx, handlerOrigin(done), p, publisher{key: keys.Idempotency, connection: keys.Sender})
-}
-
-// newKey returns a key that no other publish has.
-func newKey() []byte {
-	key := make([]byte, 16)
-	_, _ = rand.Read(key) // never returns an error
-	return key
 }
 
 // handlerOrigin implements [exchange.Origin].

@@ -14,9 +14,7 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-// prepare converts the message of a backend to a publish, by the rules of its namespace. If
-// the history stores the message, the publish has a key by which the owner recognizes a
-// repetition.
+// prepare converts the message of a backend to a publish, by the rules of its namespace.
 func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.Status) {
 	b, bad := validate(m)
 	if bad != nil {
@@ -25,8 +23,6 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	key := []byte(m.GetIdempotencyKey())
 	hasHistory := s.classify(b, retention.Request{Skip: m.GetSkipHistory(), LatestKey: m.GetLatestKey()})
 	switch {
-	case len(key) == 0 && hasHistory && !b.GetSkipHistory():
-		key = newKey()
 	case len(key) == 0:
 	case !hasHistory:
 		return nil, status.Newf(codes.FailedPrecondition, "idempotency_key: topic %q has no history; set history in its namespace", m.GetTopic())

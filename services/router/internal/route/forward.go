@@ -2,6 +2,7 @@ package route
 
 import (
 	"cmp"
+	"crypto/rand"
 	"maps"
 	"slices"
 	"sync"
@@ -33,7 +34,14 @@ func (t *Table) LinkUp(id string) {
 	t.links[id] = &link{Link: t.c.Peers[id].Link, pending: map[uint64]*Forward{}}
 }
 
+// forward sends w to its owner. If a history stores the message of a backend, it gets a key here, by which
+// an owner recognizes a repetition. A publish that this router orders itself is never repeated, so it needs
+// no key, and saves the store three commands.
 func (t *Table) forward(q *queue, w waiting, owner string) {
+	if w.Backend && len(w.GetKey()) == 0 && !w.GetBroadcast().GetSkipHistory() && t.c.HasHistory(q.topic) {
+		w.Key = make([]byte, 16)
+		_, _ = rand.Read(w.Key) // never returns an error
+	}
 	b, traced := t.c.Trace(w.GetBroadcast(), owner)
 	f := &Forward{w, q, traced}
 	q.target = owner

@@ -20,11 +20,18 @@ type rig struct {
 	now     time.Time
 	blocked bool // the log is not ready, and its appends do not end
 	trace   []string
+	keys    []string // of each forward and each order
 }
 
 func (r *rig) Forward(p *meshv1.Publish) bool {
 	r.trace = append(r.trace, "forward:"+p.GetBroadcast().GetEvent())
+	r.keys = append(r.keys, string(p.GetKey()))
 	return true
+}
+
+func (r *rig) order(p publish.Request) {
+	r.trace = append(r.trace, "order:"+p.GetBroadcast().GetEvent())
+	r.keys = append(r.keys, string(p.GetKey()))
 }
 
 func newRig() *rig {
@@ -35,7 +42,7 @@ func newRig() *rig {
 		HasHistory: func(string) bool { return true }, LogReady: func(string) bool { return !r.blocked },
 		LogAppends: func(string) bool { return r.blocked },
 		Trace:      func(b *meshv1.Broadcast, _ string) (*meshv1.Broadcast, func(publish.Outcome)) { return b, nil },
-		Order:      func(p publish.Request) { r.trace = append(r.trace, "order:"+p.GetBroadcast().GetEvent()) },
+		Order:      r.order,
 		Done: func(p publish.Request, o publish.Outcome) {
 			r.trace = append(r.trace, map[bool]string{true: "ok:", false: "failed:"}[o.Error == publish.Accepted]+p.GetBroadcast().GetEvent()+o.Reason)
 		},
@@ -50,6 +57,9 @@ func (r *rig) play(step string) {
 		r.c.Owners.Adopt(ring.New(ring.Member{ID: arg}), r.now)
 	case "edge", "peer":
 		r.Route(publish.Request{Publish: &meshv1.Publish{Key: []byte(arg), Broadcast: &meshv1.Broadcast{Topic: "t", Event: arg}}}, verb == "peer")
+	case "backend", "unstored": // without a key
+		b := &meshv1.Broadcast{Topic: "t", Event: arg, SkipHistory: verb == "unstored"}
+		r.Route(publish.Request{Publish: &meshv1.Publish{Broadcast: b}, Backend: true}, false)
 	case "block", "ready":
 		r.blocked = verb == "block"
 	case "cut":
@@ -89,6 +99,32 @@ func TestPublishesKeepTheirOrderAndGetOneOutcome(t *testing.T) {
 		}
 		if !r.Idle() || r.Topics() != 0 || r.c.Budget.Used() != 0 {
 			t.Errorf("%s: %d topics and %d bytes are left", script, r.Topics(), r.c.Budget.Used())
+		}
+	}
+}
+
+func TestAPublishThatMayBeRepeatedHasOneKeyOfItsOwn(t *testing.T) {
+	for script, want := range map[string]string{ // equal numbers are equal keys, and 0 is none
+		"owner:a backend:x":               "0",
+		"owner:b backend:x backend:y":     "12",
+		"owner:b backend:x moved:1 ack:2": "11",
+		"owner:b backend:x cut owner:a":   "11",
+		"owner:b cut backend:x owner:a":   "0",
+		"owner:b unstored:x cut owner:a":  "0",
+	} {
+		r := newRig()
+		for step := range strings.FieldsSeq(script) {
+			r.play(step)
+		}
+		got, numbers := "", map[string]int{"": 0}
+		for _, key := range r.keys {
+			if _, known := numbers[key]; !known {
+				numbers[key] = len(numbers)
+			}
+			got += strconv.Itoa(numbers[key])
+		}
+		if got != want {
+			t.Errorf("%s: got the keys %s, want %s", script, got, want)
 		}
 	}
 }
