@@ -28,7 +28,7 @@ func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 	}
 	switch role {
 	case "edge":
-		f.Meaning = "Its clients lost their connections and reconnect to the remaining edges."
+		f.Meaning = "Its clients reconnect to the remaining edges. If it has only lost its network, some may still be connected to it."
 	case "router":
 		f.Meaning = "The remaining routers took over its topics. If it has only lost its network, it may still acknowledge publishes."
 		f.Advice = "Find out whether it still runs. If it does, repair its network before you restart or replace it, because histories " +
