@@ -70,6 +70,20 @@ func Read() (Machine, error) {
 	return m, nil
 }
 
+// IsOwn reports whether the host of an address is an IP address of this machine.
+func IsOwn(address string) (bool, error) {
+	host, _, _ := net.SplitHostPort(address) // an invalid address has no host
+	ip := net.ParseIP(host)
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		return false, fmt.Errorf("list the addresses of this machine: %w", err)
+	}
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(ip)
+	}), nil
+}
+
 // Route returns the address from which this machine reaches its peers. The result is invalid if they do not
 // show one: they are on several networks, or on a public one while the machine also has a private one.
 func (m Machine) Route(ctx context.Context, peers []netip.AddrPort) (route netip.Addr) {

@@ -58,3 +58,13 @@ func TestAddressThatPeersReach(t *testing.T) {
 		})
 	}
 }
+
+func TestOwnAddresses(t *testing.T) {
+	for address, want := range map[string]bool{
+		"127.0.0.1:5000": true, "[::ffff:127.0.0.1]:5000": true, "192.0.2.7:5000": false, "localhost:5000": false, "": false,
+	} {
+		if got, err := IsOwn(address); got != want || err != nil {
+			t.Errorf("%q: got %t and %v, want %t", address, got, err, want)
+		}
+	}
+}

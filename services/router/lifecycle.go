@@ -91,13 +91,16 @@ func (r *Router) join(ctx context.Context, started func()) {
 		return !stranded() && !r.unknown.Load()
 	}
 	for !joined && ctx.Err() == nil && !mayServe() {
-		if r.unknown.Load() {
+		unknown := r.unknown.Load()
+		if unknown {
 			log.WarnContext(ctx, "other routers have not connected to this one, owning no topics until they do; check grpc-advertise and the firewall",
 				"address", r.deps.Membership.Self().Address)
 		} else {
 			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		}
-		r.setReady(true) // the other processes may start only after this one, or find only ready routers
+		// The other processes may start only after this one, or find only ready routers. If they know
+		// this one and its own address, readiness would only let a rolling restart go on to the next router.
+		r.setReady(!unknown || !r.reachedDirectly(ctx))
 		if r.await(ctx, strandedInterval, mayServe) {
 			began = time.Now()
 			joined = r.await(ctx, JoinTime, prepared)

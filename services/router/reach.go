@@ -1,9 +1,11 @@
 package router
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/advertise"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -25,6 +27,16 @@ func (r *Router) otherRouters() []*meshv1.Member {
 	return slices.DeleteFunc(slices.Clone(r.exchange.View().GetMembers()), func(m *meshv1.Member) bool {
 		return m.GetRole() != meshv1.Role_ROLE_ROUTER || m.GetState() == meshv1.State_STATE_LEAVING || m.GetId() == self
 	})
+}
+
+// reachedDirectly reports whether this router advertises an address of its machine. A name or another address
+// can belong to a load balancer, which forwards nothing until the router is ready.
+func (r *Router) reachedDirectly(ctx context.Context) bool {
+	own, err := advertise.IsOwn(r.deps.Membership.Self().Address)
+	if err != nil {
+		r.deps.Telemetry.Log.WarnContext(ctx, "reporting ready although other routers may not reach this one", "error", err)
+	}
+	return own
 }
 
 // firstContact finds out whether peers reach a router that began alone. Its join could not show that.

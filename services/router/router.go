@@ -286,10 +286,14 @@ func (r *Router) Run(ctx context.Context) error {
 
 // Ready returns an error while this router is not ready to serve.
 func (r *Router) Ready() error {
-	if !r.ready.Load() {
-		return errors.New("router: " + string(r.deps.Membership.Self().State))
+	if r.ready.Load() {
+		return nil
 	}
-	return nil
+	reason := "router: " + string(r.deps.Membership.Self().State)
+	if r.unknown.Load() {
+		reason += "; other routers have not connected to it, check grpc-advertise and the firewall"
+	}
+	return errors.New(reason)
 }
 
 func (r *Router) serve(ctx context.Context) error {

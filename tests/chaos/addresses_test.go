@@ -5,6 +5,8 @@ package chaos
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strings"
@@ -44,7 +46,9 @@ func TestRoutersKnowTheirAddresses(t *testing.T) {
 				r.prepare(t, "skein-router", r.name, "--insecure", "--grpc", "0.0.0.0:5000", "--gossip", "0.0.0.0:7946",
 					"--admin", r.address+":"+adminPort, "--join", addresses(routers, "7946"),
 					"--grpc-advertise", c.advertised[i])
-				r.Start(t)
+				if r.Launch(t); i == 0 || c.advertised[i] != nowhere { // the first is alone, and so is ready
+					r.AwaitReady(t)
+				}
 			}
 			process.Eventually(t, recovery, c.want, func() bool {
 				<-time.After(200 * time.Millisecond) // commands take CPU time from the fleet
@@ -63,11 +67,31 @@ func TestRoutersKnowTheirAddresses(t *testing.T) {
 				return strings.Contains(r.Output.String(), "owning no topics until they do; check grpc-advertise") &&
 					strings.Contains(r.says(t, "doctor"), "grpc-advertise")
 			})
+			process.Eventually(t, recovery, "a rolling restart stops at the router", func() bool {
+				<-time.After(200 * time.Millisecond)
+				return strings.Contains(r.unready(t), "check grpc-advertise")
+			})
 			if own := strings.Split(r.routers(t), ", ")[wrong]; own != "joining "+nowhere {
 				t.Errorf("%s says of itself: %s", r.name, own)
 			}
 		})
 	}
+}
+
+// unready returns the reason why /readyz fails, or "".
+func (m *member) unready(t *testing.T) string {
+	t.Helper()
+	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+m.Admin+"/readyz", nil)
+	response, err := http.DefaultTransport.RoundTrip(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusOK {
+		return ""
+	}
+	reason, _ := io.ReadAll(response.Body)
+	return string(reason)
 }
 
 // says returns the output of a command of skein that runs on the host of a router, whatever its status.
