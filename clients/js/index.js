@@ -416,6 +416,7 @@ class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = (null); // the reason for which the latest attempt has failed
     this.reported = (null); // the latest reason since a connection has worked
+    this.foreign = false; // another user was refused, and no connection has worked since; a disconnect keeps the cookie
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
@@ -479,7 +480,7 @@ class Admission {
       if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
     }
     if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
-    [this.admitted, this.refusal, this.reported] = [credentials, null, null];
+    [this.admitted, this.refusal, this.reported, this.foreign] = [credentials, null, null, false];
     if (told) ownCheck?.confirm(credentials);
     if (ownCheck) return owner.identified();
     const { user } = Object(payload);
@@ -529,6 +530,7 @@ class Admission {
     const { authenticator, report } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";
+    this.foreign ||= reason === anotherUser;
     if (reason === anotherUser) authenticator?.forget();
     else authenticator?.token.doubt();
     if (outdated) return;
@@ -2359,7 +2361,7 @@ class Screen {
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
       listens: hook?.listens ?? (() => this.listeners.size > 0),
       held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
-      foreign: () => channel.connection.admission.refusal === anotherUser,
+      foreign: () => channel.connection.admission.foreign,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),

@@ -25,6 +25,7 @@ export class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = /** @type {string | null} */ (null); // the reason for which the latest attempt has failed
     this.reported = /** @type {string | null} */ (null); // the latest reason since a connection has worked
+    this.foreign = false; // another user was refused, and no connection has worked since; a disconnect keeps the cookie
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
@@ -94,7 +95,7 @@ export class Admission {
       if (!tokens.every((token) => ownCheck.allows(token))) return this.refuse();
     }
     if (this.refusal !== null) owner.connector.announce(); // the state has been open since the handshake
-    [this.admitted, this.refusal, this.reported] = [credentials, null, null];
+    [this.admitted, this.refusal, this.reported, this.foreign] = [credentials, null, null, false];
     if (told) ownCheck?.confirm(credentials);
     if (ownCheck) return owner.identified();
     const { user } = Object(payload);
@@ -151,6 +152,7 @@ export class Admission {
     const { authenticator, report } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";
+    this.foreign ||= reason === anotherUser;
     if (reason === anotherUser) authenticator?.forget();
     else authenticator?.token.doubt();
     if (outdated) return;

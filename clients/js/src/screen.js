@@ -1,4 +1,3 @@
-import { anotherUser } from "./admission.js";
 import { callListener, checkFunctions, guarded } from "./callback.js";
 import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
 import { Reader } from "./reader.js";
@@ -42,7 +41,7 @@ export class Screen {
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
       listens: hook?.listens ?? (() => this.listeners.size > 0),
       held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
-      foreign: () => channel.connection.admission.refusal === anotherUser,
+      foreign: () => channel.connection.admission.foreign,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
       onProgress: () => channel.store?.saveCursor(),

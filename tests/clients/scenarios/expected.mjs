@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { sign } from "../../phoenixjs/signed.mjs";
-import { allNeed, needs } from "../scene.mjs";
+import { allNeed, gate, needs } from "../scene.mjs";
 
 const callsOf = (scene, topic) => scene.stage.calls.filter((call) => call.topic === topic);
 const authors = (scene, topic) => callsOf(scene, topic).map(({ id, user }) => `${id} of ${user}`);
@@ -48,6 +49,34 @@ const waitsForItsUser = (options, { older = false } = {}) => async (scene) => {
   const warnings = app.all("error").filter(({ unchecked }) => unchecked);
   assert.equal(warnings.length, older ? 1 : 0, "only an older edge must be reported, and once");
 };
+
+/** holdsTheLoad lets a load fail after the refusal, and after whatever follows that. */
+const holdsTheLoad = (next = () => {}) => async (scene) => {
+  const [chat, ada, failure] = [scene.topic("chat"), scene.topic("ada"), gate()];
+  const app = await scene.create({ user: ada, expects: true, cookies: true });
+  app.load = () => failure.then(() => assert.fail("out of order"));
+  app.connect();
+  await app.join(chat);
+  await app.reports("load", chat);
+  await switchTo(app, "bob");
+  await app.isRefused("another user");
+  await next(app);
+  const loads = app.all("load").length;
+  app.load = () => null;
+  failure.open();
+  await sleep(2500); // the pause after a first failure is at most 1 s
+  assert.equal(app.all("load").length, loads, "onLoad must not run with the cookie of another user");
+  app.user = ada;
+  app.network.restore();
+  app.connect();
+  await app.reports("load", chat, loads + 1);
+};
+
+async function outage({ network, scene }) {
+  network.disconnect();
+  const attempts = network.handshakes.length;
+  await scene.until("the client must keep trying", () => network.handshakes.length > attempts);
+}
 
 /** meetsOlderEdge lets the user change between a checking edge and an older one, as during an upgrade. */
 const meetsOlderEdge = ({ refusedFirst, cookies }) => async (scene) => {
@@ -98,6 +127,9 @@ const scenarios = {
   "on an older edge, the client judges the token": waitsForItsUser({}, { older: true }),
   "the tokens for a checking edge count for an older one": meetsOlderEdge({ refusedFirst: false, cookies: false }),
   "the refusal of a cookie outlasts a rollback of the edge": meetsOlderEdge({ refusedFirst: true, cookies: true }),
+  "a load waits while another user is refused": holdsTheLoad(),
+  "a load waits during an outage after that refusal": holdsTheLoad(outage),
+  "a load waits during a disconnect after that refusal": holdsTheLoad((app) => app.disconnect()),
 
   async "a message from before the first connection is not sent as another user"(scene) {
     const [chat, app] = [scene.topic("chat"), await scene.create({ expects: true })];

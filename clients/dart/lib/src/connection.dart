@@ -56,6 +56,11 @@ final class Connection {
   /// Why the server has refused the latest attempt, if it has.
   String? refusal;
 
+  /// Whether another user was refused, and no connection has opened since.
+  ///
+  /// An outage or a disconnect does not change the cookie.
+  bool isForeign = false;
+
   // These belong to the current attempt.
   Token? _dialed;
   bool _isTokenReused = false;
@@ -160,6 +165,7 @@ final class Connection {
       return _refuse('another user');
     }
     refusal = null;
+    isForeign = false;
     _backoff.reset();
     _schedule(heartbeatInterval);
     _enter(ClientState.open);
@@ -202,6 +208,7 @@ final class Connection {
     // A new token may be all that is needed.
     final isNews = reason != refusal && !_isTokenReused;
     if (isNews) refusal = reason;
+    isForeign |= reason == 'another user';
     _wantsNewToken = true;
     _retry();
     final exception = isNews ? RefusedException.new : ConnectionException.new;

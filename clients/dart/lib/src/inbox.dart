@@ -31,6 +31,7 @@ final class Inbox {
     this._topic, {
     required this.isShared,
     required FutureOr<void> Function()? onLoad,
+    required bool Function() mayLoad,
     required this.mayDeliver,
     required this.onRoom,
     required this.onChange,
@@ -39,6 +40,7 @@ final class Inbox {
     _loader = Loader(
       onLoad,
       repeatsSlowCalls: isShared,
+      mayLoad: mayLoad,
       onEnd: wake,
       onError: onError,
     );

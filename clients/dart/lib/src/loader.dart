@@ -8,12 +8,16 @@ final class Loader {
   Loader(
     this._onLoad, {
     required this.repeatsSlowCalls,
+    required this.mayLoad,
     required this.onEnd,
     required this.onError,
   });
 
   FutureOr<void> Function()? _onLoad;
   final bool repeatsSlowCalls;
+
+  /// Returns false while a call would carry the credentials of another user.
+  final bool Function() mayLoad;
   final void Function() onEnd;
   final void Function(Object error, StackTrace stackTrace) onError;
   final _backoff = Backoff();
@@ -36,7 +40,7 @@ final class Loader {
     if (canLoad) unawaited(_load());
   }
 
-  /// Loads after a pause, because a call or a listener has failed.
+  /// Loads after a pause, because a call has to wait or something has failed.
   void retry() {
     if (_backoff.isWaiting) return;
     stop();
@@ -58,6 +62,7 @@ final class Loader {
   }
 
   Future<void> _load() async {
+    if (!mayLoad()) return retry();
     final call = _call = Timer(_limit, _timedOut);
     try {
       await Future.microtask(() => call == _call ? _onLoad!() : null);

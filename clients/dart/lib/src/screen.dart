@@ -103,6 +103,7 @@ final class Screen implements SkeinChannel {
       topic,
       isShared: _client.sharedChannels,
       onLoad: onLoad,
+      mayLoad: () => !_client.connection.isForeign,
       mayDeliver: () => _channel.mayDeliver,
       onRoom: (position) => _channel.catchUp(this, position),
       onChange: _channel.saveCursor,

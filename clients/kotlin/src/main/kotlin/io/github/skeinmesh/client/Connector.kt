@@ -77,6 +77,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
             }
             val ending = serve(tokens, backoff)
             core.attemptEnded(ending.refusal.takeIf { ending.error?.code != null }) // The client's own has no status.
+            if (ending.refusal == ANOTHER_USER) core.isForeign.value = true
             report(ending)
             if (ending.revokesToken) tokens?.forget()
             if (ending.needsToken) tokens?.current?.refused = true

@@ -22,6 +22,9 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
     val refusal = MutableStateFlow<String?>(null)
     val finished = Job()
 
+    /** Another user was refused, and no connection has opened since. An outage or a disconnect does not change the cookie. */
+    val isForeign = MutableStateFlow(false)
+
     /** Without shared channels, other threads use this, so that a second join of a topic can fail at once. */
     val topics: ConcurrentMap<String, Screen> = ConcurrentHashMap()
 
@@ -60,6 +63,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
     fun attach(opened: Connection) {
         connection = opened
         refusal.value = null
+        isForeign.value = false
         state.value = ConnectionState.Open
         eachChannel { it.joinIfDue() }
         if (index != null) host.scope.launch { sendStored(index) }

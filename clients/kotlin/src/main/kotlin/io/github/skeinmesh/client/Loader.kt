@@ -3,6 +3,7 @@ package io.github.skeinmesh.client
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.withTimeoutOrNull
 import kotlin.time.Duration
@@ -45,6 +46,7 @@ internal class Loader(
         val backoff = Backoff()
         var patience = timeout
         while (true) {
+            core.isForeign.first { !it } // The call would carry the credentials of that user.
             val result = if (core.sharesChannels) callAlone(patience) else callBesideMessages()
             if (result?.isSuccess == true) return
             host.report(LoadException(topic, result?.exceptionOrNull() ?: silence(patience)))
