@@ -7,24 +7,33 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
 // split protects the logs of routers that left the view without notice. Such a router may only be
 // cut off, and have logs of the same topics in its memory. They end when two logs meet, but the log
 // here can end earlier. So the router receives the topics that it has missed when it returns.
+// A link can break with that list, so it is kept until the router has responded to the query of a
+// [Transfer], which follows the list on each link.
 //
 // The lists of topics are limited in size and time. Beyond that, the router receives their groups.
 type split struct {
 	c       *Config
+	in      *incoming
 	absent  map[ring.Member]*absence
 	expired map[ring.Member]uint64 // absences without their topics, by the number of their first view
 	written [ring.Groups]uint64    // number of the view of the last message in each group
 }
 
+// wholeGroup stands in a list for all topics of a group. No topic has this name.
+const wholeGroup = ""
+
 type absence struct {
-	since  time.Time
-	view   uint64 // number of the first one without the router
-	topics [ring.Groups]map[string]struct{}
+	since    time.Time
+	view     uint64                       // number of the first one without the router
+	returned bool                         // the view has the router again
+	topics   [ring.Groups]map[string]bool // true if link has carried the topic since its last message
+	link     publish.Link                 // of the last report
 }
 
 // reassign follows a change of the view.
@@ -33,11 +42,15 @@ func (s *split) reassign() {
 		return
 	}
 	o := s.c.Owners
-	s.report(func(m ring.Member) bool { return slices.Contains(o.Ring.Members(), m) })
 	for _, m := range o.Before.Members() {
 		if m.ID != o.Self && !o.Ring.Has(m.ID) && s.c.Members.Router(m.ID).GetState() != meshv1.State_STATE_LEAVING && s.absent[m] == nil {
 			s.absent[m] = &absence{since: s.c.Now(), view: o.Views}
 		}
+	}
+	inView := func(m ring.Member) bool { return slices.Contains(o.Ring.Members(), m) }
+	s.report(inView)
+	for m, a := range s.absent {
+		a.returned = inView(m)
 	}
 }
 
@@ -51,51 +64,75 @@ func (s *split) connected(id string) {
 func (s *split) appended(group int, topic string) {
 	s.written[group] = s.c.Owners.Views
 	for _, a := range s.absent {
-		if len(a.topics[group]) < maxBypassed {
-			set(&a.topics[group], topic, struct{}{})
+		switch {
+		case a.returned:
+		case len(a.topics[group]) < maxBypassed:
+			set(&a.topics[group], topic, false)
+		default:
+			a.topics[group][wholeGroup] = false
 		}
 	}
 }
 
 func (s *split) report(returned func(ring.Member) bool) {
 	due := func(m ring.Member) bool { return returned(m) && s.c.Peers[m.ID].Link != nil }
-	for m, a := range s.absent {
-		if due(m) {
-			delete(s.absent, m)
-			for group, topics := range &a.topics {
-				s.send(m.ID, group, topics, len(topics) >= maxBypassed)
-			}
-		}
-	}
 	for m, view := range s.expired {
 		if due(m) {
 			delete(s.expired, m)
-			for group, written := range &s.written {
-				s.send(m.ID, group, nil, written >= view)
-			}
+			s.absent[m] = s.groupsSince(view)
+		}
+	}
+	for m, a := range s.absent {
+		if due(m) {
+			s.send(m.ID, a)
 		}
 	}
 }
 
-// send reports the topics of a group, or the whole group. Earlier releases understand only topics.
-func (s *split) send(id string, group int, topics map[string]struct{}, whole bool) {
-	var notes []*meshv1.HistoryNote
-	if whole {
-		notes = append(notes, &meshv1.HistoryNote{Note: &meshv1.HistoryNote_BypassedGroup{BypassedGroup: uint32(group)}}) //nolint:gosec // below 256
+// groupsSince returns an absence with the groups that have had a message since a view.
+func (s *split) groupsSince(view uint64) *absence {
+	a := &absence{since: s.c.Now(), view: view}
+	for group, written := range &s.written {
+		if written >= view {
+			set(&a.topics[group], wholeGroup, false)
+		}
 	}
-	for topic := range topics {
-		notes = append(notes, &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}})
-	}
-	if notes != nil {
-		s.c.Peers.Send(id, &meshv1.PeerRequest{HistoryNotes: notes})
-	}
+	return a
 }
 
-// tick forgets the routers that have restarted, and the topics of those that will hardly return.
+// send reports what the current link has not carried. Earlier releases understand only topics.
+func (s *split) send(id string, a *absence) {
+	link := s.c.Peers[id].Link
+	for group, topics := range &a.topics {
+		var notes []*meshv1.HistoryNote
+		for topic, carried := range topics {
+			if !carried || link != a.link {
+				notes, topics[topic] = append(notes, missedNote(group, topic)), true
+			}
+		}
+		if notes != nil {
+			s.c.Peers.Send(id, &meshv1.PeerRequest{HistoryNotes: notes})
+		}
+	}
+	a.link = link
+}
+
+func missedNote(group int, topic string) *meshv1.HistoryNote {
+	if topic == wholeGroup {
+		return &meshv1.HistoryNote{Note: &meshv1.HistoryNote_BypassedGroup{BypassedGroup: uint32(group)}} //nolint:gosec // below 256
+	}
+	return &meshv1.HistoryNote{Topic: topic, Note: &meshv1.HistoryNote_Bypassed{Bypassed: true}}
+}
+
+// tick forgets the routers that have their lists or have restarted, and the topics of those that will hardly return.
 func (s *split) tick(now time.Time) {
 	restarted := func(m ring.Member) bool { return s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
 	for m, a := range s.absent {
-		if now.Sub(a.since) > bypassTime || restarted(m) {
+		sent := a.returned && a.link != nil && a.link == s.c.Peers[m.ID].Link
+		switch old := now.Sub(a.since) > bypassTime; {
+		case restarted(m), sent && (old || s.in.source(m.ID).responded == s.in.round):
+			delete(s.absent, m)
+		case old:
 			s.expired[m] = a.view
 			delete(s.absent, m)
 		}

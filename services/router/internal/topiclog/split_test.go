@@ -1,9 +1,11 @@
 package topiclog
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
+	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 )
 
@@ -48,4 +50,97 @@ func TestRouterLearnsOfMessagesBeyondTheLimitsOfTheList(t *testing.T) {
 		equal(t, name+": the cursor of the busy topic", cutOff.after("busy", busy), "lost")
 		equal(t, name+": the cursor of the quiet topic", cutOff.after("quiet", quiet), "")
 	}
+}
+
+// The log of the other router ends each time, so only its list can tell the first one.
+func TestRouterThatWasCutOffLearnsOfMessagesAlthoughItsLinkFails(t *testing.T) {
+	missed := func(f *fleet) {
+		f.routers[1].publish("busy", "missed", 1)
+		f.routers[1].Interrupt(ring.Group("busy"))
+	}
+	for name, run := range map[string]func(*fleet){
+		"the link breaks with the list": func(f *fleet) {
+			missed(f)
+			f.reconnect(1, 0)
+			f.reconnect(1, 0)
+		},
+		"it breaks with a list of groups": func(f *fleet) {
+			f.run(2 * bypassTime)
+			missed(f)
+			f.reconnect(1, 0)
+			f.reconnect(1, 0)
+		},
+		"it breaks after the view has changed": func(f *fleet) {
+			missed(f)
+			f.moveTo(0)
+			f.reconnect(1, 0)
+		},
+		"a message follows the list": func(f *fleet) {
+			f.reconnect(1, 0)
+			f.run(5 * tick)
+			missed(f)
+			f.moveTo(0)
+		},
+	} {
+		f := newFleet(Config{Limits: all}, Config{Limits: all})
+		cutOff, other := f.routers[0], f.routers[1]
+		busy, quiet := cutOff.publish("busy", "first", 1), cutOff.publish("quiet", "first", 1)
+		other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+		other.Reassign()
+		f.run(2 * WaitTime)
+		run(f)
+		f.run(5 * tick)
+		equal(t, name+": the cursor of the busy topic", cutOff.after("busy", busy), "lost")
+		equal(t, name+": the cursor of the quiet topic", cutOff.after("quiet", quiet), "")
+	}
+}
+
+func TestListIsNotRepeatedWithoutNeed(t *testing.T) {
+	var at channel.Position // that must stay valid
+	for name, later := range map[string]func(*fleet){
+		"the router enters the view": func(f *fleet) { f.moveTo(0) },
+		"it has confirmed the list, and its link breaks": func(f *fleet) {
+			f.moveTo(0)
+			f.run(5 * tick)
+			f.reconnect(1, 0)
+		},
+		"it has confirmed the list over a link that came after the view": func(f *fleet) {
+			f.routers[1].c.Peers.SetLink("0", nil, f.now)
+			f.moveTo(0)
+			f.reconnect(1, 0)
+			f.run(5 * tick)
+			at = f.routers[0].publish("busy", "after the second list", 1)
+			f.reconnect(1, 0)
+		},
+		"it has not, but its link lasts": func(f *fleet) {
+			f.rate = 0
+			f.moveTo(0)
+			f.run(2 * bypassTime)
+			f.rate = 1000
+			f.reconnect(1, 0)
+		},
+	} {
+		f := newFleet(Config{Limits: all}, Config{Limits: all})
+		cutOff, other := f.routers[0], f.routers[1]
+		other.c.Owners.Adopt(ring.New(ring.Member{ID: "1"}), f.now)
+		other.Reassign()
+		f.run(2 * WaitTime)
+		other.publish("busy", "missed", 1)
+		other.Interrupt(ring.Group("busy"))
+		f.reconnect(1, 0)
+		f.run(5 * tick)
+		at = cutOff.publish("busy", "after the list", 1)
+		later(f)
+		f.run(5 * tick)
+		equal(t, name, cutOff.after("busy", at), "")
+	}
+}
+
+// reconnect replaces the link of a router to another one. What it has not yet carried is lost.
+func (f *fleet) reconnect(from, to int) {
+	sender, id := f.routers[from], strconv.Itoa(to)
+	i := slices.IndexFunc(f.links, func(l *link) bool { return l.from == strconv.Itoa(from) && l.to == f.routers[to] })
+	f.links[i] = &link{from: strconv.Itoa(from), to: f.routers[to]}
+	sender.c.Peers.SetLink(id, f.links[i], f.now)
+	sender.Connected(id)
 }
