@@ -31,7 +31,7 @@ const wholeGroup = ""
 type absence struct {
 	since    time.Time
 	view     uint64                       // number of the first one without the router
-	returned bool                         // the view has the router again
+	returned bool                         // the view has the router again, and the list is sent
 	topics   [ring.Groups]map[string]bool // true if link has carried the topic since its last message
 	link     publish.Link                 // of the last report
 }
@@ -47,11 +47,14 @@ func (s *split) reassign() {
 			s.absent[m] = &absence{since: s.c.Now(), view: o.Views}
 		}
 	}
-	inView := func(m ring.Member) bool { return slices.Contains(o.Ring.Members(), m) }
-	s.report(inView)
-	for m, a := range s.absent {
-		a.returned = inView(m)
-	}
+	s.report(s.inView)
+}
+
+func (s *split) inView(m ring.Member) bool { return slices.Contains(s.c.Owners.Ring.Members(), m) }
+
+// linked reports whether the current link to a router has carried its list.
+func (s *split) linked(id string, a *absence) bool {
+	return a.link != nil && a.link == s.c.Peers[id].Link
 }
 
 // connected reports to a peer before it can receive a log over its new link.
@@ -86,6 +89,7 @@ func (s *split) report(returned func(ring.Member) bool) {
 		if due(m) {
 			s.send(m.ID, a)
 		}
+		a.returned = s.inView(m) && s.linked(m.ID, a) // gossip can put it into the view before a link is up
 	}
 }
 
@@ -128,7 +132,7 @@ func missedNote(group int, topic string) *meshv1.HistoryNote {
 func (s *split) tick(now time.Time) {
 	restarted := func(m ring.Member) bool { return s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
 	for m, a := range s.absent {
-		sent := a.returned && a.link != nil && a.link == s.c.Peers[m.ID].Link
+		sent := a.returned && s.linked(m.ID, a)
 		switch old := now.Sub(a.since) > bypassTime; {
 		case restarted(m), sent && (old || s.in.source(m.ID).responded == s.in.round):
 			delete(s.absent, m)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -81,6 +82,14 @@ func TestRouterThatWasCutOffLearnsOfMessagesAlthoughItsLinkFails(t *testing.T) {
 			missed(f)
 			f.moveTo(0)
 		},
+		"gossip lists the router, but no link comes up": func(f *fleet) {
+			other := f.routers[1]
+			other.c.Peers.SetLink("0", nil, f.now)
+			other.adopt(f.now, "0", "1")
+			missed(f)
+			other.adopt(f.now, "1")
+			f.reconnect(1, 0)
+		},
 	} {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
 		cutOff, other := f.routers[0], f.routers[1]
@@ -134,6 +143,33 @@ func TestListIsNotRepeatedWithoutNeed(t *testing.T) {
 		f.run(5 * tick)
 		equal(t, name, cutOff.after("busy", at), "")
 	}
+}
+
+// Gossip puts a router into the view before it has a link.
+func TestListOfGroupsEndsIfTheLinkFollowsTheView(t *testing.T) {
+	f := newFleet(Config{Limits: all}, Config{Limits: all})
+	cutOff, other := f.routers[0], f.routers[1]
+	other.c.Peers.SetLink("0", nil, f.now)
+	other.adopt(f.now, "1")
+	f.run(2 * bypassTime)
+	other.publish("busy", "missed", 1)
+	f.moveTo(0)
+	f.reconnect(1, 0)
+	f.run(2 * bypassTime)
+	at := cutOff.publish("busy", "long after the split", 1)
+	f.moveTo(0)
+	f.run(5 * tick)
+	equal(t, "after the next change of the view", cutOff.after("busy", at), "")
+}
+
+// adopt changes the view of one router.
+func (r *router) adopt(now time.Time, ids ...string) {
+	var members []ring.Member
+	for _, id := range ids {
+		members = append(members, ring.Member{ID: id})
+	}
+	r.c.Owners.Adopt(ring.New(members...), now)
+	r.Reassign()
 }
 
 // reconnect replaces the link of a router to another one. What it has not yet carried is lost.
