@@ -3156,13 +3156,13 @@ function wireFor(url, options) {
 // src/stream-topic.js
 
 class StreamTopic {
-  constructor(name, { onLoad, onGap, onError }) {
+  constructor(name, { onLoad, onGap, onError }, foreign) {
     this.name = name;
     this.key = topicKey(name);
     this.position = ""; // its entry in an id; empty for none
     this.rejection = 0; // the status, while the stream continues without the topic
     const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
-    this.reader = new Reader(name, app, { report: onError });
+    this.reader = new Reader(name, app, { report: onError, foreign });
   }
 
   continueAt(entries) {
@@ -3311,7 +3311,8 @@ class Follower {
     this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
     if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
-    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
+    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks, () => this.foreign));
+    this.foreign = false; // another user was refused, and no stream has opened since
     this.heard = 0; // when the stream last had data
     this.closed = false;
     this.connection = new AbortController(); // ends the latest request, and the work beside it
@@ -3414,6 +3415,7 @@ class Follower {
   }
 
   opened(connection) {
+    this.foreign = false;
     this.connector.enter("open");
     this.connector.failures = 0;
     this.proven = this.token !== null;
@@ -3436,6 +3438,7 @@ class Follower {
 
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
+    this.foreign ||= reason === anotherUser;
     if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
       this.doubt(reason);
       return 0;

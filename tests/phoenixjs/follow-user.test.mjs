@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { follow } from "../../clients/js/index.js";
 import { Fleet } from "./fleet.mjs";
 import { keyFile, sign } from "./signed.mjs";
@@ -41,5 +42,29 @@ for (const [name, isOlder] of Object.entries(edges)) {
     const changes = seen.filter((each, i) => each !== seen[i - 1]);
     assert.deepEqual(changes, ["skein:joined", "another user", "skein:joined", "meanwhile"]);
     assert.deepEqual(errors, isOlder(requests) ? ["UncheckedError"] : []);
+  });
+}
+
+for (const [name, isOlder] of Object.entries(edges)) {
+  test(`a load waits for its user on an edge ${name}`, async (t) => {
+    const loads = [];
+    let [user, requests, rejected, fail] = ["ada", 0, false, null];
+    const url = `${fleet.edges[0].url}/socket/sse?topic=feed:loaded`;
+    const feed = follow(url, () => sign({ sub: user }), { "skein:rejected": () => (rejected = true) }, {
+      expectedUser: "ada",
+      onLoad: () => loads.push(user) === 1 && new Promise((_, reject) => (fail = reject)),
+      onError: () => {},
+      fetch: (url, init) => fetch(isOlder(requests++) ? url.replace("_skein_user", "ignored") : url, init),
+    });
+    t.after(() => feed.close());
+    await eventually("the first load", () => fail !== null);
+    user = "bob";
+    await feed.refresh();
+    await eventually("the rejection", () => rejected);
+    fail(new Error("out of order"));
+    await sleep(1500); // the pause after a first failure is at most 1 s
+    user = "ada";
+    await eventually("the second load", () => loads.length > 1, 60_000);
+    assert.deepEqual(loads, ["ada", "ada"]);
   });
 }

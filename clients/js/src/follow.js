@@ -57,7 +57,8 @@ class Follower {
     this.ownCheck = "expectedUser" in options ? new OwnCheck(checkedUser("follow", options.expectedUser)) : null;
     if (this.ownCheck) query.set("_skein_user", this.ownCheck.expected);
     const callbacks = { onLoad: options.onLoad, onGap: listeners["skein:gap"], onError: this.report };
-    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks));
+    this.topics = Array.from(new Set(query.getAll("topic")), (name) => new StreamTopic(name, callbacks, () => this.foreign));
+    this.foreign = false; // another user was refused, and no stream has opened since
     this.heard = 0; // when the stream last had data
     this.closed = false;
     this.connection = new AbortController(); // ends the latest request, and the work beside it
@@ -173,6 +174,7 @@ class Follower {
 
   /** @type {(connection: AbortController) => void} */
   opened(connection) {
+    this.foreign = false;
     this.connector.enter("open");
     this.connector.failures = 0;
     this.proven = this.token !== null;
@@ -197,6 +199,7 @@ class Follower {
   /** @type {(topics: StreamTopic[], ending: Ending) => number} returns the pause before the next request */
   rejected(topics, { topic: name, payload }) {
     const { reason, status = 0 } = payload;
+    this.foreign ||= reason === anotherUser;
     if (isAboutRights(status) && this.proven) { // a new token may be all that is needed
       this.doubt(reason);
       return 0;

@@ -7,14 +7,15 @@ export class StreamTopic {
   /**
    * @param {string} name
    * @param {{ onLoad?: (topic: string) => unknown, onGap?: (event: StreamEvent) => unknown, onError: (error: unknown) => void }} callbacks
+   * @param {() => boolean} foreign a load would carry the credentials of another user
    */
-  constructor(name, { onLoad, onGap, onError }) {
+  constructor(name, { onLoad, onGap, onError }, foreign) {
     this.name = name;
     this.key = topicKey(name);
     this.position = ""; // its entry in an id; empty for none
     this.rejection = 0; // the status, while the stream continues without the topic
     const app = { onLoad: onLoad && (() => onLoad(name)), onGap: onGap && (() => onGap({ topic: name, event: "skein:gap", payload: {} })) };
-    this.reader = new Reader(name, app, { report: onError });
+    this.reader = new Reader(name, app, { report: onError, foreign });
   }
 
   /** @type {(entries: Map<string, string>) => void} */
