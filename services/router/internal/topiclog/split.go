@@ -68,10 +68,9 @@ func (s *split) appended(group int, topic string) {
 	s.written[group] = s.c.Owners.Views
 	for _, a := range s.absent {
 		switch {
-		case a.returned:
 		case len(a.topics[group]) < maxBypassed:
 			set(&a.topics[group], topic, false)
-		default:
+		case !a.returned || !a.topics[group][wholeGroup]: // a repetition would end the logs handed over since
 			a.topics[group][wholeGroup] = false
 		}
 	}

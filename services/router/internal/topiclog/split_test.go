@@ -82,6 +82,14 @@ func TestRouterThatWasCutOffLearnsOfMessagesAlthoughItsLinkFails(t *testing.T) {
 			missed(f)
 			f.moveTo(0)
 		},
+		"it carries nothing while the view has the router": func(f *fleet) {
+			other := f.routers[1]
+			f.reconnect(1, 0)
+			other.adopt(f.now, "0", "1")
+			missed(f)
+			other.adopt(f.now, "1")
+			f.reconnect(1, 0)
+		},
 		"gossip lists the router, but no link comes up": func(f *fleet) {
 			other := f.routers[1]
 			other.c.Peers.SetLink("0", nil, f.now)
