@@ -239,15 +239,22 @@ func Addresses(t *testing.T, n int) []string {
 		if len(list) == n {
 			return list
 		}
-		var config net.ListenConfig
-		address := fmt.Sprintf("%s:%d", Host(), firstPort+nextPort.Add(1)%ports)
-		if l, err := config.Listen(t.Context(), "tcp", address); err == nil {
-			_ = l.Close() // only checks that the port is free
+		if address := fmt.Sprintf("%s:%d", Host(), firstPort+nextPort.Add(1)%ports); free(t.Context(), address) {
 			list = append(list, address)
 		}
 	}
 	t.Fatal("no port is free")
 	return nil
+}
+
+// free reports whether nothing listens at an address. It does not try to listen there, because a
+// process that starts meanwhile would inherit the listener, and keep the port for a moment.
+func free(ctx context.Context, address string) bool {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // Eventually calls check repeatedly until it returns true. It fails the test if this
