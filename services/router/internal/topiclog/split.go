@@ -29,11 +29,10 @@ type split struct {
 const wholeGroup = ""
 
 type absence struct {
-	since    time.Time
-	view     uint64                       // number of the first one without the router
-	returned bool                         // the view has the router again, and the list is sent
-	topics   [ring.Groups]map[string]bool // true if link has carried the topic since its last message
-	link     publish.Link                 // of the last report
+	since  time.Time
+	view   uint64                       // number of the first one without the router
+	topics [ring.Groups]map[string]bool // true if link has carried the topic since its last message
+	link   publish.Link                 // of the last report
 }
 
 // reassign follows a change of the view.
@@ -52,9 +51,10 @@ func (s *split) reassign() {
 
 func (s *split) inView(m ring.Member) bool { return slices.Contains(s.c.Owners.Ring.Members(), m) }
 
-// linked reports whether the current link to a router has carried its list.
-func (s *split) linked(id string, a *absence) bool {
-	return a.link != nil && a.link == s.c.Peers[id].Link
+// returned reports whether the view has a router again, and its current link has carried the list.
+// Gossip can put it into the view before a link is up.
+func (s *split) returned(m ring.Member, a *absence) bool {
+	return s.inView(m) && a.link != nil && a.link == s.c.Peers[m.ID].Link
 }
 
 // connected reports to a peer before it can receive a log over its new link.
@@ -66,18 +66,18 @@ func (s *split) connected(id string) {
 // appended records a message of a log.
 func (s *split) appended(group int, topic string) {
 	s.written[group] = s.c.Owners.Views
-	for _, a := range s.absent {
+	for m, a := range s.absent {
 		switch {
 		case len(a.topics[group]) < maxBypassed:
 			set(&a.topics[group], topic, false)
-		case !a.returned || !a.topics[group][wholeGroup]: // a repetition would end the logs handed over since
+		case !a.topics[group][wholeGroup] || !s.returned(m, a): // a repetition would end the logs handed over since
 			a.topics[group][wholeGroup] = false
 		}
 	}
 }
 
-func (s *split) report(returned func(ring.Member) bool) {
-	due := func(m ring.Member) bool { return returned(m) && s.c.Peers[m.ID].Link != nil }
+func (s *split) report(to func(ring.Member) bool) {
+	due := func(m ring.Member) bool { return to(m) && s.c.Peers[m.ID].Link != nil }
 	for m, view := range s.expired {
 		if due(m) {
 			delete(s.expired, m)
@@ -88,7 +88,6 @@ func (s *split) report(returned func(ring.Member) bool) {
 		if due(m) {
 			s.send(m.ID, a)
 		}
-		a.returned = s.inView(m) && s.linked(m.ID, a) // gossip can put it into the view before a link is up
 	}
 }
 
@@ -131,9 +130,8 @@ func missedNote(group int, topic string) *meshv1.HistoryNote {
 func (s *split) tick(now time.Time) {
 	restarted := func(m ring.Member) bool { return s.c.Members.Router(m.ID).GetIncarnation() > m.Incarnation }
 	for m, a := range s.absent {
-		sent := a.returned && s.linked(m.ID, a)
 		switch old := now.Sub(a.since) > bypassTime; {
-		case restarted(m), sent && (old || s.in.source(m.ID).responded == s.in.round):
+		case restarted(m), s.returned(m, a) && (old || s.in.source(m.ID).responded == s.in.round):
 			delete(s.absent, m)
 		case old:
 			s.expired[m] = a.view
