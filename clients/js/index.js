@@ -541,6 +541,37 @@ class Admission {
   }
 }
 
+// src/locks.js
+
+// Web Locks keep a tab from overwriting what another one has stored between its read and its write.
+
+const locked = new WeakSet();
+let visit = null;
+
+function lockWritesOf(store) {
+  if (!globalThis.isSecureContext || !navigator.locks) return; // Node has locks too, but no tabs
+  locked.add(store);
+  if (visit) return;
+  visit = new AbortController();
+  addEventListener("pagehide", () => visit?.abort());
+  addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
+}
+
+async function withLock(store, key, task) {
+  if (!locked.has(store)) return task();
+  let granted = false;
+  try {
+    await navigator.locks.request(`skein ${key}`, { signal: visit?.signal }, () => {
+      granted = true;
+      return task();
+    });
+  } catch (error) {
+    if (granted) throw error;
+    // A page that is being left cannot wait, and a browser refuses locks where it refuses shared storage.
+    await task();
+  }
+}
+
 // src/item.js
 
 const latestTasks = new WeakMap();
@@ -560,7 +591,9 @@ class Item {
   }
 
   async read() {
-    const text = await this.store.getItem(this.key);
+    const result = this.store.getItem(this.key);
+    if (isPromise(result)) lockWritesOf(this.store);
+    const text = await result;
     try {
       return JSON.parse(text ?? "null");
     } catch (error) {
@@ -571,6 +604,10 @@ class Item {
 
   async write(value) {
     await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
+  }
+
+  alone(task) {
+    return withLock(this.store, this.key, task);
   }
 
   load() {
@@ -2550,7 +2587,7 @@ class Archive {
   save() {
     this.head.plan(async () => {
       await this.owner.loading;
-      await reportIfSlow(this.owner.report, "a write to the store", this.flush());
+      await reportIfSlow(this.owner.report, "a write to the store", this.head.alone(() => this.flush()));
     });
   }
 
@@ -2677,7 +2714,7 @@ class UnsentTopics {
   set(topic, params) {
     // inTurn would report an error and hide it from the caller.
     return new Promise((resolve, reject) => {
-      void this.item.inTurn(() => this.change(topic, params).then(resolve, reject));
+      void this.item.inTurn(() => this.item.alone(() => this.change(topic, params)).then(resolve, reject));
     });
   }
 

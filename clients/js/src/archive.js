@@ -121,7 +121,7 @@ export class Archive {
   save() {
     this.head.plan(async () => {
       await this.owner.loading;
-      await reportIfSlow(this.owner.report, "a write to the store", this.flush());
+      await reportIfSlow(this.owner.report, "a write to the store", this.head.alone(() => this.flush()));
     });
   }
 

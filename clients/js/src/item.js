@@ -1,3 +1,6 @@
+import { isPromise } from "./callback.js";
+import { lockWritesOf, withLock } from "./locks.js";
+
 /** @import { Store } from "../index.js" */
 
 /** @type {WeakMap<Store, Map<string, Promise<unknown>>>} the latest task for each key that has one */
@@ -27,7 +30,9 @@ export class Item {
 
   /** @returns {Promise<unknown>} null if the item is missing or damaged. An error of the store rejects, so that no write replaces an unread value. */
   async read() {
-    const text = await this.store.getItem(this.key);
+    const result = this.store.getItem(this.key);
+    if (isPromise(result)) lockWritesOf(this.store);
+    const text = await result;
     try {
       return JSON.parse(text ?? "null");
     } catch (error) {
@@ -39,6 +44,11 @@ export class Item {
   /** @type {(value: unknown) => Promise<void>} a value of null removes the item */
   async write(value) {
     await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
+  }
+
+  /** @type {(task: () => Promise<void>) => Promise<void>} keeps other tabs out while a task reads and then writes */
+  alone(task) {
+    return withLock(this.store, this.key, task);
   }
 
   /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */

@@ -27,7 +27,7 @@ export class UnsentTopics {
   set(topic, params) {
     // inTurn would report an error and hide it from the caller.
     return new Promise((resolve, reject) => {
-      void this.item.inTurn(() => this.change(topic, params).then(resolve, reject));
+      void this.item.inTurn(() => this.item.alone(() => this.change(topic, params)).then(resolve, reject));
     });
   }
 
