@@ -27,15 +27,8 @@ func TestRouterThatWasCutOffLearnsOfMessagesWhoseLogHasEnded(t *testing.T) {
 
 func TestRouterLearnsOfMessagesBeyondTheLimitsOfTheList(t *testing.T) {
 	for name, exceed := range map[string]func(*fleet){
-		"time": func(f *fleet) { f.run(2 * bypassTime) },
-		"topics": func(f *fleet) {
-			for i, n := 0, 0; n < maxBypassed; i++ {
-				if topic := strconv.Itoa(i); ring.Group(topic) == ring.Group("busy") {
-					f.routers[1].publish(topic, "other", 1)
-					n++
-				}
-			}
-		},
+		"time":   func(f *fleet) { f.run(2 * bypassTime) },
+		"topics": func(f *fleet) { f.routers[1].fillListOf(ring.Group("busy")) },
 	} {
 		f := newFleet(Config{Limits: all}, Config{Limits: all})
 		cutOff, other := f.routers[0], f.routers[1]
@@ -168,6 +161,33 @@ func TestListOfGroupsEndsIfTheLinkFollowsTheView(t *testing.T) {
 	f.moveTo(0)
 	f.run(5 * tick)
 	equal(t, "after the next change of the view", cutOff.after("busy", at), "")
+}
+
+func TestWholeGroupIsReportedOnceOverALink(t *testing.T) {
+	f := newFleet(Config{Limits: all}, Config{Limits: all})
+	cutOff, other := f.routers[0], f.routers[1]
+	other.adopt(f.now, "1")
+	f.run(2 * WaitTime)
+	other.fillListOf(ring.Group("busy"))
+	other.publish("busy", "missed", 1)
+	other.Interrupt(ring.Group("busy"))
+	other.adopt(f.now, "0", "1") // the first router has another view, so it does not confirm the list
+	f.run(5 * tick)
+	at := cutOff.publish("busy", "after the list", 1)
+	other.fillListOf(ring.Group("busy"))
+	f.moveTo(0)
+	f.run(5 * tick)
+	equal(t, "after the next change of the view", cutOff.after("busy", at), "")
+}
+
+// fillListOf publishes to as many topics of a group as a list can have.
+func (r *router) fillListOf(group int) {
+	for i, n := 0, 0; n < maxBypassed; i++ {
+		if topic := strconv.Itoa(i); ring.Group(topic) == group {
+			r.publish(topic, "other", 1)
+			n++
+		}
+	}
 }
 
 // adopt changes the view of one router.
