@@ -8,14 +8,18 @@ import (
 	"time"
 )
 
-// TestFlappingFaults lets routers lose and find each other all the time, as on overloaded machines. No process ends.
+func TestFlappingFaults(t *testing.T)          { testFlapping(t, oneSite) }
+func TestFlappingFaultsWithRedis(t *testing.T) { testFlapping(t, withRedis) }
+
+// testFlapping lets routers lose and find each other all the time, as on overloaded machines. No process ends.
 // Each topic gets one message, so that no later one reveals its loss.
-func TestFlappingFaults(t *testing.T) {
+func testFlapping(t *testing.T, stores []string) {
+	t.Helper()
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 9))
-		n, stores := pick(r, 3, 5), oneSite
-		t.Logf("%d hosts, stores %q", n, stores)
+		n := pick(r, 3, 5)
+		t.Logf("%d hosts", n)
 		p.runHosts(t, n, stores, seed, func(hs *hosts) {
 			topics := make([]string, 90)
 			for i := range topics {
@@ -49,6 +53,10 @@ func TestFlappingFaults(t *testing.T) {
 			flapping.Wait()
 			hs.slowDown(0)
 			hs.converged(n)
+			if stores[0] != inMemory { // the owners read all heads again for some seconds, so they are not idle yet
+				hs.world.verify()
+				time.Sleep(10 * time.Second) // virtual time
+			}
 		})
 	})
 }
