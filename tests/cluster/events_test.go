@@ -28,10 +28,7 @@ const (
 	afterGrace    = eventsGrace + 5*time.Second
 )
 
-var (
-	eventUsers = flag.Int("event-users", 150, "users during the rolling restart with events")
-	eventSeeds = flag.Uint64("event-seeds", 1, "random sequences of faults with events")
-)
+var eventUsers = flag.Int("event-users", 150, "users during the rolling restart with events")
 
 // office is a fleet with a backend that receives events. Each user has a topic of their own.
 type office struct {
@@ -232,7 +229,7 @@ func during(d time.Duration, set func(bool)) {
 
 // Users come and go just before each fault.
 func TestEventsSurviveFaults(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+*eventSeeds; seed++ {
+	eachSeed(t, func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		inOffice(t, size{edges: 3, routers: 2, presence: 1 + int((seed+1)%3), seed: seed}, 20, func(o *office) {
 			names := slices.Sorted(maps.Keys(eventFaults))
@@ -249,7 +246,7 @@ func TestEventsSurviveFaults(t *testing.T) {
 				o.checkAfter(25*time.Second, fmt.Sprintf("%q with seed %d", names[n], seed))
 			}
 		})
-	}
+	})
 }
 
 func TestEventsWaitForTheBackendInOrder(t *testing.T) {
