@@ -548,28 +548,32 @@ class Admission {
 const locked = new WeakSet();
 let visit = null;
 
+const currentVisit = () => visit;
+
 function lockWritesOf(store) {
-  if (!globalThis.isSecureContext || !navigator.locks) return; // Node has locks too, but no tabs
+  if (!globalThis.isSecureContext || !globalThis.navigator?.locks) return; // Node has locks too, but no tabs
   locked.add(store);
   if (visit) return;
   visit = new AbortController();
-  addEventListener("pagehide", () => visit?.abort());
+  addEventListener("pagehide", () => visit?.abort(), { capture: true }); // before the listeners of the app
   addEventListener("pageshow", ({ persisted }) => persisted && (visit = new AbortController()));
 }
 
-async function withLock(store, key, task) {
-  if (!locked.has(store)) return task();
-  let granted = false;
-  try {
-    await navigator.locks.request(`skein ${key}`, { signal: visit?.signal }, () => {
-      granted = true;
-      return task();
-    });
-  } catch (error) {
-    if (granted) throw error;
-    // A page that is being left cannot wait, and a browser refuses locks where it refuses shared storage.
-    await task();
-  }
+async function withLock({ store, key, report }, task) {
+  if (!locked.has(store) || visit?.signal.aborted) return task();
+  const name = `skein ${key}`;
+  const timer = setTimeout(() => {
+    report(tooSlow("another tab's write to the store", patience));
+    // The lock passes on to the tabs that wait for it.
+    navigator.locks.request(name, { steal: true }, () => {}).catch(report);
+  }, patience);
+  let result;
+  const run = () => {
+    clearTimeout(timer);
+    return (result ??= task());
+  };
+  // The task runs without a lock in a page that is being left, and where a browser refuses locks and shared storage.
+  return navigator.locks.request(name, { signal: visit?.signal }, run).then(run, run);
 }
 
 // src/item.js
@@ -593,7 +597,9 @@ class Item {
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
+    const visit = currentVisit();
     const text = await result;
+    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
     try {
       return JSON.parse(text ?? "null");
     } catch (error) {
@@ -604,10 +610,6 @@ class Item {
 
   async write(value) {
     await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
-  }
-
-  alone(task) {
-    return withLock(this.store, this.key, task);
   }
 
   load() {
@@ -2587,7 +2589,7 @@ class Archive {
   save() {
     this.head.plan(async () => {
       await this.owner.loading;
-      await reportIfSlow(this.owner.report, "a write to the store", this.head.alone(() => this.flush()));
+      await reportIfSlow(this.owner.report, "a write to the store", this.flush());
     });
   }
 
@@ -2596,14 +2598,21 @@ class Archive {
     await this.writeChanges().catch(report); // first, because a full store needs the room
     await this.writeAdded();
     await this.owner.listTopic(this);
+    await this.owner.unlistTopic(this);
   }
 
-  async isEmpty() {
-    const { first, end } = await this.readRange();
-    return first === end && (await this.readPage(0)).length === 0;
+  ifEmpty(task) {
+    return withLock(this.head, async () => {
+      const { first, end } = await this.readRange();
+      if (first === end && (await this.readPage(0)).length === 0) await task();
+    });
   }
 
   async writeChanges() {
+    if (this.changes.size > 0) await withLock(this.head, () => this.changePages());
+  }
+
+  async changePages() {
     const changes = [...this.changes];
     let emptied = false;
     for (const page of new Set(changes.map((slot) => slot.page))) {
@@ -2656,6 +2665,12 @@ class Archive {
   }
 
   async append(source, most) {
+    const messages = await withLock(this.head, () => this.fillPage(source, most));
+    for (const { stored } of messages) stored.resolve(undefined); // after the lock, because the app may open a dialog
+    await this.writeChanges().catch(this.owner.report);
+  }
+
+  async fillPage(source, most) {
     await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     const { first, end } = await this.readRange();
     let page = end - 1;
@@ -2665,7 +2680,7 @@ class Archive {
       [page, list] = [end, []];
     }
     const messages = fitting(list, source, most);
-    if (messages.length === 0) return;
+    if (messages.length === 0) return messages;
     const entries = messages.map((message) => this.entryOf(message));
     await this.item(page).write([...list, ...entries]);
     for (const [i, message] of messages.entries()) {
@@ -2674,9 +2689,8 @@ class Archive {
       if (source.delete(message)) this.slots.set(message, slot);
       else this.erase(slot);
       this.label(message, slot);
-      message.stored.resolve(undefined);
     }
-    await this.writeChanges().catch(this.owner.report);
+    return messages;
   }
 
   entryOf({ login, key, event, payload }) {
@@ -2714,7 +2728,7 @@ class UnsentTopics {
   set(topic, params) {
     // inTurn would report an error and hide it from the caller.
     return new Promise((resolve, reject) => {
-      void this.item.inTurn(() => this.item.alone(() => this.change(topic, params)).then(resolve, reject));
+      void this.item.inTurn(() => withLock(this.item, () => this.change(topic, params)).then(resolve, reject));
     });
   }
 
@@ -2848,13 +2862,19 @@ class ChannelStore {
   }
 
   async listTopic(writer) {
-    const { archive, archives, owner: { wire }, unsent } = this;
-    if (!unsent || writer !== archive) return;
-    if (archives.some(({ added, refused, slots }) => added.size + refused.size + slots.size > 0)) {
-      await unsent.set(wire.topic, guarded(this.report, () => wire.params()) ?? {});
-    } else if (this.ready && (await archive.isEmpty())) {
-      await unsent.set(wire.topic, null);
-    }
+    const { archive, owner: { wire }, unsent } = this;
+    if (!unsent || writer !== archive || !this.hasMessages) return;
+    await unsent.set(wire.topic, guarded(this.report, () => wire.params()) ?? {});
+  }
+
+  async unlistTopic(writer) {
+    const { archive, owner: { wire }, unsent } = this;
+    if (!unsent || writer !== archive || this.hasMessages || !this.ready) return;
+    if ((await unsent.read()).has(wire.topic)) await archive.ifEmpty(() => unsent.set(wire.topic, null));
+  }
+
+  get hasMessages() {
+    return this.archives.some(({ added, refused, slots }) => added.size + refused.size + slots.size > 0);
   }
 
   mayTake({ user, known }) {

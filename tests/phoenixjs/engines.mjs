@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { after, before, beforeEach, describe, test } from "node:test";
 import { ChatApp } from "./chat-app.mjs";
-import { installStore } from "./indexed-store.mjs";
+import { testSharedStore } from "./shared-store.mjs";
 import { eventually } from "./wait.mjs";
 import { WebDriver, engines } from "./webdriver.mjs";
 
@@ -56,6 +56,8 @@ for (const engine of Object.keys(engines)) {
       await joins(first);
     });
 
+    testSharedStore(chat, () => [first, second]); // first, because the others can leave messages in localStorage
+
     test("a second tab sees typing, and a message that has waited through a reload", async () => {
       await second.visit(chat.url);
       await joins(second);
@@ -82,57 +84,6 @@ for (const engine of Object.keys(engines)) {
       await shows(second, "bob: his", "ada: hers");
       await has(first, "open");
       assert.deepEqual(await chat.stored(), ["bob: his", "ada: hers"]);
-    });
-
-    for (const [late, topic] of [[":unsent:", "room:a"], [":topics", "room:b"]]) {
-      test(`a late write of ${late} to IndexedDB erases no message of another tab`, async () => {
-        const open = (url) => {
-          window.shared = new window.packages[1].SkeinClient(url, { expectedUser: "ada", store: window.store });
-        };
-        const enqueue = (topic, text) => {
-          void window.shared.join(topic).enqueue("say", { text }).stored.then(() => (window.isStored = true));
-        };
-        await second.visit(chat.url);
-        for (const tab of [first, second]) {
-          await tab.run(installStore);
-          await tab.run(open, `ws://${chat.edge.host}/socket`);
-        }
-        await first.run((late) => (window.late = late), late);
-        await first.run(enqueue, "room:a", "first");
-        await until(first, () => Boolean(window.release));
-        await second.run(enqueue, topic, "second");
-        await until(second, async () => window.isStored || (await navigator.locks.query()).pending.length > 0);
-        await first.run(() => ((window.late = null), window.release()));
-        for (const tab of [first, second]) await until(tab, () => window.isStored);
-
-        for (const tab of [first, second]) await tab.visit(chat.url);
-        await first.run(installStore);
-        await first.run(open, `ws://${chat.edge.host}/socket`);
-        await first.run(() => window.shared.connect());
-        await eventually("both messages", async () => (await chat.stored()).length >= 2);
-        assert.deepEqual((await chat.stored()).sort(), ["ada: first", "ada: second"]);
-        await until(first, async () => !(await window.store.getItem("skein:@ada:topics")));
-      });
-    }
-
-    test("a page that is being left writes to an asynchronous store without waiting for a lock", async () => {
-      await second.visit(chat.url);
-      await second.run(() => new Promise((held) => {
-        void navigator.locks.request("skein skein:@ada:unsent:room:c", () => new Promise(() => held()));
-      }));
-      await first.run(async () => {
-        const methods = ["getItem", "setItem", "removeItem"];
-        const store = Object.fromEntries(methods.map((name) => [name, async (...args) => localStorage[name](...args)]));
-        const client = new window.packages[1].SkeinClient("/socket", { expectedUser: "ada", store });
-        const room = client.join("room:c");
-        room.enqueue("say", { text: "waiting" });
-        addEventListener("pagehide", () => room.enqueue("say", { text: "last" }));
-      });
-      await until(first, async () => (await navigator.locks.query()).pending.length > 0);
-      await first.visit(chat.url); // its client sends what localStorage has
-      await eventually("both messages", async () => (await chat.stored()).length >= 2);
-      assert.deepEqual(await chat.stored(), ["ada: waiting", "ada: last"]);
-      await until(first, () => !localStorage["skein:@ada:topics"]);
     });
 
     test("a tab learns of a logout in another one", async () => {

@@ -1,5 +1,6 @@
 import { toBase64 } from "./base64.js";
 import { reportIfSlow } from "./callback.js";
+import { withLock } from "./locks.js";
 
 /** @import { Outgoing } from "./message.js" */
 /** @import { Author, ChannelStore, StoredUser } from "./store.js" */
@@ -121,7 +122,7 @@ export class Archive {
   save() {
     this.head.plan(async () => {
       await this.owner.loading;
-      await reportIfSlow(this.owner.report, "a write to the store", this.head.alone(() => this.flush()));
+      await reportIfSlow(this.owner.report, "a write to the store", this.flush());
     });
   }
 
@@ -131,16 +132,24 @@ export class Archive {
     await this.writeChanges().catch(report); // first, because a full store needs the room
     await this.writeAdded();
     await this.owner.listTopic(this);
+    await this.owner.unlistTopic(this);
   }
 
-  /** @returns {Promise<boolean>} whether no tab has a message in the store */
-  async isEmpty() {
-    const { first, end } = await this.readRange();
-    return first === end && (await this.readPage(0)).length === 0;
+  /** @type {(task: () => Promise<void>) => Promise<void>} runs a task if no tab has a message in the store */
+  ifEmpty(task) {
+    return withLock(this.head, async () => {
+      const { first, end } = await this.readRange();
+      if (first === end && (await this.readPage(0)).length === 0) await task();
+    });
   }
 
   /** @returns {Promise<void>} */
   async writeChanges() {
+    if (this.changes.size > 0) await withLock(this.head, () => this.changePages());
+  }
+
+  /** @returns {Promise<void>} */
+  async changePages() {
     const changes = [...this.changes];
     let emptied = false;
     for (const page of new Set(changes.map((slot) => slot.page))) {
@@ -198,6 +207,13 @@ export class Archive {
 
   /** @type {(source: Set<Outgoing>, most: number) => Promise<void>} moves the oldest messages of a set to the last page or a new one, up to a length */
   async append(source, most) {
+    const messages = await withLock(this.head, () => this.fillPage(source, most));
+    for (const { stored } of messages) stored.resolve(undefined); // after the lock, because the app may open a dialog
+    await this.writeChanges().catch(this.owner.report);
+  }
+
+  /** @type {(source: Set<Outgoing>, most: number) => Promise<Outgoing[]>} returns the messages that it has written */
+  async fillPage(source, most) {
     await this.owner.listTopic(this); // before the messages, so that the next page finds each of them
     const { first, end } = await this.readRange();
     let page = end - 1;
@@ -207,7 +223,7 @@ export class Archive {
       [page, list] = [end, []];
     }
     const messages = fitting(list, source, most);
-    if (messages.length === 0) return;
+    if (messages.length === 0) return messages;
     const entries = messages.map((message) => this.entryOf(message));
     await this.item(page).write([...list, ...entries]);
     for (const [i, message] of messages.entries()) {
@@ -216,9 +232,8 @@ export class Archive {
       if (source.delete(message)) this.slots.set(message, slot);
       else this.erase(slot);
       this.label(message, slot);
-      message.stored.resolve(undefined);
     }
-    await this.writeChanges().catch(this.owner.report);
+    return messages;
   }
 
   /** @type {(message: Outgoing) => StoredMessage} */

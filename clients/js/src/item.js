@@ -1,5 +1,5 @@
 import { isPromise } from "./callback.js";
-import { lockWritesOf, withLock } from "./locks.js";
+import { currentVisit, lockWritesOf } from "./locks.js";
 
 /** @import { Store } from "../index.js" */
 
@@ -32,7 +32,9 @@ export class Item {
   async read() {
     const result = this.store.getItem(this.key);
     if (isPromise(result)) lockWritesOf(this.store);
+    const visit = currentVisit();
     const text = await result;
+    if (visit !== currentVisit()) return this.read(); // other tabs may have written meanwhile
     try {
       return JSON.parse(text ?? "null");
     } catch (error) {
@@ -44,11 +46,6 @@ export class Item {
   /** @type {(value: unknown) => Promise<void>} a value of null removes the item */
   async write(value) {
     await (value === null ? this.store.removeItem(this.key) : this.store.setItem(this.key, JSON.stringify(value)));
-  }
-
-  /** @type {(task: () => Promise<void>) => Promise<void>} keeps other tabs out while a task reads and then writes */
-  alone(task) {
-    return withLock(this.store, this.key, task);
   }
 
   /** @returns {Promise<unknown>} the value after the writes that have begun, such as those of a channel that was just left; undefined after an error */

@@ -165,13 +165,21 @@ export class ChannelStore {
 
   /** @type {(writer: Archive) => Promise<void>} keeps the topic in the user's list while it has stored messages */
   async listTopic(writer) {
-    const { archive, archives, owner: { wire }, unsent } = this;
-    if (!unsent || writer !== archive) return;
-    if (archives.some(({ added, refused, slots }) => added.size + refused.size + slots.size > 0)) {
-      await unsent.set(wire.topic, guarded(this.report, () => wire.params()) ?? {});
-    } else if (this.ready && (await archive.isEmpty())) {
-      await unsent.set(wire.topic, null);
-    }
+    const { archive, owner: { wire }, unsent } = this;
+    if (!unsent || writer !== archive || !this.hasMessages) return;
+    await unsent.set(wire.topic, guarded(this.report, () => wire.params()) ?? {});
+  }
+
+  /** @type {(writer: Archive) => Promise<void>} */
+  async unlistTopic(writer) {
+    const { archive, owner: { wire }, unsent } = this;
+    if (!unsent || writer !== archive || this.hasMessages || !this.ready) return;
+    if ((await unsent.read()).has(wire.topic)) await archive.ifEmpty(() => unsent.set(wire.topic, null));
+  }
+
+  /** @returns {boolean} whether messages of this channel are in the store, or on their way to it */
+  get hasMessages() {
+    return this.archives.some(({ added, refused, slots }) => added.size + refused.size + slots.size > 0);
   }
 
   /** @type {(stored: Author) => boolean} A client with an expected user touches only what is that user's. */

@@ -1,4 +1,5 @@
 import { Item } from "./item.js";
+import { withLock } from "./locks.js";
 
 /** @import { Params } from "../phoenix.js" */
 
@@ -27,7 +28,7 @@ export class UnsentTopics {
   set(topic, params) {
     // inTurn would report an error and hide it from the caller.
     return new Promise((resolve, reject) => {
-      void this.item.inTurn(() => this.item.alone(() => this.change(topic, params)).then(resolve, reject));
+      void this.item.inTurn(() => withLock(this.item, () => this.change(topic, params)).then(resolve, reject));
     });
   }
 
