@@ -27,7 +27,7 @@ conformance: build ## test a client against the specification: make conformance 
 chaos: build ## run long failure tests; repeat one with make chaos ARGS="-seed 1 -run TestFaults"
 	$(go) test -tags e2e -count 1 -timeout 5h -v ./tests/chaos $(or $(ARGS),-length 30m -clients 200 -storm 10000)
 
-faults: ## test random faults in virtual time, a few seconds per seed: make faults SEEDS=2000 FIRST=1000 RUN=Continuity
+faults: ## test random faults in virtual time, about 15 s per seed: make faults SEEDS=2000 FIRST=1000 RUN=Continuity
 	@source .ci/lib.sh && npm_install tests/phoenixjs
 	source .ci/lib.sh && for folder in tests/cluster services/router/internal/schedule; do \
 	  go -C $$folder test -count 1 -timeout 24h -run '$(or $(RUN),Faults)' -faults $(or $(SEEDS),1000) -first-fault $(or $(FIRST),0); done
