@@ -40,6 +40,9 @@ func perSocket(tb testing.TB, topicOf func(i int) string) float64 {
 		tb.Fatalf("%d subscribers", n)
 	}
 	runtime.KeepAlive(sessions)
+	if after <= before { // memory of an earlier test was freed meanwhile, so this measurement says nothing
+		return perSocket(tb, topicOf)
+	}
 	return float64(after-before) / sockets
 }
 
