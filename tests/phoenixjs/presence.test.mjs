@@ -122,13 +122,13 @@ for (const [version, phoenix] of Object.entries(versions)) {
 
       // comesAndGoes checks that all lists show a user who joins and leaves.
       async function comesAndGoes(rooms, when) {
-        for (const [i, room] of rooms.entries()) {
+        await Promise.all(rooms.map(async (room, i) => {
           const guest = await enter(i % 2, room, `guest ${when}`);
           const [ada, bob] = people.slice(2 * i, 2 * i + 2);
           for (const person of [ada, bob, guest]) await person.lists("ada", "bob", `guest ${when}`);
           guest.client.close();
           for (const person of [ada, bob]) await person.lists("ada", "bob");
-        }
+        }));
       }
     });
   });
