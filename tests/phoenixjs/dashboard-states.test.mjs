@@ -82,7 +82,8 @@ test("empty charts leave the first screen to the fleet, and appear with their fi
   const scene = scenes.small({});
   const page = await open(scene);
   await page.setViewportSize({ width: 390, height: 800 });
-  await page.getByText("No events, no connects or disconnects, no rejected sockets, no rejected joins, no messages.").waitFor();
+  const absent = "no connects or disconnects, no rejected sockets, no rejected joins, no deliveries to clients.";
+  await page.getByText(`No events, ${absent}`).waitFor();
   const { y, height } = await page.locator(".edges").boundingBox();
   assert.ok(y + height < 800, `the table of edges ends at ${y + height} px`);
   const event = scenes.next(scene);

@@ -44,9 +44,12 @@ function row(handler: HandlerState, calls: HandlerRate[]): HTMLElement {
   const [word, look, meaning] = conditions[condition] ?? ["keeps up", "soft", ""];
   const waiting = (handler.waitingPushes ?? 0) + (handler.waitingJoins ?? 0) + (handler.waitingConnects ?? 0) + (handler.waitingBackground ?? 0);
   const below = calls.length > 1 ? calls.map(use) : []; // these have rows of their own
+  const others = uses.filter((name) => !below.includes(name));
+  // Edges count the calls, and they make none for events.
+  const named = others.map((name) => (name === "events" && calls.length > 0 ? "events (not counted)" : name));
   const note = (text: string, kind = "") => text !== "" && el("small", { class: kind }, text);
   return el("tr", { "data-key": target },
-    el("th", { scope: "row", class: "target" }, id(target), note(uses.filter((name) => !below.includes(name)).join(", "))),
+    el("th", { scope: "row", class: "target" }, id(target), note(named.join(", "))),
     el("td", {}, el("b", { class: look }, word), note(meaning, "wide")),
     ...callCells(calls),
     el("td", { class: "number wide" }, `${count(inFlight)} of ${Number.isInteger(capacity) ? count(capacity) : rate(capacity)}`, note(capacity >= ceiling ? "limit of handler_calls" : "")),

@@ -47,7 +47,7 @@ export function plots(view: View, scale: Scale): Plot[] {
     optional(connects(view), "connects or disconnects", "opened", "closed "),
     optional(rejections(view, "sockets", "Rejected sockets", socketReasons, ["origin"]), "rejected sockets", "sockets "),
     optional(rejections(view, "rejections", "Rejected joins", joinReasons, ["handler", "unavailable"]), "rejected joins", "rejections "),
-    optional(delivery(view), "messages", "p99 "),
+    optional(delivery(view), "deliveries to clients", "p99 "),
   ];
 }
 

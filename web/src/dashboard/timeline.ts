@@ -123,7 +123,6 @@ export class Charts {
     const events = marks(scale, this.history.since(scale.from));
     const all = plots(view, scale);
     this.shown = { track: view.track, plots: all };
-    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)]);
     const inside = (x: number) => Math.min(scale.width, Math.max(0, x));
     const end = inside(scale.x(view.track.end));
     const wash = (height: number) => trouble !== null && svg("rect", { class: "wash", x: inside(scale.x(trouble)).toFixed(1), width: Math.max(0, end - inside(scale.x(trouble))).toFixed(1), height });
@@ -131,6 +130,7 @@ export class Charts {
     const gaps = unknown(view.track)
       .map(({ before, after }) => [before, after].map((i) => inside(scale.x(view.times[i] ?? 0))))
       .flatMap(([left = 0, right = 0]) => (right > left ? [{ x: left, width: right - left }] : []));
+    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)], gaps.length > 0);
     const noData = (height: number, named: boolean) => gaps.flatMap(({ x, width }) => [
       svg("rect", { class: "no-data", x: x.toFixed(1), width: width.toFixed(1), height }),
       named && width >= noDataPixels ? label(x + width / 2, height / 2 + 4, "no data", "tick halo", "middle") : null,
@@ -145,12 +145,12 @@ export class Charts {
   }
 
   // Empty charts would push the fleet off the screen, so one sentence replaces them.
-  private omit(rows: (string | undefined)[]): void {
+  private omit(rows: (string | undefined)[], hasGaps: boolean): void {
     rows.forEach((omitted, i) => {
       for (const part of [this.keys[i], this.planes[i]?.parentElement]) part?.toggleAttribute("hidden", Boolean(omitted));
     });
     const absent = rows.filter(Boolean);
-    show(this.note, absent.length > 0 && `No ${absent.join(", no ")}.`);
+    show(this.note, absent.length > 0 && `${hasGaps ? "Where there is data: no" : "No"} ${absent.join(", no ")}.`);
   }
 
   private plane(index: number, height: number, content: (SVGElement | null)[]): void {
