@@ -114,7 +114,7 @@ type verdict struct {
 	Silent []string // acknowledged messages that a screen has neither received nor loaded
 	Late   []string // those that it has, but only after the longest delay
 	Wrong  []string // duplicates, wrong orders and positions with two messages, except for the next two kinds
-	Reused []string // positions with two messages, in topics whose failover can lose messages
+	Reused []string // positions with two messages that a failover can have lost
 	Mixed  []string // duplicates and wrong orders that [ledger.mayMix] accepts
 	Stuck  []string // channels that are not joined
 
@@ -178,7 +178,7 @@ func (l *ledger) judge(observer string) verdict {
 		}
 		for i, load := range s.Loads {
 			for _, problem := range l.disorder(load) {
-				if l.mayMix(s.Topic, problem, s.Loads[i:]) {
+				if l.mayMix(problem, s.Loads[i:]) {
 					v.Mixed = append(v.Mixed, name+" "+problem.text)
 				} else {
 					v.Wrong = append(v.Wrong, name+" "+problem.text)
@@ -197,15 +197,16 @@ type wrongReceipt struct {
 	follows bool // its cursor is right
 }
 
-func (l *ledger) isLossy(topic string) bool { return l.lossy != nil && l.lossy(topic) }
+// isLosable reports whether the failover can have lost a message, or has preceded it.
+func (l *ledger) isLosable(m *message) bool {
+	return l.lossy != nil && l.lossy(m.Topic) && (m.Acknowledged == 0 || m.Acknowledged > l.cutAt-replicationLag)
+}
 
 // mayMix reports whether the exception in docs/decisions/recovery-guarantee.md covers a problem of the first of some
 // loads. A new primary reuses the offsets that it has lost, so a screen can receive messages of both primaries. The
-// cursors are still in order, the failover can have lost the message, and the epoch ends within the longest delay.
-func (l *ledger) mayMix(topic string, problem wrongReceipt, loads []load) bool {
-	acknowledged := problem.message.Acknowledged
-	losable := l.isLossy(topic) && problem.at > l.cutAt && (acknowledged == 0 || acknowledged > l.cutAt-replicationLag)
-	if !losable || !problem.follows || len(loads) < 2 {
+// cursors are still in order, the failover can have lost the message, and the epoch ends when screens are due.
+func (l *ledger) mayMix(problem wrongReceipt, loads []load) bool {
+	if !l.isLosable(problem.message) || problem.at <= l.cutAt || !problem.follows || len(loads) < 2 {
 		return false
 	}
 	before, _ := splitCursor(loads[0].Cursor)
@@ -253,15 +254,15 @@ func splitCursor(cursor string) (history string, offset uint64) {
 	return cursor[:i], offset
 }
 
-// conflicts lists the positions under which backends and pages saw different messages. Only a failover that loses
-// messages may reuse one.
+// conflicts lists the positions under which backends and pages saw different messages. A failover may reuse only
+// the position of a message that it can have lost.
 func (l *ledger) conflicts() (reused, wrong []string) {
 	ids := map[string]int{}
 	claim := func(topic, cursor string, id int) {
 		position := cursor + " of " + topic
 		if other, ok := ids[position]; ok && other != id {
 			problem := fmt.Sprintf("%s is message %d and message %d", position, other, id)
-			if l.isLossy(topic) {
+			if l.isLosable(l.Messages[other]) && l.isLosable(l.Messages[id]) {
 				reused = append(reused, problem)
 			} else {
 				wrong = append(wrong, problem)

@@ -106,6 +106,11 @@ func TestOnlyALossyFailoverMayReuseAPosition(t *testing.T) {
 			t.Errorf("%s: got reused %q and wrong %q, want one, and accepted=%v", topic, v.Reused, v.Wrong, accepted)
 		}
 	}
+	l := lossyLedger("lost", received(15, 0, 2), refetch(20, "s:b:0"))
+	l.Messages[1].Cursor = "s:a:1"
+	if v := l.judge(""); len(v.Wrong) != 1 {
+		t.Errorf("the position of a message that the replicas have: got wrong %q, want one", v.Wrong)
+	}
 }
 
 func TestScreensMustBeRightWithinTheLongestDelay(t *testing.T) {

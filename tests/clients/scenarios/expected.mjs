@@ -28,14 +28,14 @@ async function leftBehind(scene, topic, id, options, params = {}) {
 }
 
 /**
- * wronglyShown returns what onRestore has received, except between a failed attempt and the first connection. In that
- * time, a client without any name cannot know its user, and shows its stored messages. A busy edge can cause that.
+ * wronglyShown returns what onRestore has received, except if an attempt has failed and the client has not yet
+ * learned its user. A client without any name then shows its stored messages. A busy edge can cause that.
  */
 function wronglyShown({ events, network }) {
   const greeting = network.received.find(({ event }) => event === "skein:user");
   const hasFailed = network.handshakes.filter(({ at }) => at < greeting.at).length > 1;
-  const joined = events.findIndex(({ event }) => event === "joined");
-  return events.slice(hasFailed ? joined : 0).filter(({ event }) => event === "restored");
+  const knows = ({ event, reason, text }) => event === "joined" || `${reason} ${text}`.includes("user changed");
+  return events.slice(hasFailed ? events.findIndex(knows) : 0).filter(({ event }) => event === "restored");
 }
 
 const waitsForItsUser = (options, { older = false } = {}) => async (scene) => {
