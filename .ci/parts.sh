@@ -2,7 +2,7 @@
 # tests/arch checks that no test is left out.
 
 # .ci/run has make test and these parts. Except for lint, they are selections from the parts of make check.
-gate=(lint scenarios redis messages upgrade browser)
+gate=(lint scenarios redis messages upgrade browser heavy)
 
 check=(test lint e2e fleet manual clients race deploy cluster compose package release cost)
 rest=("${check[@]:1}")
@@ -97,8 +97,9 @@ part_test() {
 
 # The linters have no timeouts, so they take only the CPU time that the tests leave.
 part_lint() {
-  local name
-  for name in $(.ci/lint --list); do quietly nice -n 19 .ci/lint "$name"; done
+  local name names
+  names=$(.ci/lint --list)
+  for name in $names; do quietly nice -n 19 .ci/lint "$name"; done
 }
 
 # Virtual time stands still while the real Redis works, so the speed of the machine has no effect.
@@ -135,6 +136,9 @@ part_upgrade() {
 }
 
 part_browser() { suite -run '^TestPhoenixJS$/^demo\.test' ./tests/e2e; }
+
+# The linters have compiled the dependencies by now.
+part_heavy() { tests -short -count 1 "${heavy[@]}"; }
 
 part_race() {
   local others

@@ -37,6 +37,22 @@ function shellText(words) {
   return words.map((word) => (/^[\w./=,:-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
 }
 
+/** Returns the variables of this run that a repeated command needs. */
+function settings() {
+  const variables = ["RAPID_SEED", "SKEIN_RELEASED_BIN"].filter((name) => process.env[name]);
+  return variables.map((name) => `${name}=${shellText([process.env[name] ?? ""])}`);
+}
+
+/**
+ * Returns the levels of a test that can run alone. With real processes, subtests usually share a fleet or a seed.
+ * @param {string} test
+ */
+function independent(test) {
+  const levels = test.split("/");
+  if (!args.includes("e2e")) return levels;
+  return levels.slice(0, ["TestPhoenixJS", "TestHosts"].includes(levels[0]) ? 2 : 1);
+}
+
 /**
  * Returns the command for one test of this run, or for a package that has failed outside its tests.
  * @param {string} path
@@ -46,11 +62,9 @@ function repeatCommand(path, test) {
   const dropped = ["-p", "-toolexec", ...(test ? ["-run", "-skip"] : [])];
   const isPackage = (/** @type {string} */ word) => word.startsWith("./") || word.startsWith(module);
   const flags = args.filter((word, i) => !isPackage(word) && !dropped.includes(word) && !dropped.includes(args[i - 1]));
-  const exactly = (/** @type {string} */ name) => `^${name.replace(/[^\w -]/g, "\\$&")}$`;
-  if (test) flags.push("-run", test.split("/").map(exactly).join("/"));
-  const variables = ["RAPID_SEED", "SKEIN_RELEASED_BIN"].filter((name) => process.env[name]);
-  const settings = variables.map((name) => `${name}=${shellText([process.env[name] ?? ""])}`);
-  return [...settings, shellText(["go", "test", path, ...flags])].join(" ");
+  const exactly = (/** @type {string} */ name) => `^${name.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}$`;
+  if (test) flags.push("-run", independent(test).map(exactly).join("/"));
+  return [...settings(), shellText(["go", "test", path, "-timeout", "0", ...flags])].join(" ");
 }
 
 async function addTests() {
@@ -83,7 +97,7 @@ function addCheck(name, seconds, failure) {
   for (const line of failure) append("events", { Action: "output", ...test, Output: `${line}\n` });
   append("events", { Action, ...test, Elapsed: seconds });
   append("events", { Action, Package: name, Elapsed: seconds });
-  append("results", { part, name, seconds, repeat: failed ? name : undefined });
+  append("results", { part, name, seconds, repeat: failed ? [...settings(), name].join(" ") : undefined });
   if (failed) process.exitCode = 1;
 }
 
@@ -109,7 +123,7 @@ function printSummary() {
       console.log(`${result.seconds.toFixed(1).padStart(8)} s  ${result.name}`);
     }
   }
-  const repeats = results.flatMap((result) => result.repeat ?? []);
+  const repeats = [...new Set(results.flatMap((result) => result.repeat ?? []))];
   if (repeats.length > 0) console.log(`\nTo repeat a failure, after make build:\n  ${repeats.sort().join("\n  ")}`);
   console.log();
 }
