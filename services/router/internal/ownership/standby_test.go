@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -114,5 +115,18 @@ func TestTopicsAlwaysHaveAnOwnerAndEndAtTheBestRouters(t *testing.T) {
 					seed, r.GetId(), r.reach.Percent, best, !want, want)
 			}
 		}
+	}
+}
+
+func TestOnlyAListedRouterIsInStandby(t *testing.T) {
+	m := NewMembers("a", publish.Peers{})
+	m.Joined = true
+	m.Set([]*meshv1.Member{{Id: "a", Role: meshv1.Role_ROLE_ROUTER, State: meshv1.State_STATE_JOINING}})
+	if got := m.Self(); got != StateStandby {
+		t.Errorf("got the state %v, want standby", got)
+	}
+	m.Set(nil) // another process has its id
+	if got := m.Self(); got != StateJoining {
+		t.Errorf("got the state %v for a router that gossip does not list, want joining", got)
 	}
 }

@@ -1,0 +1,30 @@
+package topiclog
+
+import (
+	"testing"
+
+	"github.com/skein-mesh/skein/pkg/ring"
+	"github.com/skein-mesh/skein/services/router/internal/writers"
+)
+
+// registry is a store in which routers register.
+type registry struct {
+	*store
+
+	list *writers.List
+}
+
+func (r registry) Writers() *writers.List { return r.list }
+
+func TestAnotherProcessWithAListedIDIsAStranger(t *testing.T) {
+	for incarnation, stranger := range map[uint64]bool{0: false, 1: true} {
+		list := writers.New("")
+		f := newFleet(Config{Limits: all, Store: registry{&store{}, list}})
+		f.run(unreleasedTime)
+		list.Record([]writers.Writer{{Member: ring.Member{ID: "0", Incarnation: incarnation}}}, f.now)
+		f.run(tick)
+		if got := list.Era() == writers.Contested; got != stranger {
+			t.Errorf("gossip lists incarnation 0, and %d writes: contested=%v, want %v", incarnation, got, stranger)
+		}
+	}
+}
