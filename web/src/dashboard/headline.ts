@@ -102,15 +102,17 @@ function report({ title, detail = "", since: start }: Headline, { problems = [] 
 const runbook = "https://github.com/skein-mesh/skein/blob/main/docs/runbook.md";
 
 /** problemTable lists all problems. */
-export function problemTable({ problems = [] }: Overview): Child {
+export function problemTable({ problems = [], headline }: Overview): Child {
   if (problems.length === 0) return null;
+  const explained = problems.every(({ meaning }) => meaning === headline?.detail);
+  const columns = ["Problem", "Since", ...(explained ? [] : ["Meaning"]), "What to do"];
   return el("table", { class: "problems" },
     el("caption", { class: "hidden" }, "Problems, the most severe first"),
-    el("thead", {}, el("tr", {}, ...["Problem", "Since", "Meaning", "What to do"].map((name) => el("th", { scope: "col" }, name)))),
+    el("thead", {}, el("tr", {}, ...columns.map((name) => el("th", { scope: "col" }, name)))),
     el("tbody", {}, ...problems.map((problem) => el("tr", { "data-key": `${problem.check} ${problem.subject}`, class: problem.level },
       el("td", { class: "what" }, el("b", {}, together(problem.text))),
       el("td", { class: "since" }, clock(problem.since)),
-      el("td", {}, together(problem.meaning)),
+      !explained && el("td", {}, together(problem.meaning)),
       el("td", {}, problem.advice, " ", problem.runbook && el("a", { href: `${runbook}#${problem.runbook}`, target: "_blank", rel: "noopener" }, "Runbook"))))));
 }
 

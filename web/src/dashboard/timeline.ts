@@ -4,7 +4,7 @@ import { el, svg } from "../dom";
 import { label, path, Scale, ticks } from "./charts";
 import { drawEvents, eventsHeight, isBad, marks } from "./events";
 import { clock, count, minute } from "./format";
-import { unknown } from "./gaps";
+import { sampled, unknown } from "./gaps";
 import type { History, Track } from "./history";
 import { legendValue, plots, swatch, type Plot, type View } from "./plots";
 import type { Overview } from "./proto";
@@ -14,6 +14,7 @@ type Zoom = "hour" | "recent" | "plan";
 
 const second = 1000;
 const spoken: Record<string, string> = { "/s": " per second", "/min": " per minute" }; // units for screen readers
+const lateStartMs = 30_000;
 const noDataPixels = 56; // that the text in a gap needs
 const narrowPixels = 480;
 const afterPlan = 60 * second; // how long a completed rebalance stays visible
@@ -130,7 +131,10 @@ export class Charts {
     const gaps = unknown(view.track)
       .map(({ before, after }) => [before, after].map((i) => inside(scale.x(view.times[i] ?? 0))))
       .flatMap(([left = 0, right = 0]) => (right > left ? [{ x: left, width: right - left }] : []));
-    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)], gaps.length > 0);
+    const start = view.times[sampled(view.track).findIndex((value) => !Number.isNaN(value))] ?? scale.from;
+    const since = start > scale.from + lateStartMs ? `Since ${minute(start)}` : "";
+    const covered = gaps.length > 0 ? "Where there is data" : since;
+    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)], covered);
     const noData = (height: number, named: boolean) => gaps.flatMap(({ x, width }) => [
       svg("rect", { class: "no-data", x: x.toFixed(1), width: width.toFixed(1), height }),
       named && width >= noDataPixels ? label(x + width / 2, height / 2 + 4, "no data", "tick halo", "middle") : null,
@@ -144,13 +148,14 @@ export class Charts {
     this.plane(all.length + 1, 20, [...labels, label(Math.max(end, 52), 15, now, "tick now", "end")]);
   }
 
-  // Empty charts would push the fleet off the screen, so one sentence replaces them.
-  private omit(rows: (string | undefined)[], hasGaps: boolean): void {
+  // Empty charts would push the fleet off the screen, so one sentence replaces them. covered names the time
+  // that it speaks of, unless the page has data for the whole range.
+  private omit(rows: (string | undefined)[], covered: string): void {
     rows.forEach((omitted, i) => {
       for (const part of [this.keys[i], this.planes[i]?.parentElement]) part?.toggleAttribute("hidden", Boolean(omitted));
     });
     const absent = rows.filter(Boolean);
-    show(this.note, absent.length > 0 && `${hasGaps ? "Where there is data: no" : "No"} ${absent.join(", no ")}.`);
+    show(this.note, absent.length > 0 && `${covered ? `${covered}: no` : "No"} ${absent.join(", no ")}.`);
   }
 
   private plane(index: number, height: number, content: (SVGElement | null)[]): void {
