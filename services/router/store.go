@@ -128,8 +128,9 @@ func storeFindings(s history.Store) (findings []*adminv1.Finding) {
 	return append(findings, &adminv1.Finding{
 		Check: "history-store-down", Subject: "history-store", Text: text + problem,
 		Meaning: "Publishes to topics with a history fail, and clients that resume may be unable to join them. Other topics are not affected. " +
-			"If other routers can reach Redis, they take over the topics of this one after about 10 s.",
-		Advice: "Check that the Redis server runs, has memory left, and permits the commands in docs/redis.md. Skein connects again within seconds.",
+			"Routers that can use Redis take over the topics of the others after about 10 s.",
+		Advice: "Check that the Redis server runs, has memory left, permits the commands in docs/redis.md, and has as " +
+			"many replicas as history_wait. Skein connects again within seconds.",
 	})
 }
 

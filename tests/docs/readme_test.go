@@ -44,10 +44,10 @@ func readmeBackend(r *reader) {
 			r.t.Fatalf("received %s (%v), want %q", frame, err, wanted)
 		}
 	}
-	send(`["1","1","room:1","phx_join",{}]`)
+	send(`["1","1","chat:1","phx_join",{}]`)
 	receive(`"phx_reply"`, `"ok"`)
 	// The backend removes the spaces, so a push that Skein only relays would fail the test.
-	send(`["1","2","room:1","message",{"text":" hello "}]`)
+	send(`["1","2","chat:1","message",{"text":" hello "}]`)
 	receive(`"message"`, `"hello"`)
 	receive(`"phx_reply"`, `"ok"`)
 	shell.paste(r.t, "curl --fail --request POST http://127.0.0.1:8000/orders\n")

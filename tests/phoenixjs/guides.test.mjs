@@ -20,6 +20,7 @@ supabase: true
 token_keys: ${keyFile}
 namespaces:
   - {topics: "room:*", history: {size: 2}}
+  - {topics: "chat:*"}
   - {topics: "realtime:*", history: {size: 2}}
   - {topics: agents, join: token, presence: {key: claims.sub, meta: [status], update: [status]}}
 `,
@@ -82,7 +83,7 @@ for (const [version, phoenix] of Object.entries(versions)) {
     const { room } = run("README.md", "new Socket", { Socket: sockets(t), console: { log: (payload) => seen.push(payload) } }, "room");
     await eventually("the own message", () => seen.length);
     await offline(room);
-    await publish(1);
+    await fleet.publish(room.topic, "message", { id: 1 });
     await eventually("the next message", () => seen.length > 1);
     assert.deepEqual(seen, [{ text: "hello" }, { id: 1 }]);
   });
