@@ -173,11 +173,14 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 }
 
 // unbuffered asks proxies to pass each message of a stream on at once, and not to compress it. The gateway calls
-// it without a message before a stream begins.
+// it before each message, and sends the headers with the first one.
 func unbuffered(_ context.Context, w http.ResponseWriter, message proto.Message) error {
-	if message == nil {
-		w.Header().Set("Cache-Control", "no-store, no-transform")
-		w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	switch message.(type) {
+	case *routerv1.SubscribeResponse, *presencev1.WatchResponse:
+		if h := w.Header(); h.Get("X-Accel-Buffering") == "" {
+			h.Set("Cache-Control", "no-store, no-transform")
+			h.Set("X-Accel-Buffering", "no") // for nginx
+		}
 	}
 	return nil
 }
