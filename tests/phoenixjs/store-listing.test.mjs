@@ -231,3 +231,19 @@ describe("two tabs with the same message", () => {
     assert.deepEqual([await outcomeOf(writer.reply), await writer.app.drain()], [{ id: 7 }, []]);
   });
 });
+
+test("a store that parses its values keeps the messages, and the error says why", async (t) => {
+  const items = await leave(t, new Storage(), [0, 1], { expectedUser: "ada" });
+  const before = [...items];
+  const getItem = async (key) => JSON.parse(items.get(key) ?? "null");
+  const app = new App(t, { store: { ...items, getItem, keys: () => [...items.keys()] }, expectedUser: "ada" });
+  app.client.join("room:1", { storeCursor: false });
+  await app.drain();
+  await app.pass(60_000);
+  assert.match(app.errors.join(), /getItem must return the string unchanged/);
+  await app.client.close();
+  assert.deepEqual(before.filter(([key, text]) => text.includes('"m"') && items.get(key) !== text), []);
+  const repaired = new App(t, { store: items, expectedUser: "ada" });
+  repaired.client.join("room:1");
+  assert.deepEqual(numbers(await repaired.drain()), [0, 1]);
+});

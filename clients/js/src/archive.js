@@ -79,6 +79,8 @@ export class Archive {
   async read(key) {
     const text = await this.store.getItem(key);
     this.reads++;
+    // Such a message would be removed as damaged.
+    if (Array.isArray(text)) throw new TypeError("the store's getItem must return the string unchanged, not parsed");
     return text;
   }
 
