@@ -123,7 +123,11 @@ func (s *Server) recordStray(c *fiber.Ctx) {
 	for _, m := range s.mounts {
 		served = append(served, m.Path+suffix)
 	}
-	s.recordRequest(refusedPath, c, fmt.Sprintf("got %.100q, sockets are at %s", c.Path(), strings.Join(served, ", ")))
+	got := c.Path()
+	if end := strings.IndexAny(got, "&=%;"); end >= 0 { // a misplaced query string can have a token
+		got = got[:end+1] + "..."
+	}
+	s.recordRequest(refusedPath, c, fmt.Sprintf("got %.100q, sockets are at %s", got, strings.Join(served, ", ")))
 }
 
 // recordEnding reports a socket that was closed for what its client sent. Such a client

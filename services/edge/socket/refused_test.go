@@ -105,6 +105,7 @@ func TestClientThatCannotConnectLeavesATrace(t *testing.T) {
 		"invalid query":              {visit: with("hunter2", "hunter2%zz"), reason: "malformed"},
 		"other serializer":           {visit: with("2.0.0", "3.0.0"), reason: "version", cause: "vsn"},
 		"other mount":                {visit: with("/socket", "/live"), reason: "path", cause: "sockets are at /socket/websocket"},
+		"query in the path":          {visit: with("?", "&"), reason: "path", cause: "/socket/websocket&..."},
 		"no transport in the path":   {visit: with("/websocket", ""), reason: "path", cause: `got \"/socket\"`},
 		"long-poll of another mount": {visit: sends("GET /live/longpoll?token=hunter2 HTTP/1.1\r\nHost: a\r\n\r\n"), reason: "path", cause: "/live/longpoll"},
 		"large cookie":               {visit: with("Host", "Cookie: "+strings.Repeat("a", 40_000)+"\r\nHost"), reason: "header_size", cause: "max-header-size"},
