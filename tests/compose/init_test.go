@@ -63,6 +63,18 @@ func TestFolderOfInitDiffersFromAnEarlierOneOnlyInTheExample(t *testing.T) {
 	})
 }
 
+// BuildKit prefers such a file to the .dockerignore of the context.
+func TestInitExcludesItsKeysBesideADockerfileInASubfolder(t *testing.T) {
+	t.Parallel()
+	withBothVersions(t, func(t *testing.T, shell func(dir, script string) (string, error)) {
+		const file = "docker/api.Dockerfile.dockerignore"
+		got, err := shell(t.TempDir(), "mkdir .git docker; touch "+file+"; "+initScript+"fleet >&2; cat "+file)
+		if err != nil || !strings.HasSuffix(got, "\n/fleet/.env\n/fleet/secrets\n") {
+			t.Errorf("got %q, want the keys: %v", got, err)
+		}
+	})
+}
+
 func TestKeysOfInitStayOutOfImages(t *testing.T) {
 	t.Parallel()
 	m := startMachine(t)
