@@ -272,9 +272,9 @@ groups:
       # resume. Other topics work. If other routers still reach Redis, this one gives up its topics to them, and clients are
       # no longer affected. `skein doctor` then reports `router-standby`.
       #
-      # **Check.** `skein doctor` shows whether Redis is unreachable, read-only or full.
+      # **Check.** `skein doctor` shows whether Redis is unreachable, read-only or full, or has fewer replicas than `history_wait`.
       #
-      # **Fix.** Repair Redis, or this router's connection to it. Routers reconnect within seconds, and need no restart.
+      # **Fix.** Repair Redis, its replicas, or this router's connection to it. Routers reconnect within seconds, and need no restart.
       - alert: SkeinHistoryStoreDown
         expr: max_over_time(skein_router_history_available[1m]) == 0
         for: 1m
