@@ -52,20 +52,46 @@ func (a Allowances) AddEdge(edge, other Rules) {
 func (a Allowances) AddRouter(edge, router Rules) {
 	a.addTopics(edge, router, false)
 	unasked := edge.digests["connect_handler"] == digestOf("") && router.differs("connect_handler", digestOf(""))
+	if router.wantsLogin() && edge.connect["/socket"] == "open" {
+		a.add(true, "anybody can connect, although the file of the routers has connect: %s", router.digests[ConnectInFile])
+		return
+	}
 	a.add(unasked && edge.admitsGuests(), "anybody can connect, and the connect_handler of the routers is not called")
 }
 
 // AddOptions adds what the other options of a process allow beyond those of one that should be equal.
 func (a Allowances) AddOptions(r, other Rules) {
-	for _, o := range []struct{ key, open, sentence string }{
+	a.addTokens(r, other)
+	a.addOpen(r, other, []openOption{
 		{"api_keys", digestOf([]option[string]{}), "callers need no API key (api_keys)"},
 		{"check_origin", digestOf([]string{"off"}), "pages of every origin can connect (check_origin: off)"},
 		{"strict", digestOf(false), "handlers can let clients in without explicit consent (strict)"},
 		{"supabase_keys", digestOf([]string{}), "Supabase clients can use any API key (supabase_keys)"},
+	})
+}
+
+// AddGroup adds the tokens that an edge accepts beyond those of an edge in another group. Groups with different keys
+// have different clients.
+func (a Allowances) AddGroup(r, other Rules) {
+	same := func(key string) bool { return r.digests[key] == other.digests[key] }
+	if same("token_keys") && same("token_jwks") {
+		a.addTokens(r, other)
+	}
+}
+
+func (a Allowances) addTokens(r, other Rules) {
+	a.addOpen(r, other, []openOption{
 		{"token_audience", digestOf([]string{}), "tokens for any audience are valid (token_audience)"},
 		{"token_issuer", digestOf(""), "tokens of any issuer are valid (token_issuer)"},
 		{"token_require_exp", digestOf(false), "tokens that never expire are valid (token_require_exp)"},
-	} {
+	})
+}
+
+// openOption has the digest with which an option restricts nothing, and says what that allows.
+type openOption struct{ key, open, sentence string }
+
+func (a Allowances) addOpen(r, other Rules, options []openOption) {
+	for _, o := range options {
 		a.add(r.digests[o.key] == o.open && other.differs(o.key, o.open), o.sentence)
 	}
 }

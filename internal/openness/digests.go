@@ -10,6 +10,10 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
 
+// ConnectInFile is an entry among the digests of a router that is no digest: it has connect: token or handler from
+// its file. Only edges use that option, so it shows what they should have.
+const ConnectInFile = "connect in the file"
+
 // Rules are the options of a process, as far as their digests reveal them. A process reports no values,
 // because some are secret. But an option with a few possible values has only a few possible digests, and
 // these are the same in all releases.
@@ -42,8 +46,15 @@ func (r Rules) BuiltIn() bool {
 	return r.digests["namespaces"] == conf.Rules(new(namespace.DefaultSettings()), nil)["namespaces"]
 }
 
-// Restricts reports whether the namespaces are known to have a [Restriction].
-func (r Rules) Restricts() bool { return r.namespaces != nil && Restriction(r.namespaces.All()) != "" }
+// Restricts reports whether the namespaces are known to have a [Restriction], or the file keeps guests out.
+func (r Rules) Restricts() bool {
+	return r.wantsLogin() || r.namespaces != nil && Restriction(r.namespaces.All()) != ""
+}
+
+func (r Rules) wantsLogin() bool { return r.digests[ConnectInFile] != "" }
+
+// NeedsAPIKey reports whether the process has API keys.
+func (r Rules) NeedsAPIKey() bool { return r.differs("api_keys", digestOf([]option[string]{})) }
 
 // namespace returns the rules for access of a namespace. Of client_events and sender, only their existence is known.
 func (r Rules) namespace(topics string) namespace.Namespace {

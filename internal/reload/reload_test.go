@@ -424,3 +424,14 @@ func TestAFindingHasSeveralProblemsInOneLine(t *testing.T) {
 		t.Errorf("got %q", text)
 	}
 }
+
+func TestProcessReportsConnectOfItsFile(t *testing.T) {
+	p := start(t, "connect: open\n")
+	for _, c := range [][2]string{{"log_level: info\n---\nconnect: token\n", "token"}, {"connect: open\n", ""}} {
+		write(t, p.path, c[0])
+		p.Reloader.Reload(t.Context(), "test")
+		if got := p.node.Describe().GetConfiguration().GetConnectInFile(); got != c[1] {
+			t.Errorf("%q: got %q, want %q", c[0], got, c[1])
+		}
+	}
+}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -16,6 +18,7 @@ import (
 // state is what operators see of the configuration. It is replaced as a whole.
 type state struct {
 	file     string
+	connect  string // in the file
 	watched  bool
 	loaded   time.Time
 	rules    []map[string]string // for each target
@@ -77,6 +80,7 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	c := &adminv1.Configuration{
 		File: strings.ToValidUTF8(s.file, "?"), Watched: s.watched, Loaded: timestamppb.New(s.loaded),
 		Problem: cmp.Or(s.problem, s.secrets), NeedsRestart: s.restart, Rules: s.rules[v.target],
+		ConnectInFile: s.connect,
 	}
 	var findings []*adminv1.Finding
 	if c.GetProblem() != "" {
@@ -100,6 +104,17 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 		})
 	}
 	return c, findings
+}
+
+// connectIn returns the value of the key connect in a file, if that keeps guests out.
+func connectIn(file conf.File) string {
+	var keys struct{ Connect string }
+	for decoder := yaml.NewDecoder(strings.NewReader(file.Text)); decoder.Decode(&keys) == nil; {
+		if keys.Connect == "token" || keys.Connect == "handler" {
+			return keys.Connect
+		}
+	}
+	return ""
 }
 
 // OneLine joins the lines of a problem that lists several errors.

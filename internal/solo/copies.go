@@ -13,6 +13,9 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
+// SecondServer is the kind of the finding about another copy.
+const SecondServer = "second-server"
+
 const (
 	remembered = 10 * time.Minute // how long doctor reports another copy
 	clockSkew  = time.Second      // how far the clock of another copy may be ahead
@@ -73,7 +76,7 @@ func (c *Copies) Findings() []*adminv1.Finding {
 		return nil
 	}
 	return []*adminv1.Finding{{
-		Check: "second-server", Subject: "serve", Text: copyProblem + " in the last 10 minutes",
+		Check: SecondServer, Subject: "serve", Text: copyProblem + " in the last 10 minutes",
 		Meaning: copyEffect, Advice: copyFix,
 	}}
 }

@@ -133,7 +133,7 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 	for _, r := range node.GetRefusals() {
 		f.Refusals = append(f.Refusals, Refusals{Node: id, Reason: r.GetReason(), Count: r.GetCount(), Example: r.GetExample()})
 	}
-	for _, found := range node.GetFindings() {
+	for _, found := range slices.Concat(node.GetFindings(), node.GetNotes()) {
 		f.Reports = append(f.Reports, Report{From: id, Finding: Finding{
 			Check: Check(found.GetCheck()), Subject: found.GetSubject(), Text: found.GetText(), Meaning: found.GetMeaning(), Do: found.GetAdvice(),
 		}})

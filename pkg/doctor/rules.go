@@ -24,7 +24,11 @@ type Rules struct {
 // addRules adds the rules of a process. Versions that cannot reload report none.
 func addRules(f *Fleet, id, group string, node *adminv1.NodeInfo) {
 	if c := node.GetConfiguration(); len(c.GetRules()) > 0 {
-		f.Rules = append(f.Rules, Rules{id, node.GetService(), group, c.GetLoaded().AsTime(), c.GetRules()})
+		digests := maps.Clone(c.GetRules())
+		if connect := c.GetConnectInFile(); connect != "" && node.GetService() == "router" {
+			digests[openness.ConnectInFile] = connect
+		}
+		f.Rules = append(f.Rules, Rules{id, node.GetService(), group, c.GetLoaded().AsTime(), digests})
 	}
 }
 
@@ -154,7 +158,7 @@ func (k ruleKey) value(r Rules) string {
 func (k ruleKey) circle(r Rules) (string, bool) {
 	hasElement := r.Digests[k.element] != ""
 	switch {
-	case r.Digests[k.option] == "": // another service or version
+	case r.Digests[k.option] == "", k.option == openness.ConnectInFile: // another service or version
 		return "", false
 	case slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option), strings.HasPrefix(k.option, "trace_"):
 		return "", false // operators set them for single processes

@@ -40,6 +40,7 @@ func weaknesses(variants []*variant) []weakness {
 			case i == j, v.Service != "edge":
 			case other.Service == "edge":
 				allowed.AddEdge(rules[i], rules[j])
+				allowed.AddGroup(rules[i], rules[j])
 			case other.Service == "router":
 				allowed.AddRouter(rules[i], rules[j])
 				restricted = restricted || rules[j].Restricts()

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/solo"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -103,6 +107,11 @@ func (n *Node) Share(name, value string) {
 	n.shared[name] = strings.ToValidUTF8(value, "?")
 }
 
+// isNote reports whether a finding is a note that skein doctor 0.7.0 would take for a fault.
+func isNote(f *adminv1.Finding) bool {
+	return slices.Contains([]string{steps.LimitReached, openness.Uneven, solo.SecondServer}, f.GetCheck())
+}
+
 // ID of the process.
 func (n *Node) ID() string { return n.id }
 
@@ -118,7 +127,13 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 		info.Sampling = n.Sampling()
 	}
 	for _, find := range n.findings {
-		info.Findings = append(info.Findings, find()...)
+		for _, f := range find() {
+			if isNote(f) {
+				info.Notes = append(info.Notes, f)
+			} else {
+				info.Findings = append(info.Findings, f)
+			}
+		}
 	}
 	if n.refusals != nil {
 		for _, r := range n.refusals() {

@@ -13,6 +13,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/examplekeys"
 	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -80,7 +81,7 @@ func diagnose(ctx context.Context, api *remote.Client, duration time.Duration) (
 			found = doctor.Lasting(uncertain, found)
 		}
 		uncertain = found
-		all := append(doctor.Reported(fleet), uncertain...)
+		all := slices.Concat(doctor.Reported(fleet), uncertain, openPresence(fleet, api.TLS.Enabled()))
 		findings := slices.DeleteFunc(slices.Clone(all), isNote)
 		d = diagnosis{
 			Healthy: len(findings) == 0, Routers: len(fleet.Routers), Presence: len(fleet.Presence), Edges: len(fleet.Edges),
@@ -108,7 +109,7 @@ func isExample(f doctor.Finding) bool { return f.Check == examplekeys.Check }
 func isWeaker(f doctor.Finding) bool { return f.Check == openness.Weaker }
 
 // isCopy reports whether f is about another copy of skein serve. Only a client attests to that, so it is a note.
-func isCopy(f doctor.Finding) bool { return f.Check == "second-server" }
+func isCopy(f doctor.Finding) bool { return f.Check == solo.SecondServer }
 
 // isUnchecked reports whether f only says that Redis forbids a check. Managed services do so, and their users can
 // change nothing about it, so it is a note.
@@ -136,7 +137,7 @@ func (d diagnosis) text() []any {
 	case slices.ContainsFunc(d.Notes, isExample):
 		found = "Nothing has failed, but public example keys are in use, so this is not safe for production"
 	case slices.ContainsFunc(d.Notes, isWeaker):
-		found = "Nothing has failed, but some edges let clients do what other processes forbid"
+		found = "Nothing has failed, but some processes allow what others forbid"
 	case slices.ContainsFunc(d.Notes, isLoose):
 		found = "Nothing has failed, but without strict: true, clients may get in by accident"
 	case len(d.Notes) > 0:

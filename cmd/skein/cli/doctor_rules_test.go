@@ -59,6 +59,21 @@ func checkVerdicts(t *testing.T, name string, f doctor.Fleet, want []string) {
 	}
 }
 
+func TestDoctorNamesPresenceWithoutTheAPIKeysOfTheRouters(t *testing.T) {
+	const keys = " --api-keys=[{name: a, file: a.key, scopes: [publish]}]"
+	for _, c := range []struct {
+		router, presence string
+		withTLS          bool
+		want             int
+	}{{keys, "", false, 1}, {keys, "", true, 0}, {keys, keys, false, 0}, {"", "", false, 0}} {
+		f := fleetWith(t, "r1"+c.router, "p1"+c.presence)
+		f.Rules[1].Service = "presence" // its api_keys have the same digest
+		if got := openPresence(f, c.withTLS); len(got) != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
 func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 	list := func(rules string) string { return ` --namespaces=[{topics: ` + rules + `}]` }
 	private, handler := list(`"user:{sub}", push: deny`), `, push: handler, handler: "http://app/skein"`
@@ -128,6 +143,12 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 			},
 			[]string{finding, "At e1, ", "every origin", "consent", "any issuer", "any audience", "never expire", "any API key"},
 		},
+		"a group forgets the audience": {
+			[]string{"e1 --group=a", "e2 --group=b --token-audience=app"}, []string{note, "at e1, tokens for any audience"},
+		},
+		"a group with other keys": {
+			[]string{"e1 --group=a", "e2 --group=b --token-audience=app --token-jwks=https://login.example/keys"}, nil,
+		},
 		"API keys": {
 			[]string{"r1", "r2 --api-keys=[{name: a, file: a.key, scopes: [publish]}]"},
 			[]string{finding, "At r1, callers need no API key"},
@@ -135,6 +156,16 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 	} {
 		checkVerdicts(t, name, fleetWith(t, c.fleet...), c.want)
 	}
+
+	withFile := func(processes ...string) doctor.Fleet {
+		f := fleetWith(t, processes...)
+		f.Rules[0].Digests[openness.ConnectInFile] = "token"
+		return f
+	}
+	checkVerdicts(t, "connect of a shared file", withFile("r1", "r2", "e1 --connect=token"), nil)
+	checkVerdicts(t, "no edge has that file", withFile("r1", "e1", "e2"),
+		[]string{finding, "at e1, e2, anybody can connect, although the file of the routers has connect: token"})
+	checkVerdicts(t, "an edge has its own", withFile("r1", "e1"+private), []string{note, "the file of the routers"})
 
 	reporting := func(check doctor.Check, processes ...string) doctor.Fleet {
 		f := fleetWith(t, processes...)

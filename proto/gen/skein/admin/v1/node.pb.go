@@ -58,7 +58,10 @@ type NodeInfo struct {
 	// Configuration that the process runs; unset if it cannot reload, as in versions before 0.3.0.
 	Configuration *Configuration `protobuf:"bytes,14,opt,name=configuration,proto3" json:"configuration,omitempty"`
 	// Steps of messages at an edge or a router; empty in versions before 0.5.0.
-	Steps         []*Step `protobuf:"bytes,15,rep,name=steps,proto3" json:"steps,omitempty"`
+	Steps []*Step `protobuf:"bytes,15,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Notes are further findings that need not be faults. They are separate, because `skein doctor` before
+	// 0.8.0 would fail because of them.
+	Notes         []*Finding `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -194,6 +197,13 @@ func (x *NodeInfo) GetConfiguration() *Configuration {
 func (x *NodeInfo) GetSteps() []*Step {
 	if x != nil {
 		return x.Steps
+	}
+	return nil
+}
+
+func (x *NodeInfo) GetNotes() []*Finding {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -362,7 +372,10 @@ type Configuration struct {
 	// that tell where two such lists differ: one for each element, such as namespaces["room:*"],
 	// and one for each key of an element that does not have its default value, such as
 	// namespaces["room:*"].join.
-	Rules         map[string]string `protobuf:"bytes,6,rep,name=rules,proto3" json:"rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Rules map[string]string `protobuf:"bytes,6,rep,name=rules,proto3" json:"rules,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// ConnectInFile is "token" or "handler" if the key connect in the file has that value, also at a process
+	// that does not use it. It is empty in versions before 0.8.0.
+	ConnectInFile string `protobuf:"bytes,7,opt,name=connect_in_file,json=connectInFile,proto3" json:"connect_in_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -437,6 +450,13 @@ func (x *Configuration) GetRules() map[string]string {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *Configuration) GetConnectInFile() string {
+	if x != nil {
+		return x.ConnectInFile
+	}
+	return ""
 }
 
 // ReloadResult is the result of reloading one process.
@@ -920,7 +940,7 @@ var File_skein_admin_v1_node_proto protoreflect.FileDescriptor
 
 const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\n" +
-	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xa0\x06\n" +
+	"\x19skein/admin/v1/node.proto\x12\x0eskein.admin.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dskein/fleet/v1/activity.proto\"\xcf\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x18\n" +
@@ -937,7 +957,8 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\bactivity\x18\f \x01(\v2\x1e.skein.fleet.v1.RouterActivityR\bactivity\x12R\n" +
 	"\x0eshared_options\x18\r \x03(\v2+.skein.admin.v1.NodeInfo.SharedOptionsEntryR\rsharedOptions\x12C\n" +
 	"\rconfiguration\x18\x0e \x01(\v2\x1d.skein.admin.v1.ConfigurationR\rconfiguration\x12*\n" +
-	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x1a@\n" +
+	"\x05steps\x18\x0f \x03(\v2\x14.skein.admin.v1.StepR\x05steps\x12-\n" +
+	"\x05notes\x18\x10 \x03(\v2\x17.skein.admin.v1.FindingR\x05notes\x1a@\n" +
 	"\x12SharedOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x01\n" +
@@ -951,14 +972,15 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\fStepFailures\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x18\n" +
-	"\aexample\x18\x03 \x01(\tR\aexample\"\xaa\x02\n" +
+	"\aexample\x18\x03 \x01(\tR\aexample\"\xd2\x02\n" +
 	"\rConfiguration\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\tR\x04file\x12\x18\n" +
 	"\awatched\x18\x02 \x01(\bR\awatched\x122\n" +
 	"\x06loaded\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06loaded\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12#\n" +
 	"\rneeds_restart\x18\x05 \x03(\tR\fneedsRestart\x12>\n" +
-	"\x05rules\x18\x06 \x03(\v2(.skein.admin.v1.Configuration.RulesEntryR\x05rules\x1a8\n" +
+	"\x05rules\x18\x06 \x03(\v2(.skein.admin.v1.Configuration.RulesEntryR\x05rules\x12&\n" +
+	"\x0fconnect_in_file\x18\a \x01(\tR\rconnectInFile\x1a8\n" +
 	"\n" +
 	"RulesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1041,18 +1063,19 @@ var file_skein_admin_v1_node_proto_depIdxs = []int32{
 	11, // 8: skein.admin.v1.NodeInfo.shared_options:type_name -> skein.admin.v1.NodeInfo.SharedOptionsEntry
 	3,  // 9: skein.admin.v1.NodeInfo.configuration:type_name -> skein.admin.v1.Configuration
 	1,  // 10: skein.admin.v1.NodeInfo.steps:type_name -> skein.admin.v1.Step
-	2,  // 11: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
-	13, // 12: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
-	12, // 13: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
-	13, // 14: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
-	13, // 15: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
-	10, // 16: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
-	13, // 17: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	5,  // 11: skein.admin.v1.NodeInfo.notes:type_name -> skein.admin.v1.Finding
+	2,  // 12: skein.admin.v1.Step.failures:type_name -> skein.admin.v1.StepFailures
+	13, // 13: skein.admin.v1.Configuration.loaded:type_name -> google.protobuf.Timestamp
+	12, // 14: skein.admin.v1.Configuration.rules:type_name -> skein.admin.v1.Configuration.RulesEntry
+	13, // 15: skein.admin.v1.Refusals.latest:type_name -> google.protobuf.Timestamp
+	13, // 16: skein.admin.v1.LogLevel.until:type_name -> google.protobuf.Timestamp
+	10, // 17: skein.admin.v1.Sampling.topics:type_name -> skein.admin.v1.TopicRatio
+	13, // 18: skein.admin.v1.TopicRatio.until:type_name -> google.protobuf.Timestamp
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_skein_admin_v1_node_proto_init() }

@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/pkg/doctor"
+)
+
+// openPresence finds presence instances without API keys, while routers have some. With TLS, such an instance still
+// demands a certificate.
+func openPresence(f doctor.Fleet, withTLS bool) []doctor.Finding {
+	var open []string
+	protected := false
+	for _, r := range f.Rules {
+		switch needsKey := openness.Read(r.Digests).NeedsAPIKey(); {
+		case r.Service == "router":
+			protected = protected || needsKey
+		case r.Service == "presence" && !needsKey:
+			open = append(open, r.ID)
+		}
+	}
+	if withTLS || !protected || len(open) == 0 {
+		return nil
+	}
+	ids := strings.Join(open, ", ")
+	return []doctor.Finding{{
+		Check: openness.Weaker, Subject: ids, Text: "routers have API keys, but callers of " + ids + " need none (api_keys)",
+		Meaning: "Anybody who can connect to these presence instances can drain edges, and list the online users.",
+		Do:      "Give them the api_keys of the routers, usually with the same --config file.",
+	}}
+}
