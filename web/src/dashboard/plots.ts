@@ -214,7 +214,8 @@ function delivery(view: View): Plot {
       ...late.flatMap(([edge, list]) => {
         const points = shown(list);
         const last = points.values.findLast((value) => !Number.isNaN(value)) ?? 0;
-        return [path(line(scale, points, y), "line red"), label(scale.width - 6, y(last) + 16, edge, "name bad halo", "end")];
+        const below = y(Math.max(last, alertMs)) + 16; // clear of the other lines and the time axis
+        return [path(line(scale, points, y), "line red"), label(scale.width - 6, below, edge, "name bad halo", "end")];
       }),
       path(line(scale, shown(calm), y), "line ink"),
     ];
