@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/metric"
-	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -104,17 +102,6 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 		})
 	}
 	return c, findings
-}
-
-// connectIn returns the value of the key connect in a file, if that keeps guests out.
-func connectIn(file conf.File) string {
-	var keys struct{ Connect string }
-	for decoder := yaml.NewDecoder(strings.NewReader(file.Text)); decoder.Decode(&keys) == nil; {
-		if keys.Connect == "token" || keys.Connect == "handler" {
-			return keys.Connect
-		}
-	}
-	return ""
 }
 
 // OneLine joins the lines of a problem that lists several errors.
