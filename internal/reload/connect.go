@@ -17,7 +17,7 @@ func (*connectOption) Validate() error { return nil }
 
 // connectIn returns the value of the key connect in a file, if that keeps guests out.
 func connectIn(file conf.File) string {
-	if _, isFile := regular(file.Path); !isFile { // a pipe cannot be read again
+	if content(file.Path) == "" { // also for a pipe, which cannot be read again
 		return ""
 	}
 	var o connectOption
