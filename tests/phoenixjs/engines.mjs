@@ -76,6 +76,7 @@ for (const engine of Object.keys(engines)) {
       await chat.edge.start();
       await has(first, "another user");
       await second.visit(chat.url); // the refused tab must not keep a new connection out
+      await joins(second);
       await second.run(() => void window.say("his"));
       await shows(second, "bob: his");
       await shows(first);
@@ -110,6 +111,7 @@ for (const engine of Object.keys(engines)) {
       await first.run(() => void window.say("anonymous"));
       await second.visit(`${chat.url}/login/bob`);
       await has(first, "another user");
+      await joins(second);
       await second.run(() => window.say("his"));
       assert.deepEqual(await chat.stored(), ["bob: his"]);
     });
