@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,11 +23,9 @@ import (
 // or else without an error.
 func scriptedStreams(script string) *fakeRouter {
 	streams := strings.Split(script, "|")
+	var calls atomic.Int64
 	return &fakeRouter{subscribe: func(_ *routerv1.SubscribeRequest, out routerv1.RouterService_SubscribeServer) error {
-		steps, token := streams[0], new("token")
-		if len(streams) > 1 {
-			streams = streams[1:]
-		}
+		steps, token := streams[min(int(calls.Add(1)), len(streams))-1], new("token")
 		for step := range strings.FieldsSeq(steps) {
 			r := &routerv1.SubscribeResponse{}
 			switch step {
