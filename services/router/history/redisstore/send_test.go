@@ -179,8 +179,7 @@ func TestWhenABatchWaitsForTheOneBefore(t *testing.T) {
 			t.Errorf("got %+v, want a wait for the first batch", o)
 		}
 	})
-	stage{}.play(t, "a read with replicas waits for no publish", func(t *testing.T, s *scene) {
-		s.store.options.Replicas = 1
+	stage{replicas: 1}.play(t, "a read with replicas waits for no publish", func(t *testing.T, s *scene) {
 		s.slow("append", distance)
 		s.publish("a")
 		time.Sleep(latency) // virtual time
@@ -235,6 +234,8 @@ func TestBatchesHaveLimits(t *testing.T) {
 		s.until(1.4)
 		s.wantCount("append", maxAppends+1)
 		s.wantCount("last", maxQueries+1)
+		s.store.queues.mu.Lock()
+		defer s.store.queues.mu.Unlock()
 		if n := len(s.store.queues.running) + len(s.store.queues.topics); n > 0 {
 			t.Errorf("%d queues and topics remain", n)
 		}
