@@ -56,6 +56,16 @@ func (c *users) spread() int {
 	return slices.Max(counts) - slices.Min(counts)
 }
 
+// uneven reports whether the planner still has to rebalance. Clients that it has not moved itself can arrive at any
+// edge, and it leaves them there if a balance needs at most min_moves moves.
+func (c *users) uneven() bool {
+	edges, surplus := c.balancer.fleet.listed(), 0
+	for _, e := range edges {
+		surplus += max(0, c.counts()[e.clients]-c.here()/len(edges))
+	}
+	return surplus > quick().MinMoves
+}
+
 // only checks that moves were the only disturbance: no connection was rejected, no client
 // disappeared from a presence list, and all sockets were closed with code 1012.
 func (c *users) only(t *testing.T) {
@@ -138,7 +148,7 @@ func TestEdgeCrashDuringRebalance(t *testing.T) {
 		if moves := users.rejoins(); moves > 15+lost+6 {
 			t.Errorf("%d clients reconnected, but only %d had to", moves, lost)
 		}
-		if users.spread() > 3 {
+		if users.uneven() {
 			t.Errorf("clients per edge at the end: %v", users.counts())
 		}
 	})
@@ -162,7 +172,7 @@ func TestRollingRestartMovesClientsOnce(t *testing.T) {
 		if moves := users.rejoins(); moves > 63 {
 			t.Errorf("60 clients reconnected %d times", moves)
 		}
-		if users.spread() > 4 {
+		if users.uneven() {
 			t.Errorf("clients per edge at the end: %v", users.counts())
 		}
 		users.only(t)
