@@ -153,6 +153,25 @@ func TestHistoriesThatCannotEnd(t *testing.T) {
 			t.Errorf("it has tried %d topics, want %d", len(ended), maxQueries/2)
 		}
 	})
+	stage{}.play(t, "a history that is lost again hides no error of another", func(t *testing.T, s *scene) {
+		s.write("again", "full")
+		loss := ledger.Loss{Unit: ledger.Server, Before: time.Now()}
+		s.store.ledger.Suspect("again", loss)
+		s.store.ledger.Suspect("full", loss)
+		s.setFault(func(c *received) {
+			if c.kind == "last" && c.topic == "full" {
+				c.response = "-OOM full\r\n"
+				s.store.ledger.Suspect("again", ledger.Loss{Unit: ledger.Server, Before: loss.Before.Add(latency)})
+			}
+		})
+		if err := s.store.endHistories([]string{"again", "full"}); !strings.Contains(fmt.Sprint(err), "OOM") {
+			t.Errorf("got %v, want the error of Redis", err)
+		}
+		if got := s.store.ledger.Lost(); len(got) != 2 {
+			t.Errorf("got the lost topics %q, want both", got)
+		}
+		s.setFault(nil)
+	})
 	stage{}.play(t, "a history that has ended meanwhile needs no call", func(t *testing.T, s *scene) {
 		s.write("t")
 		if err := s.store.endHistories([]string{"t"}); err != nil {
