@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { createHmac } from "node:crypto";
-import { mkdtempSync, readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
 import { SignJWT } from "jose";
@@ -13,10 +12,11 @@ import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../clients/js/index.js";
 import { Member, versions } from "./client.mjs";
 import { Fleet, binaries, run } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
-const key = path.join(mkdtempSync(path.join(tmpdir(), "skein-tokens-")), "key");
+const key = path.join(scratch("tokens"), "key");
 execFileSync(path.join(binaries, "skein"), ["keys", "token", "--out", key]);
 const secret = readFileSync(key, "utf8").trim();
 const fleet = new Fleet({

@@ -15,8 +15,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
 import WebSocket from "ws";
@@ -24,9 +23,10 @@ import XMLHttpRequest from "xhr2";
 import { Client, versions } from "./client.mjs";
 import { Fleet, run } from "./fleet.mjs";
 import { Proxy } from "./proxy.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually, within } from "./wait.mjs";
 
-const key = path.join(mkdtempSync(path.join(tmpdir(), "skein-closes-")), "key");
+const key = path.join(scratch("closes"), "key");
 before(() => run("skein", ["keys", "token", "--out", key]));
 
 const perAddress = 30; // more than one test needs, including the remaining connections of earlier tests

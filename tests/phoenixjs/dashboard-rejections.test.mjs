@@ -2,16 +2,15 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { test } from "node:test";
 import WebSocket from "ws";
 import { Browser, checkScreens } from "./browser.mjs";
 import { Client, versions } from "./client.mjs";
 import { Fleet, run } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 
 test("the dashboard names rejected sockets and joins", async (t) => {
-  const key = `${mkdtempSync(`${tmpdir()}/skein-key-`)}/secret.key`;
+  const key = `${scratch("key")}/secret.key`;
   await run("skein", ["keys", "token", "--out", key]);
   const token = (await run("skein", ["token", "make", "--key", key, "--topics", "room:1"])).trim();
   const fleet = new Fleet({

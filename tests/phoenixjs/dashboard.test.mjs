@@ -4,10 +4,8 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import WebSocket from "ws";
@@ -15,11 +13,12 @@ import { Browser, checkScreens, checkTabOrder } from "./browser.mjs";
 import { Client, versions } from "./client.mjs";
 import { binaries, Fleet, run } from "./fleet.mjs";
 import { Proxy } from "./proxy.mjs";
+import { scratch } from "./scratch.mjs";
 import { Weights } from "./swarm.mjs";
 import { eventually } from "./wait.mjs";
 
 const keys = { mira: ["admin"], otto: ["inspect"] }; // the names are also the secrets
-const folder = mkdtempSync(path.join(tmpdir(), "skein-certs-"));
+const folder = scratch("certs");
 await run("skein", ["keys", "certs", "fleet", "--san", "skein.internal", "--dir", folder]);
 await run("skein", ["keys", "token", "--out", `${folder}/token.key`]);
 const tls = { tls_cert: `${folder}/fleet.crt`, tls_key: `${folder}/fleet.key`, tls_ca: `${folder}/ca.crt`, tls_server_name: "skein.internal" };

@@ -8,6 +8,7 @@ import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { scratch } from "./scratch.mjs";
 import { eventually } from "./wait.mjs";
 
 const here = path.dirname(fileURLToPath(import.meta.url));
@@ -107,7 +108,7 @@ export class Fleet {
     this.#http = http;
     this.#prefix = prefix;
     if (config) {
-      const file = path.join(mkdtempSync(path.join(tmpdir(), "skein-config-")), "skein.yaml");
+      const file = path.join(scratch("config"), "skein.yaml");
       writeFileSync(file, config);
       this.#config = ["--config", file];
     }

@@ -3,10 +3,9 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { connect, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
@@ -14,6 +13,7 @@ import descriptors from "../../clients/node/dist/descriptors.js";
 import { Client } from "../../clients/node/index.js";
 import { Client as Browser, versions } from "./client.mjs";
 import { Fleet, host, run } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually } from "./wait.mjs";
 
 const fleet = new Fleet({
@@ -302,7 +302,7 @@ test("invalid input gives a clear error", async () => {
 });
 
 test("TLS and API keys", async () => {
-  const folder = mkdtempSync(path.join(tmpdir(), "skein-certs-"));
+  const folder = scratch("certs");
   await run("skein", ["keys", "certs", "router", "--san", "skein.internal", "--dir", folder]);
   const file = (name) => path.join(folder, name);
   const secured = new Fleet({

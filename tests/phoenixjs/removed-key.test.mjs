@@ -2,8 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { RealtimeClient } from "@supabase/realtime-js";
@@ -13,13 +12,14 @@ import XMLHttpRequest from "xhr2";
 import { authenticate } from "../../clients/js/index.js";
 import { Client, Member, versions } from "./client.mjs";
 import { Fleet } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually, within } from "./wait.mjs";
 
 globalThis.XMLHttpRequest ??= XMLHttpRequest;
 const phoenix = versions["1.8.17"];
 const [stolen, current] = [0, 1].map(() => randomBytes(32).toString("hex"));
 const sign = (secret) => new SignJWT({ sub: "ada" }).setProtectedHeader({ alg: "HS256" }).setExpirationTime("1h").sign(Buffer.from(secret));
-const keys = path.join(mkdtempSync(path.join(tmpdir(), "skein-keys-")), "token.keys");
+const keys = path.join(scratch("keys"), "token.keys");
 writeFileSync(keys, `${stolen}\n${current}\n`);
 
 // The namespaces are open, so only the right to connect depends on the token.

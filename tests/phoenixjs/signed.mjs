@@ -1,14 +1,14 @@
 // Tokens as a backend signs them.
 
 import { createHmac, randomBytes } from "node:crypto";
-import { mkdtempSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
+import { scratch } from "./scratch.mjs";
 
 const secret = randomBytes(32).toString("hex");
 
 /** keyFile is the value for token_keys. */
-export const keyFile = path.join(mkdtempSync(path.join(tmpdir(), "skein-key-")), "secret");
+export const keyFile = path.join(scratch("key"), "secret");
 writeFileSync(keyFile, secret, { mode: 0o600 });
 
 /**

@@ -3,16 +3,14 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
 import net from "node:net";
-import { tmpdir } from "node:os";
-import path from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Presence } from "phoenix";
 import { resume, send } from "../../clients/js/index.js";
 import { Client, Member, versions } from "./client.mjs";
 import { addresses, Fleet, host } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually } from "./wait.mjs";
 
 const clients = [];
@@ -23,7 +21,7 @@ let us;
 
 before(async () => {
   const [own, proxied] = (await addresses(2)).map((address) => Number(address.split(":")[1]));
-  const folder = mkdtempSync(path.join(tmpdir(), "skein-redis-"));
+  const folder = scratch("redis");
   redis = spawn("redis-server", ["--bind", host, "--port", own, "--save", "", "--dir", folder], { stdio: ["ignore", "pipe", "inherit"] });
   for await (const line of createInterface(redis.stdout)) if (line.includes("Ready to accept")) break;
   redis.stdout.resume();

@@ -3,9 +3,8 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import http from "node:http";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,6 +12,7 @@ import { EventSource } from "eventsource";
 import { Forwarder, haproxy, nginx } from "./balancers.mjs";
 import { Browser } from "./browser.mjs";
 import { Fleet, host, run } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { keyFile, sign } from "./signed.mjs";
 import { eventually } from "./wait.mjs";
 
@@ -58,7 +58,7 @@ const [ways, clients, sources] = [{}, [], []];
 const getToken = () => sign({ sub: "ada" });
 
 before(async () => {
-  const folder = mkdtempSync(path.join(tmpdir(), "skein-tls-"));
+  const folder = scratch("tls");
   await Promise.all([fleet.start(), browser.start(), forwarder.start(), run("skein", ["keys", "certs", "proxy", "--dir", folder, "--san", host])]);
   const pem = path.join(folder, "proxy.pem");
   writeFileSync(pem, ["crt", "key"].map((kind) => readFileSync(path.join(folder, `proxy.${kind}`))).join(""));

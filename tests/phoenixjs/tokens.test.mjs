@@ -3,17 +3,17 @@
 import assert from "node:assert/strict";
 import { createPublicKey } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, renameSync } from "node:fs";
+import { readFileSync, renameSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { after, before, describe, test } from "node:test";
 import WebSocket from "ws";
 import { Client, Member, versions } from "./client.mjs";
 import { Fleet, addresses, run } from "./fleet.mjs";
+import { scratch } from "./scratch.mjs";
 import { eventually, within } from "./wait.mjs";
 
-const folder = mkdtempSync(path.join(tmpdir(), "skein-tokens-"));
+const folder = scratch("tokens");
 const file = (name) => path.join(folder, name);
 const [jwksAddress] = await addresses(1);
 const fleet = new Fleet({
