@@ -27,7 +27,10 @@ const (
 
 // GRPC returns the target for gRPC's resolvers, and what the address says about TLS.
 func GRPC(address string) (target string, _ Security) {
-	scheme, rest, _ := strings.Cut(address, "://")
+	scheme, rest, found := strings.Cut(address, "://")
+	if !found {
+		return address, ByOption
+	}
 	target = "dns:///" + strings.TrimSuffix(rest, "/")
 	switch strings.ToLower(scheme) {
 	case "grpc":
@@ -143,11 +146,10 @@ func schemeProblem(u *url.URL) string {
 
 // resolverProblem checks an address with dns: or passthrough:.
 func resolverProblem(u *url.URL, endpoint string) string {
-	_, notNumber := strconv.Atoi(endpoint)
 	switch {
 	case endpoint == "":
 		return "names no handler; its host follows three slashes, as in " + u.Scheme + ":///chat:50051"
-	case notNumber == nil:
+	case isNumber(u.Opaque):
 		return "has a host that gRPC reads as the scheme " + u.Scheme
 	}
 	return endpointProblem(endpoint)
@@ -177,10 +179,23 @@ func endpointProblem(endpoint string) string {
 		return "lists several hosts instead of one name with the addresses of all instances"
 	case err != nil:
 		return "is no host with a port; an IPv6 address needs brackets, as in [fd00::1]:50051"
-	case !hostName.MatchString(host) && !strings.HasPrefix(endpoint, "["):
+	case isNumber(endpoint):
+		return "has a number instead of a host"
+	case !hostName.MatchString(host) && !isIP(host):
 		return "has an invalid host"
 	}
 	return portProblem(port)
+}
+
+// isIP accepts a zone too, as in fe80::1%eth0, unless it would end the path of gRPC's target.
+func isIP(host string) bool {
+	ip, zone, _ := strings.Cut(host, "%")
+	return net.ParseIP(ip) != nil && !strings.ContainsAny(zone, "/?#")
+}
+
+func isNumber(text string) bool {
+	_, err := strconv.Atoi(text)
+	return err == nil
 }
 
 // portProblem accepts the names of ports too, as the net package does.

@@ -18,6 +18,7 @@ func TestAddressesThatCanWork(t *testing.T) {
 		"dns:///chat:50051", "dns:///chat", "dns:chat:50051", "dns://10.0.0.2:53/chat:50051", "dns:///[::1]:50051",
 		"passthrough:///chat:1", "unix:run/chat.sock", "unix:///run/chat.sock", "unix:/run/chat.sock", "unix-abstract:chat",
 		"xds:///chat", "grpc://chat:50051", "GRPC://chat:50051/", "grpcs://[fd00::1]:50051", "grpcs://chat.example",
+		"grpc://[fe80::1%25eth0]:50051", "dns:///[fe80::1%25eth0.7]:50051", "[::ffff:10.0.0.1]:50051", "[chat]:50051",
 		"http://app", "https://user:secret@app.example:8443/skein?key=1",
 	} {
 		if err := check(address); err != nil {
@@ -35,6 +36,8 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		"htps://app.example/skein":      "unknown scheme htps",
 		"dns://chat:50051":              "three slashes",
 		"dns:50051":                     "reads as the scheme dns",
+		"dns:///50051":                  "a number instead of a host",
+		"grpcs://50051":                 "a number instead of a host",
 		"unix://run/chat.sock":          "three slashes",
 		"xds://chat":                    "three slashes",
 		"grpc://chat":                   "has no port",
@@ -54,6 +57,7 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		"dns:///a:1,b:1":                "several hosts",
 		"fd00::1:5005":                  "brackets",
 		"::1:5005":                      "brackets",
+		"[${HANDLER}]:50051":            "invalid host",
 		"${HANDLER}:50051":              "invalid host",
 	} {
 		err := check(address)
@@ -65,6 +69,24 @@ func TestAddressesThatCannotWork(t *testing.T) {
 			if !strings.Contains(err.Error(), part) || strings.Contains(err.Error(), "geheim") {
 				t.Errorf("%s: got %q, want %q and no password", address, err, part)
 			}
+		}
+	}
+}
+
+func TestOnlyASchemeChoosesTLS(t *testing.T) {
+	for _, c := range []struct {
+		address, target string
+		security        handleraddr.Security
+	}{
+		{"grpc://chat:50051/", "dns:///chat:50051", handleraddr.Plaintext},
+		{"GRPCS://chat", "dns:///chat", handleraddr.TLS},
+		{"dns:///chat:50051", "dns:///chat:50051", handleraddr.ByOption},
+		{"grpc:50051", "grpc:50051", handleraddr.ByOption},
+		{"grpc", "grpc", handleraddr.ByOption},
+		{"grpcs", "grpcs", handleraddr.ByOption},
+	} {
+		if target, security := handleraddr.GRPC(c.address); target != c.target || security != c.security {
+			t.Errorf("%s: got %q and %v, want %q and %v", c.address, target, security, c.target, c.security)
 		}
 	}
 }
