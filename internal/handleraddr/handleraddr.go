@@ -93,6 +93,9 @@ func Check(s namespace.Settings) error {
 func problemOf(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
+		if _, err := url.PathUnescape(address); err != nil {
+			return "has a % that must be written as %25, as in [fe80::1%25eth0]:50051"
+		}
 		target, _ := GRPC(address)
 		return endpointProblem(strings.TrimPrefix(target, "dns:///"))
 	}
@@ -187,7 +190,7 @@ func endpointProblem(endpoint string) string {
 	return portProblem(port)
 }
 
-// isIP accepts a zone too, as in fe80::1%eth0, unless it would end the path of gRPC's target.
+// isIP accepts a zone after the address, unless it would end the path of gRPC's target.
 func isIP(host string) bool {
 	ip, zone, _ := strings.Cut(host, "%")
 	return net.ParseIP(ip) != nil && !strings.ContainsAny(zone, "/?#")

@@ -19,6 +19,7 @@ func TestAddressesThatCanWork(t *testing.T) {
 		"passthrough:///chat:1", "unix:run/chat.sock", "unix:///run/chat.sock", "unix:/run/chat.sock", "unix-abstract:chat",
 		"xds:///chat", "grpc://chat:50051", "GRPC://chat:50051/", "grpcs://[fd00::1]:50051", "grpcs://chat.example",
 		"grpc://[fe80::1%25eth0]:50051", "dns:///[fe80::1%25eth0.7]:50051", "[::ffff:10.0.0.1]:50051", "[chat]:50051",
+		"[fe80::1%25lo]:50051", "dns:[fe80::1%lo]:50051",
 		"http://app", "https://user:secret@app.example:8443/skein?key=1",
 	} {
 		if err := check(address); err != nil {
@@ -57,6 +58,8 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		"dns:///a:1,b:1":                "several hosts",
 		"fd00::1:5005":                  "brackets",
 		"::1:5005":                      "brackets",
+		"[fe80::1%lo]:50051":            "written as %25",
+		"grpc://[fe80::1%eth0]:50051":   "written as %25",
 		"[${HANDLER}]:50051":            "invalid host",
 		"${HANDLER}:50051":              "invalid host",
 	} {
