@@ -93,11 +93,12 @@ func Check(s namespace.Settings) error {
 func problemOf(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
-		if _, err := url.PathUnescape(address); err != nil {
+		target, _ := GRPC(address)
+		endpoint, err := url.PathUnescape(strings.TrimPrefix(target, "dns:///"))
+		if err != nil {
 			return "has a % that must be written as %25, as in [fe80::1%25eth0]:50051"
 		}
-		target, _ := GRPC(address)
-		return endpointProblem(strings.TrimPrefix(target, "dns:///"))
+		return endpointProblem(endpoint)
 	}
 	endpoint := strings.TrimPrefix(u.Path+u.Opaque, "/")
 	switch {
@@ -152,7 +153,7 @@ func resolverProblem(u *url.URL, endpoint string) string {
 	switch {
 	case endpoint == "":
 		return "names no handler; its host follows three slashes, as in " + u.Scheme + ":///chat:50051"
-	case isNumber(u.Opaque):
+	case isPort(u.Opaque):
 		return "has a host that gRPC reads as the scheme " + u.Scheme
 	}
 	return endpointProblem(endpoint)
@@ -182,7 +183,7 @@ func endpointProblem(endpoint string) string {
 		return "lists several hosts instead of one name with the addresses of all instances"
 	case err != nil:
 		return "is no host with a port; an IPv6 address needs brackets, as in [fd00::1]:50051"
-	case isNumber(endpoint):
+	case isPort(endpoint):
 		return "has a number instead of a host"
 	case !hostName.MatchString(host) && !isIP(host):
 		return "has an invalid host"
@@ -196,8 +197,8 @@ func isIP(host string) bool {
 	return net.ParseIP(ip) != nil && !strings.ContainsAny(zone, "/?#")
 }
 
-func isNumber(text string) bool {
-	_, err := strconv.Atoi(text)
+func isPort(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 16)
 	return err == nil
 }
 

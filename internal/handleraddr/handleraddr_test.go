@@ -19,7 +19,8 @@ func TestAddressesThatCanWork(t *testing.T) {
 		"passthrough:///chat:1", "unix:run/chat.sock", "unix:///run/chat.sock", "unix:/run/chat.sock", "unix-abstract:chat",
 		"xds:///chat", "grpc://chat:50051", "GRPC://chat:50051/", "grpcs://[fd00::1]:50051", "grpcs://chat.example",
 		"grpc://[fe80::1%25eth0]:50051", "dns:///[fe80::1%25eth0.7]:50051", "[::ffff:10.0.0.1]:50051", "[chat]:50051",
-		"[fe80::1%25lo]:50051", "dns:[fe80::1%lo]:50051",
+		"[fe80::1%25lo]:50051", "dns:[fe80::1%lo]:50051", "[%3A%3A1]:50051",
+		"grpcs://123456789012", // the id of a container can consist of digits
 		"http://app", "https://user:secret@app.example:8443/skein?key=1",
 	} {
 		if err := check(address); err != nil {
