@@ -94,6 +94,29 @@ test("empty charts leave the first screen to the fleet, and appear with their fi
   assert.ok(await page.locator(".plot.rejections").isHidden());
 });
 
+test("the label of an event begins or ends at its own sign, and covers no other label", async () => {
+  const page = await open(scenes.eventful());
+  const plane = page.locator(".plane.events");
+  for (const width of [320, 390, 700, 1024, 1440]) {
+    await page.setViewportSize({ width, height: 900 });
+    await eventually("the charts have the new width", () => plane.evaluate((svg) => svg.viewBox.baseVal.width === svg.parentElement.clientWidth));
+    const { frame, signs, labels } = await plane.evaluate((svg) => {
+      const box = (node) => ({ ...node.getBoundingClientRect().toJSON(), text: node.textContent });
+      return { frame: box(svg), signs: [...svg.querySelectorAll(".sign")].map(box), labels: [...svg.querySelectorAll("text")].map(box) };
+    });
+    for (const start of ["Edge edge-b", "Router router-3"]) assert.ok(labels.some(({ text }) => text.startsWith(start)), `${width} px: no label "${start}"`);
+    for (const label of labels) {
+      const what = `${width} px: "${label.text}"`;
+      const sign = signs.find(({ text }) => text.includes(`${label.text.split(" ")[0]} `));
+      assert.ok([label.left, label.right].some((x) => x >= sign.left && x <= sign.right), `${what} is away from its sign`);
+      assert.ok(label.left >= frame.left && label.right <= frame.right, `${what} leaves the chart`);
+      const covered = labels.filter((other) => other !== label && other.top === label.top && other.left < label.right && label.left < other.right);
+      assert.deepEqual(covered, [], what);
+    }
+  }
+  await checkScreens(page, "example-eventful");
+});
+
 test("Tab reaches every control, and the focus is visible", async () => {
   await checkTabOrder(await open(scenes.incident()));
 });

@@ -21,13 +21,26 @@ const bad = new Set(["vanished", "problem"]);
 export const eventsHeight = 46;
 const lineY = 37;
 const rowsY = [26, 11];
-const letter = 6.6; // average width in pixels
+const fontSize = 12; // of .plane text
 const near = 13;
-const longest = 46; // letters of a text
+const longest = 300; // pixels of a text
+const indent = 4; // between a stem and its text
+const apart = 8; // between a text and other texts or stems
+
+// Events are labelled from right to left. In this order of places, a label leaves room for the stem of the next one.
+const places = [{ side: 1, row: 0 }, { side: 1, row: 1 }, { side: -1, row: 1 }, { side: -1, row: 0 }];
+
+const ruler = document.createElement("canvas").getContext("2d");
 
 interface Mark {
   x: number;
   events: FleetEvent[];
+}
+
+interface Span {
+  row: number;
+  from: number;
+  to: number;
 }
 
 /** marks groups events that are too close to each other. */
@@ -50,28 +63,53 @@ export function isBad(mark: Mark): boolean {
 
 /** drawEvents draws the line, and as many texts as there is space for. The latest event is the most important one. */
 export function drawEvents(scale: Scale, all: Mark[]): SVGElement[] {
-  const free = rowsY.map(() => scale.width);
-  const drawn = [...all].reverse().map((mark) => {
-    const kind = mark.events.find((event) => bad.has(event.kind))?.kind ?? mark.events.at(-1)?.kind ?? "";
-    const sign = svg("g", { class: isBad(mark) ? "sign bad" : "sign", transform: `translate(${mark.x.toFixed(1)} ${lineY})` },
-      svg("title", {}, mark.events.map((event) => `${clock(event.time)} ${event.text}`).join("\n")),
-      svg("circle", { r: 7 }), path(signs[kind] ?? arrows, "glyph"));
-    const text = shorten(mark.events);
-    const width = text.length * letter;
-    const start = Math.max(0, Math.min(mark.x - 6, scale.width - width));
-    const row = free.findIndex((end) => start + width <= end);
-    if (row < 0) return [sign];
-    for (let i = 0; i <= row; i++) free[i] = Math.min(free[i] ?? 0, start - 10);
-    return [sign, label(start, rowsY[row] ?? 0, text, isBad(mark) ? "bad" : "")];
-  });
-  return [path(`M0 ${lineY}H${scale.width}`, "rail"), ...drawn.flat()];
+  if (ruler) ruler.font = `${fontSize}px ${getComputedStyle(document.body).fontFamily}`;
+  const taken: Span[] = [];
+  const drawn = [...all].reverse().flatMap((mark) => [...flag(mark, scale.width, taken), sign(mark)]);
+  return [path(`M0 ${lineY}H${scale.width}`, "rail"), ...drawn];
 }
 
-function shorten(events: FleetEvent[]): string {
+function sign(mark: Mark): SVGElement {
+  const kind = mark.events.find((event) => bad.has(event.kind))?.kind ?? mark.events.at(-1)?.kind ?? "";
+  return svg("g", { class: isBad(mark) ? "sign bad" : "sign", transform: `translate(${mark.x.toFixed(1)} ${lineY})` },
+    svg("title", {}, mark.events.map((event) => `${clock(event.time)} ${event.text}`).join("\n")),
+    svg("circle", { r: 7 }), path(signs[kind] ?? arrows, "glyph"));
+}
+
+// flag draws a text on a stem that rises from its sign, and adds their space to taken. Without space, it draws nothing.
+function flag(mark: Mark, width: number, taken: Span[]): SVGElement[] {
+  const { x, events } = mark;
+  const text = shorten(events, Math.min(longest, Math.max(x, width - x) - indent));
+  const length = indent + measure(text);
+  const isFree = ({ row, from, to }: Span) =>
+    from >= 0 && to <= width && taken.every((other) => other.row !== row || to + apart <= other.from || other.to + apart <= from);
+  for (const { side, row } of places) {
+    const end = x + side * length;
+    const spans = [{ row, from: Math.min(x, end), to: Math.max(x, end) }, { row: 0, from: x, to: x }];
+    if (!spans.every(isFree)) continue;
+    taken.push(...spans);
+    const y = rowsY[row] ?? 0;
+    const look = isBad(mark) ? "bad" : "";
+    return [path(`M${x.toFixed(1)} ${lineY}V${y - 10}`, `stem ${look}`), label(x + side * indent, y, text, look, side > 0 ? "start" : "end")];
+  }
+  return [];
+}
+
+function shorten(events: FleetEvent[], pixels: number): string {
   const all = events.map(({ text }) => text).join("; ");
-  if (all.length <= longest) return all;
-  const first = events.find(({ kind }) => bad.has(kind)) ?? events[0];
-  const text = first?.text ?? "";
+  if (measure(all) <= pixels) return all;
+  const text = (events.find(({ kind }) => bad.has(kind)) ?? events[0])?.text ?? "";
   const more = events.length > 1 ? ` (+${events.length - 1})` : "";
-  return (text.length > longest ? `${text.slice(0, longest).trimEnd()}…` : text) + more;
+  if (measure(text + more) <= pixels) return text + more;
+  let start = "";
+  for (const letter of text) {
+    if (measure(`${start}${letter}…${more}`) > pixels) break;
+    start += letter;
+  }
+  return `${start.trimEnd()}…${more}`;
+}
+
+// measure returns the width of a text in the charts' font, whose digits are all as wide as a zero.
+function measure(text: string): number {
+  return ruler?.measureText(text.replace(/\d/g, "0")).width ?? text.length * fontSize;
 }
