@@ -150,10 +150,11 @@ func schemeProblem(u *url.URL) string {
 
 // resolverProblem checks an address with dns: or passthrough:.
 func resolverProblem(u *url.URL, endpoint string) string {
+	_, notNumber := strconv.Atoi(u.Opaque)
 	switch {
 	case endpoint == "":
 		return "names no handler; its host follows three slashes, as in " + u.Scheme + ":///chat:50051"
-	case isPort(u.Opaque):
+	case notNumber == nil:
 		return "has a host that gRPC reads as the scheme " + u.Scheme
 	}
 	return endpointProblem(endpoint)

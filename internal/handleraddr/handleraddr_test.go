@@ -38,6 +38,7 @@ func TestAddressesThatCannotWork(t *testing.T) {
 		"htps://app.example/skein":      "unknown scheme htps",
 		"dns://chat:50051":              "three slashes",
 		"dns:50051":                     "reads as the scheme dns",
+		"dns:70000":                     "reads as the scheme dns",
 		"dns:///50051":                  "a number instead of a host",
 		"grpcs://50051":                 "a number instead of a host",
 		"unix://run/chat.sock":          "three slashes",
