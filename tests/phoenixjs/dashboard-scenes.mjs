@@ -170,18 +170,10 @@ export function small({ clients = () => 6, sampled = () => true }, end = Date.no
   return { overview: { time, instance, planner, version, rebalancing, headline, edges, presence: ["p1"], routers: [router("r1", 2)] }, timeline: { recent } };
 }
 
-/** eventful is a small fleet with more events than the page can label. Each one has a different first word. */
-export function eventful(end = Date.now()) {
+/** eventful is a small fleet with events, each given as its age in seconds, its kind and its text. */
+export function eventful(events, end = Date.now()) {
   const scene = small({}, end);
-  scene.timeline.events = [
-    [172, "drain", "Drain of EDGE-WEST-MAIN-WWW0 started"],
-    [140, "left", "EDGE-WEST-MAIN-WWW0 left the fleet after a long drain of all of its clients"],
-    [105, "plan", "Rebalancing started"],
-    [75, "plan", "10,014 clients moved to e3"],
-    [45, "version", "Routers run 0.1.1"],
-    [20, "vanished", "Router router-3 vanished"],
-    [8, "problem", "Edge edge-b delivers messages 0.7 s late: 1 % of them need at least this time"],
-  ].map(([age, kind, text]) => ({ time: at(end, age), kind, text }));
+  scene.timeline.events = events.map(([age, kind, text]) => ({ time: at(end, age), kind, text }));
   return scene;
 }
 

@@ -94,28 +94,56 @@ test("empty charts leave the first screen to the fleet, and appear with their fi
   assert.ok(await page.locator(".plot.rejections").isHidden());
 });
 
-test("the label of an event begins or ends at its own sign, and covers no other label", async () => {
-  const page = await open(scenes.eventful());
-  const plane = page.locator(".plane.events");
-  for (const width of [320, 390, 700, 1024, 1440]) {
-    await page.setViewportSize({ width, height: 900 });
-    await eventually("the charts have the new width", () => plane.evaluate((svg) => svg.viewBox.baseVal.width === svg.parentElement.clientWidth));
-    const { frame, signs, labels } = await plane.evaluate((svg) => {
-      const box = (node) => ({ ...node.getBoundingClientRect().toJSON(), text: node.textContent });
-      return { frame: box(svg), signs: [...svg.querySelectorAll(".sign")].map(box), labels: [...svg.querySelectorAll("text")].map(box) };
-    });
-    for (const start of ["Edge edge-b", "Router router-3"]) assert.ok(labels.some(({ text }) => text.startsWith(start)), `${width} px: no label "${start}"`);
-    for (const label of labels) {
-      const what = `${width} px: "${label.text}"`;
-      const sign = signs.find(({ text }) => text.includes(`${label.text.split(" ")[0]} `));
-      assert.ok([label.left, label.right].some((x) => x >= sign.left && x <= sign.right), `${what} is away from its sign`);
-      assert.ok(label.left >= frame.left && label.right <= frame.right, `${what} leaves the chart`);
-      const covered = labels.filter((other) => other !== label && other.top === label.top && other.left < label.right && label.left < other.right);
-      assert.deepEqual(covered, [], what);
+// Even a phone must have labels that begin as in shown.
+for (const { name, events, shown } of [
+  {
+    name: "more events than labels",
+    events: [
+      [172, "drain", "Drain of EDGE-WEST-MAIN-WWW0 started"],
+      [140, "left", "EDGE-WEST-MAIN-WWW0 left the fleet after a long drain of all of its clients"],
+      [105, "plan", "Rebalancing started"],
+      [75, "plan", "10,014 clients moved to e3"],
+      [45, "version", "Routers run 0.1.1"],
+      [20, "vanished", "Router router-3 vanished"],
+      [8, "problem", "Edge edge-b delivers messages 0.7 s late: 1 % of them need at least this time"],
+    ],
+    shown: ["Edge edge-b delivers messages", "Router router-3 vanished"],
+  },
+  {
+    name: "a problem before another event",
+    events: [[130, "vanished", "Router r3 vanished"], [60, "plan", "10,014 clients moved to e3"]],
+    shown: ["Router r3 vanished", "10,014 clients moved to e3"],
+  },
+  { name: "a long name in the middle", events: [[90, "vanished", "Edge edge-7d9f8c6b5-x2x4q vanished"]], shown: ["Edge edge-7d9f8c6b5-x2x4q vanished"] },
+]) {
+  test(`each label of an event is joined to its own sign, and covers nothing: ${name}`, async () => {
+    const page = await open(scenes.eventful(events));
+    const plane = page.locator(".plane.events");
+    for (const width of [320, 390, 700, 1024, 1440]) {
+      await page.setViewportSize({ width, height: 900 });
+      await eventually("the charts have the new width", () => plane.evaluate((svg) => svg.viewBox.baseVal.width === svg.parentElement.clientWidth));
+      const { right, labels } = await plane.evaluate((svg) => {
+        const signs = [...svg.querySelectorAll(".sign")];
+        const describe = (text) => {
+          const { x, y, width: length } = text.getBBox();
+          const sign = signs.find(({ textContent }) => textContent.includes(` ${text.textContent.replace("…", "")}`));
+          const stem = text.previousElementSibling.getPointAtLength(0).x;
+          return { text: text.textContent, y, from: x, to: x + length, stem, sign: sign.transform.baseVal.getItem(0).matrix.e };
+        };
+        return { right: svg.viewBox.baseVal.width, labels: [...svg.querySelectorAll("text")].map(describe) };
+      });
+      for (const start of shown) assert.ok(labels.some(({ text }) => text.startsWith(start)), `${width} px: no label "${start}"`);
+      for (const label of labels) {
+        const what = `${width} px: "${label.text}"`;
+        const covers = (from, to) => from <= label.to + 2 && to >= label.from - 2;
+        assert.ok(Math.abs(label.stem - label.sign) < 1 && covers(label.stem, label.stem), `${what} is not joined to its sign`);
+        assert.ok(label.from > -2 && label.to < right + 2, `${what} leaves the chart`);
+        const collides = (other) => (other.y === label.y ? covers(other.from, other.to) : other.y < label.y && covers(other.stem, other.stem));
+        assert.deepEqual(labels.filter((other) => other !== label && collides(other)), [], what);
+      }
     }
-  }
-  await checkScreens(page, "example-eventful");
-});
+  });
+}
 
 test("Tab reaches every control, and the focus is visible", async () => {
   await checkTabOrder(await open(scenes.incident()));

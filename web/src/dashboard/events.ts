@@ -18,17 +18,13 @@ const signs: Record<string, string> = {
 const arrows = "M-3.6-1.6H3.4L1.4-3.4M3.6 1.6H-3.4L-1.4 3.4";
 const bad = new Set(["vanished", "problem"]);
 
-export const eventsHeight = 46;
-const lineY = 37;
-const rowsY = [26, 11];
+export const eventsHeight = 54;
+const lineY = 45;
 const fontSize = 12; // of .plane text
 const near = 13;
-const longest = 300; // pixels of a text
-const indent = 4; // between a stem and its text
-const apart = 8; // between a text and other texts or stems
-
-// Events are labelled from right to left. In this order of places, a label leaves room for the stem of the next one.
-const places = [{ side: 1, row: 0 }, { side: 1, row: 1 }, { side: -1, row: 1 }, { side: -1, row: 0 }];
+const shortest = 80; // pixels of room that a text needs
+const longest = 300;
+const apart = 10; // between a text and the next text or stem
 
 const ruler = document.createElement("canvas").getContext("2d");
 
@@ -37,10 +33,10 @@ interface Mark {
   events: FleetEvent[];
 }
 
-interface Span {
-  row: number;
-  from: number;
-  to: number;
+// Marks get their labels from right to left. These are the right ends of the free space in the two rows.
+interface Free {
+  lower: number;
+  upper: number;
 }
 
 /** marks groups events that are too close to each other. */
@@ -64,8 +60,8 @@ export function isBad(mark: Mark): boolean {
 /** drawEvents draws the line, and as many texts as there is space for. The latest event is the most important one. */
 export function drawEvents(scale: Scale, all: Mark[]): SVGElement[] {
   if (ruler) ruler.font = `${fontSize}px ${getComputedStyle(document.body).fontFamily}`;
-  const taken: Span[] = [];
-  const drawn = [...all].reverse().flatMap((mark) => [...flag(mark, scale.width, taken), sign(mark)]);
+  const free = { lower: scale.width, upper: scale.width };
+  const drawn = [...all].reverse().flatMap((mark) => [...callout(mark, free), sign(mark)]);
   return [path(`M0 ${lineY}H${scale.width}`, "rail"), ...drawn];
 }
 
@@ -76,23 +72,21 @@ function sign(mark: Mark): SVGElement {
     svg("circle", { r: 7 }), path(signs[kind] ?? arrows, "glyph"));
 }
 
-// flag draws a text on a stem that rises from its sign, and adds their space to taken. Without space, it draws nothing.
-function flag(mark: Mark, width: number, taken: Span[]): SVGElement[] {
+// callout draws a text on a line, with a stem to its sign, and takes their space from free. Without room, it draws nothing.
+function callout(mark: Mark, free: Free): SVGElement[] {
   const { x, events } = mark;
-  const text = shorten(events, Math.min(longest, Math.max(x, width - x) - indent));
-  const length = indent + measure(text);
-  const isFree = ({ row, from, to }: Span) =>
-    from >= 0 && to <= width && taken.every((other) => other.row !== row || to + apart <= other.from || other.to + apart <= from);
-  for (const { side, row } of places) {
-    const end = x + side * length;
-    const spans = [{ row, from: Math.min(x, end), to: Math.max(x, end) }, { row: 0, from: x, to: x }];
-    if (!spans.every(isFree)) continue;
-    taken.push(...spans);
-    const y = rowsY[row] ?? 0;
-    const look = isBad(mark) ? "bad" : "";
-    return [path(`M${x.toFixed(1)} ${lineY}V${y - 10}`, `stem ${look}`), label(x + side * indent, y, text, look, side > 0 ? "start" : "end")];
-  }
-  return [];
+  const room = Math.max(free.lower, free.upper);
+  if (x > free.lower || room < shortest) return [];
+  const text = shorten(events, Math.min(longest, room));
+  const width = measure(text);
+  // In the lower row, a text that extends to the left would block the stems of earlier events.
+  const row = x + width > free.lower && Math.max(x, width) <= free.upper ? "upper" : "lower";
+  const start = x + width <= free[row] ? x : Math.max(0, x - width);
+  free.lower = x - apart;
+  free[row] = start - apart;
+  const y = row === "upper" ? 15 : 33;
+  const look = isBad(mark) ? "bad" : "";
+  return [path(`M${x.toFixed(1)} ${lineY}V${y}M${start.toFixed(1)} ${y}h${width.toFixed(1)}`, `stem ${look}`), label(start, y - 4, text, look)];
 }
 
 function shorten(events: FleetEvent[], pixels: number): string {
