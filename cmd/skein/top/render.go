@@ -45,9 +45,9 @@ type column struct {
 	text  func(*edge) string
 }
 
-func columns() []column {
+func columns(name func(*edge) string) []column {
 	return []column{
-		{"EDGE", 14, true, 0, func(e *edge) string { return e.last.GetId() }},
+		{"EDGE", nameWidth, true, 0, name},
 		{"STATE", 8, true, 3, func(e *edge) string { return state(e.last) }},
 		{"CONNS", 6, false, 0, func(e *edge) string { return thousands(float64(e.last.GetConnections())) }},
 		{"CHANNELS", 8, false, 2, func(e *edge) string { return thousands(float64(e.last.GetChannels())) }},
@@ -62,17 +62,34 @@ func columns() []column {
 }
 
 const (
-	gap      = 2  // spaces between columns
-	minSpark = 8  // narrower sparklines are omitted
-	maxSpark = 60 // one character per rate
+	gap       = 2  // spaces between columns
+	minSpark  = 8  // narrower sparklines are omitted
+	maxSpark  = 60 // one character per rate
+	nameWidth = 14
 )
 
+// namer returns the function that names these edges in their column. If long names differ only at
+// their end, as those of pods do, it keeps the end.
+func namer(edges []*edge) func(*edge) string {
+	starts := map[string]int{}
+	for _, e := range edges {
+		starts[cut(e.last.GetId(), nameWidth)]++
+	}
+	return func(e *edge) string {
+		id := e.last.GetId()
+		if runes := []rune(id); len(runes) > nameWidth && starts[cut(id, nameWidth)] > 1 {
+			return "…" + string(runes[len(runes)-nameWidth+1:])
+		}
+		return id
+	}
+}
+
 // fit returns the columns for a width, and the remaining width for the sparkline.
-func fit(width int) ([]column, int) {
+func fit(all []column, width int) ([]column, int) {
 	for level := 4; ; level-- {
 		var chosen []column
 		used := 0
-		for _, c := range columns() {
+		for _, c := range all {
 			if c.level <= level {
 				chosen = append(chosen, c)
 				used += c.width + gap
@@ -87,7 +104,8 @@ func fit(width int) ([]column, int) {
 // render returns the view. No line is wider than the screen.
 func (h *history) render(s screen) string {
 	lines := h.head(s)
-	chosen, spark := fit(s.width)
+	edges := h.sorted(s.busiest)
+	chosen, spark := fit(columns(namer(edges)), s.width)
 	header := make([]string, 0, len(chosen)+1)
 	for _, c := range chosen {
 		header = append(header, c.cell(c.title))
@@ -96,7 +114,6 @@ func (h *history) render(s screen) string {
 		header = append(header, "TREND")
 	}
 	lines = append(lines, s.theme.dim.Render(cut(strings.Join(header, strings.Repeat(" ", gap)), s.width)))
-	edges := h.sorted(s.busiest)
 	room := len(edges)
 	if s.height > 0 {
 		room = max(1, s.height-len(lines)-1) // one for the footer

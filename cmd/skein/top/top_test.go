@@ -90,6 +90,25 @@ func TestRenderFitsEveryScreen(t *testing.T) {
 	})
 }
 
+func TestLongNamesOfEdgesDiffer(t *testing.T) {
+	for _, shown := range []map[string]string{
+		{"skein-edge-7d9c6b5f48-hv6rc": "…c6b5f48-hv6rc", "skein-edge-7d9c6b5f48-m4qzt": "…c6b5f48-m4qzt", "spare": "spare"},
+		{"ip-10-0-1-5.ec2.internal": "ip-10-0-1-5.e…", "ip-10-0-1-6.ec2.internal": "ip-10-0-1-6.e…"},
+	} {
+		f, h := &fleetv1.Fleet{}, newHistory()
+		for id := range shown {
+			f.Edges = append(f.Edges, &fleetv1.Edge{Id: id})
+		}
+		h.add(Sample{Fleet: f}, noon())
+		view := h.render(screen{width: 80})
+		for id, want := range shown {
+			if !strings.Contains(view, "\n"+want+" ") {
+				t.Errorf("%s is not shown as %s:\n%s", id, want, view)
+			}
+		}
+	}
+}
+
 func TestRates(t *testing.T) {
 	h := watched(4, 1)
 	e := h.edges["edge-1"]
