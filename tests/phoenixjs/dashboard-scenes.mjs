@@ -170,10 +170,10 @@ export function small({ clients = () => 6, sampled = () => true }, end = Date.no
   return { overview: { time, instance, planner, version, rebalancing, headline, edges, presence: ["p1"], routers: [router("r1", 2)] }, timeline: { recent } };
 }
 
-/** eventful is a small fleet with events, each given as its age in seconds, its kind and its text. */
+/** eventful is a small fleet with events, each given as its age in seconds, its kind, its text and its subject. */
 export function eventful(events, end = Date.now()) {
   const scene = small({}, end);
-  scene.timeline.events = events.map(([age, kind, text]) => ({ time: at(end, age), kind, text }));
+  scene.timeline.events = events.map(([age, kind, text, subject]) => ({ time: at(end, age), kind, text, subject }));
   return scene;
 }
 

@@ -145,6 +145,52 @@ for (const { name, events, shown } of [
   });
 }
 
+test("the label of an event shortens a long name, and not what happened", async () => {
+  const pod = "production-skein-edge-7d9c6b5f48-hv6rc";
+  const page = await open(scenes.eventful([[20, "drain", `Edge ${pod} accepts clients again`, pod]]));
+  assert.match(await page.locator(".plane.events text").textContent(), /^Edge production.*…hv6rc accepts clients again$/);
+});
+
+test("the chart of a rebalance keeps its own times, target and names, until something else happens", async () => {
+  const scene = JSON.parse(JSON.stringify(scenes.filling()).replace(/"(e\d)"/g, '"skein-edge-7d9c6b5f48-$1"'));
+  const page = await open(scene);
+  const advance = (seconds, changes) => {
+    for (let i = 0; i < seconds; i++) fake.send("fleet", "overview", { changed: { ...scenes.next(scene).changed, ...changes } });
+  };
+  const namesFit = async () => {
+    for (const width of [390, 1440]) {
+      await page.setViewportSize({ width, height: 900 });
+      await eventually(`the names of edges fit into ${width} px`, () => page.locator(".plane.clients").evaluate((svg) => {
+        const boxes = [...svg.querySelectorAll(".name")].map((name) => name.getBBox());
+        const end = svg.parentElement.clientWidth;
+        return svg.viewBox.baseVal.width === end && boxes.length > 0 && boxes.every((box) => box.x >= 0 && box.x + box.width <= end);
+      }));
+    }
+  };
+  await namesFit();
+
+  // The chart covers a minute, of which 41 s have passed.
+  const end = await page.evaluate((time) => new Date(time).toTimeString().slice(0, 8), Date.parse(scene.overview.time) + 19_000);
+  const edges = scene.overview.edges.map((edge) => ({ ...edge, target: 9000 }));
+  advance(40, { rebalancing: { phase: "PHASE_BALANCED" }, edges });
+  await eventually("the charts have all values", async () =>
+    Number(await page.getByRole("slider").getAttribute("aria-valuemax")) === Math.round(Date.parse(scene.overview.time) / 1000));
+  assert.equal(await page.locator("#charts-title").textContent(), "Last rebalance");
+  assert.equal(await page.locator(".plane.axis .now").textContent(), end);
+  assert.deepEqual(await page.locator(".plane.clients .tick").allTextContents(), ["8,000"]);
+  await namesFit();
+
+  advance(1, { rebalancing: { phase: "PHASE_BALANCED" }, latestEvents: [{ time: scene.overview.time, kind: "drain", text: "Edge e1 drains" }] });
+  await page.locator(".plane.events text", { hasText: "Edge e1 drains" }).waitFor();
+});
+
+test("the page does not call a fleet with an empty edge balanced", async () => {
+  const scene = scenes.small({});
+  scene.overview.edges = [0, 24, 24].map((connections, i) => ({ id: `e${i}`, state: "EDGE_STATE_READY", connections, target: 16 }));
+  await (await open(scene)).getByText("The edges differ, but too few clients would move for a rebalance to start by itself.").waitFor();
+  await (await open(scenes.healthy())).getByText("Balanced. No clients need to move.").waitFor();
+});
+
 test("Tab reaches every control, and the focus is visible", async () => {
   await checkTabOrder(await open(scenes.incident()));
 });

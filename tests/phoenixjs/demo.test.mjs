@@ -81,6 +81,8 @@ test("the page shows the protocol frames", async () => {
   await alice.page.click("#probe");
   await alice.page.locator("#trip-summary", { hasText: "median" }).waitFor();
   await alice.picture("wire");
+  await alice.page.setViewportSize({ width: 1280, height: 500 });
+  assert.equal(await alice.page.evaluate(() => document.documentElement.scrollHeight), 500, "the frames make the page taller than its window");
 });
 
 test("a reload keeps the name and the messages", async () => {

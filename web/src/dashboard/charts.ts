@@ -116,6 +116,18 @@ export function label(x: number, y: number, text: string, kind = "", anchor = "s
   return svg("text", { x: round(x), y: round(y), class: kind, "text-anchor": anchor }, text);
 }
 
+const fontSize = 12; // of .plane text
+const ruler = document.createElement("canvas").getContext("2d");
+let fontFamily: string | undefined;
+
+/** measure returns the width of a label in pixels. In the charts, all digits are as wide as a zero. */
+export function measure(text: string, weight: "normal" | "bold" = "normal"): number {
+  if (!ruler) return text.length * fontSize;
+  fontFamily ??= getComputedStyle(document.body).fontFamily;
+  ruler.font = `${weight} ${fontSize}px ${fontFamily}`;
+  return ruler.measureText(text.replace(/\d/g, "0")).width;
+}
+
 /** below returns the largest round number that is not above a value. */
 export function below(value: number): number {
   if (value <= 0) return 0;

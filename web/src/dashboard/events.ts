@@ -1,7 +1,7 @@
 // The line with the events of the fleet above the charts.
 
 import { svg } from "../dom";
-import { label, path, type Scale } from "./charts";
+import { label, measure, path, type Scale } from "./charts";
 import { clock } from "./format";
 import type { FleetEvent } from "./proto";
 
@@ -20,13 +20,10 @@ const bad = new Set(["vanished", "problem"]);
 
 export const eventsHeight = 54;
 const lineY = 45;
-const fontSize = 12; // of .plane text
 const near = 13;
 const shortest = 80; // pixels of room that a text needs
 const longest = 300;
 const apart = 10; // between a text and the next text or stem
-
-const ruler = document.createElement("canvas").getContext("2d");
 
 interface Mark {
   x: number;
@@ -59,14 +56,13 @@ export function isBad(mark: Mark): boolean {
 
 /** drawEvents draws the line, and as many texts as there is space for. The latest event is the most important one. */
 export function drawEvents(scale: Scale, all: Mark[]): SVGElement[] {
-  if (ruler) ruler.font = `${fontSize}px ${getComputedStyle(document.body).fontFamily}`;
   const free = { lower: scale.width, upper: scale.width };
   const drawn = [...all].reverse().flatMap((mark) => [...callout(mark, free), sign(mark)]);
   return [path(`M0 ${lineY}H${scale.width}`, "rail"), ...drawn];
 }
 
 function sign(mark: Mark): SVGElement {
-  const kind = mark.events.find((event) => bad.has(event.kind))?.kind ?? mark.events.at(-1)?.kind ?? "";
+  const kind = principal(mark.events)?.kind ?? "";
   return svg("g", { class: isBad(mark) ? "sign bad" : "sign", transform: `translate(${mark.x.toFixed(1)} ${lineY})` },
     svg("title", {}, mark.events.map((event) => `${clock(event.time)} ${event.text}`).join("\n")),
     svg("circle", { r: 7 }), path(signs[kind] ?? arrows, "glyph"));
@@ -89,11 +85,21 @@ function callout(mark: Mark, free: Free): SVGElement[] {
   return [path(`M${x.toFixed(1)} ${lineY}V${y}M${start.toFixed(1)} ${y}h${width.toFixed(1)}`, `stem ${look}`), label(start, y - 4, text, look)];
 }
 
+// principal returns the event that gives a mark its sign, and its label if not all texts fit.
+function principal(events: FleetEvent[]): FleetEvent | undefined {
+  return events.find(({ kind }) => bad.has(kind)) ?? events[0];
+}
+
 function shorten(events: FleetEvent[], pixels: number): string {
   const all = events.map(({ text }) => text).join("; ");
   if (measure(all) <= pixels) return all;
-  const text = (events.find(({ kind }) => bad.has(kind)) ?? events[0])?.text ?? "";
+  const { text: whole = "", subject = "" } = principal(events) ?? {};
   const more = events.length > 1 ? ` (+${events.length - 1})` : "";
+  // What happened follows the name, so a long name loses its middle first. The names of pods differ at their end.
+  let text = whole;
+  for (let kept = subject.length - 7; kept >= 10 && measure(text + more) > pixels; kept--) {
+    text = whole.replace(subject, () => `${subject.slice(0, kept)}…${subject.slice(-5)}`);
+  }
   if (measure(text + more) <= pixels) return text + more;
   let start = "";
   for (const letter of text) {
@@ -101,9 +107,4 @@ function shorten(events: FleetEvent[], pixels: number): string {
     start += letter;
   }
   return `${start.trimEnd()}…${more}`;
-}
-
-// measure returns the width of a text in the charts' font, whose digits are all as wide as a zero.
-function measure(text: string): number {
-  return ruler?.measureText(text.replace(/\d/g, "0")).width ?? text.length * fontSize;
 }

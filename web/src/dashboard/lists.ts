@@ -2,7 +2,7 @@
 
 import { el, svg, type Child } from "../dom";
 import { bytes, count, minute, missing, rate } from "./format";
-import type { Overview, Rebalancing } from "./proto";
+import type { Edge, Overview, Rebalancing } from "./proto";
 import { act, id, stable } from "./show";
 import type { State } from "./state";
 
@@ -17,7 +17,7 @@ export function fleetHead({ rebalancing = {}, edges = [] }: Overview): Child[] {
   const paused = rebalancing.overrides?.paused;
   return [
     el("h2", { id: "fleet-title" }, "Fleet"),
-    el("p", { title: rebalancing.reason }, planner(rebalancing)),
+    el("p", { title: rebalancing.reason }, planner(rebalancing, uneven(edges))),
     el("div", { class: "tools" },
       groups.size > 1 && act("Start a rollout…", { action: "rollout" }, "button"),
       edges.length > 1 && /BALANCED|WAITING/.test(rebalancing.phase ?? "") && act("Rebalance now…", { action: "apply" }, "button"),
@@ -32,9 +32,16 @@ const phases: Record<string, string> = {
   PHASE_DRAINING: "Draining",
 };
 
-function planner({ phase, reason = "", gates = [], overrides, moved }: Rebalancing): string {
+// uneven reports whether the table visibly contradicts the word "balanced": over 5 % of all clients are above a target.
+function uneven(edges: Edge[]): boolean {
+  const total = edges.reduce((sum, { connections = 0 }) => sum + connections, 0);
+  return edges.reduce((sum, { connections = 0, target = connections }) => sum + Math.max(0, connections - target), 0) > total * 0.05;
+}
+
+function planner({ phase, reason = "", gates = [], overrides, moved }: Rebalancing, differ: boolean): string {
   if (phase === "PHASE_BALANCED" && gates.length > 0) return `Balanced. Clients cannot be moved now: ${gates.map((gate) => gate.reason ?? gate.name).join("; ")}.`;
   if (overrides?.paused) return overrides.pausedBy ? `Rebalancing is paused by ${overrides.pausedBy}.` : "Rebalancing is paused.";
+  if (phase === "PHASE_BALANCED" && differ) return "The edges differ, but too few clients would move for a rebalance to start by itself.";
   if (phase === "PHASE_BALANCED") return "Balanced. No clients need to move.";
   const state = phases[phase ?? ""] ?? "No presence instance balances the edges";
   const why = [moved ? "" : reason, ...gates.map((gate) => gate.reason ?? gate.name)]; // the reason has the numbers of the start

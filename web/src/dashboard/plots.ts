@@ -1,7 +1,7 @@
 // The charts: clients, connects and disconnects, rejected sockets and joins, and delivery.
 
 import { svg } from "../dom";
-import { area, bars, below, bins, label, line, path, type Points, type Scale } from "./charts";
+import { area, bars, below, bins, label, line, measure, path, type Points, type Scale } from "./charts";
 import { count, latency, missing, rate } from "./format";
 import { bridged, sampled } from "./gaps";
 import { select, sum, type Track } from "./history";
@@ -36,6 +36,7 @@ export interface View {
 }
 
 const alertMs = 500; // as the alert SkeinDeliverySlow
+const longestName = 260; // pixels
 
 /** plots returns the charts of a view. */
 export function plots(view: View, scale: Scale): Plot[] {
@@ -110,16 +111,25 @@ function lines(view: View, edges: [string, number[]][], scale: Scale, height: nu
   }
   const growing = (values: number[]) => (values.findLast((value) => !Number.isNaN(value)) ?? 0) < target * 0.98;
   // Names are where the lines are not: these lead from both sides to the target.
-  const x = scale.x(now);
-  const right = scale.width - x > 90;
+  const x = Math.min(scale.x(now), scale.width);
+  const texts = groups.map(({ names }) => groupName(names, Math.min(longestName, Math.max(x, scale.width - x) - 6)));
+  const right = texts.every((text) => x + 6 + measure(text, "bold") <= scale.width);
   const name = (value: number) => y(value) + (value > target === right ? -7 : 15);
   const forecast = until > now && ends.map(({ value }) => `M${scale.x(now).toFixed(1)} ${y(value).toFixed(1)}L${scale.x(until).toFixed(1)} ${y(target).toFixed(1)}`).join("");
   return [
     ...grid(view, scale, y(target), count(target), "target"),
     path(forecast || "", "forecast"),
     ...shown.map((points) => path(line(scale, points, y), growing(points.values) ? "line moving" : "line soft")),
-    ...groups.map(({ names, value }) => label(right ? x + 6 : x - 6, name(value), names.sort().length > 3 ? `${names[0]} to ${names.at(-1)}` : names.join(", "), "name halo", right ? "start" : "end")),
+    ...groups.map(({ value }, i) => label(right ? x + 6 : x - 6, name(value), texts[i] ?? "", "name halo", right ? "start" : "end")),
   ];
+}
+
+// groupName names the edges whose lines end at one place, within a width.
+function groupName(names: string[], pixels: number): string {
+  const [first = "", ...others] = names.sort();
+  const text = others.length > 2 ? `${first} to ${others.at(-1)}` : names.join(", ");
+  if (measure(text, "bold") <= pixels) return text;
+  return others.length > 0 ? `${names.length} edges` : `…${first.slice(-12)}`;
 }
 
 const closeReasons = [["client", "closed by the client", "gray light"], ["network", "connection lost", "gray"], ["moved", "moved by Skein", "hatch"], ["slow", "too slow", "gold"], ["other", "other", "violet"]] as const;

@@ -30,7 +30,7 @@ export class Charts {
   private readonly cursor = el("div", { class: "cursor", role: "slider", tabindex: 0, "aria-label": "Time in the charts" });
   private zoom: Zoom = "hour";
   private selected = false; // the user selected the range
-  private plan: { from: number; to: number } | null = null;
+  private plan: { from: number; to: number; target: number } | null = null;
   private overview: Overview | null = null;
   private at: number | null = null; // the time under the pointer, or that the keyboard selected
   private drawn = "";
@@ -63,20 +63,21 @@ export class Charts {
     this.draw();
   }
 
-  // The charts show a rebalance while connections move, and otherwise the shortest range with
-  // all values, unless the user selected a range.
+  // The charts show a rebalance while connections move and shortly afterwards, if it hides no later event.
+  // Otherwise, they show the shortest range with all values, unless the user selected a range.
   private followPlan(overview: Overview): void {
     const now = Date.parse(overview.time);
     const { began, secondsLeft = 0 } = overview.rebalancing ?? {};
     if (began) {
       const from = Date.parse(began) - 15 * second;
-      this.plan = { from: Math.max(from, now - 600 * second), to: Math.max(now + secondsLeft * 1.2 * second, from + 60 * second) };
+      const target = Math.max(0, ...(overview.edges ?? []).map((edge) => edge.target ?? 0));
+      this.plan = { from: Math.max(from, now - 600 * second), to: Math.max(now + secondsLeft * 1.2 * second, from + 60 * second), target };
     } else if (this.plan) {
       this.plan.to = Math.min(this.plan.to, Math.max(now, this.plan.from + 60 * second));
       if (now - this.plan.from > 600 * second) this.plan = null;
     }
     if (this.selected && (this.plan || this.zoom !== "plan")) return;
-    const recent = this.plan && now - this.plan.to < afterPlan;
+    const recent = this.plan && now - this.plan.to < afterPlan && this.history.since(this.plan.to).every(({ kind }) => kind === "plan");
     if (recent && overview.headline?.level !== "LEVEL_TROUBLE") this.zoom = "plan";
     else this.zoom = this.history.age > 600 * second ? "hour" : this.history.age > 180 * second || this.plan ? "recent" : "plan";
   }
@@ -109,7 +110,7 @@ export class Charts {
       this.drawn = state;
       this.scale = new Scale(from, to, width);
       const plan = this.zoom === "plan" && this.plan
-        ? { target: Math.max(0, ...edges.map(({ target = 0 }) => target)), until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
+        ? { target: this.plan.target, until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
         : null;
       const times = Array.from({ length: track.length }, (_, i) => track.end - (track.length - 1 - i) * track.interval);
       const narrow = (this.element.clientWidth || width) - width < narrowPixels / 4;
@@ -141,7 +142,7 @@ export class Charts {
     ]);
     this.plane(0, eventsHeight, drawEvents(scale, events));
     all.forEach((plot, i) => this.plane(i + 1, plot.height, [wash(plot.height) || null, ...noData(plot.height, i === 0), ...plot.draw(scale), guides(plot.height)]));
-    const now = clock(view.track.end);
+    const now = clock(Math.min(view.track.end, scale.to));
     const labels = ticks(scale, 96)
       .filter((time) => Math.abs(scale.x(time) - end) > 84 && scale.x(time) > 28 && scale.x(time) < scale.width - 28)
       .map((time) => label(scale.x(time), 15, this.zoom === "hour" ? minute(time) : clock(time), "tick", "middle"));
