@@ -35,6 +35,10 @@ try {
   await fleet.edges[1].throttled(async () => {
     await pass(25_000);
     await page.locator("h1", { hasText: "edge-b" }).waitFor();
+    // The edge is fast in some seconds, so the picture waits for the start of a slow one.
+    const latest = page.locator(".key.delivery li", { hasText: "edge-b" }).locator("b");
+    const before = await latest.textContent();
+    await latest.filter({ hasText: /^\d{3}\sms/, hasNotText: before }).waitFor();
     await picture(page, "incident");
   });
 } finally {
