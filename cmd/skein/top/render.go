@@ -68,19 +68,28 @@ const (
 	nameWidth = 14
 )
 
-// namer returns the function that names these edges in their column. If long names differ only at
-// their end, as those of pods do, it keeps the end.
+// namer returns the function that names these edges in their column. It keeps the end of a long name
+// if fewer edges share that than its start, as with pods.
 func namer(edges []*edge) func(*edge) string {
-	starts := map[string]int{}
+	parts := func(e *edge) (start, end string) {
+		id := e.last.GetId()
+		if runes := []rune(id); len(runes) > nameWidth {
+			return cut(id, nameWidth), "…" + string(runes[len(runes)-nameWidth+1:])
+		}
+		return id, id
+	}
+	uses := map[string]int{}
 	for _, e := range edges {
-		starts[cut(e.last.GetId(), nameWidth)]++
+		start, end := parts(e)
+		uses[start]++
+		uses[end]++
 	}
 	return func(e *edge) string {
-		id := e.last.GetId()
-		if runes := []rune(id); len(runes) > nameWidth && starts[cut(id, nameWidth)] > 1 {
-			return "…" + string(runes[len(runes)-nameWidth+1:])
+		start, end := parts(e)
+		if uses[end] < uses[start] {
+			return end
 		}
-		return id
+		return start
 	}
 }
 

@@ -94,6 +94,10 @@ func TestLongNamesOfEdgesDiffer(t *testing.T) {
 	for _, shown := range []map[string]string{
 		{"skein-edge-7d9c6b5f48-hv6rc": "…c6b5f48-hv6rc", "skein-edge-7d9c6b5f48-m4qzt": "…c6b5f48-m4qzt", "spare": "spare"},
 		{"ip-10-0-1-5.ec2.internal": "ip-10-0-1-5.e…", "ip-10-0-1-6.ec2.internal": "ip-10-0-1-6.e…"},
+		{
+			"ip-172-31-10-5.ec2.internal": "ip-172-31-10-…", "ip-172-31-10-77.ec2.internal": "ip-172-31-10-…",
+			"ip-172-31-20-5.ec2.internal": "ip-172-31-20-…",
+		},
 	} {
 		f, h := &fleetv1.Fleet{}, newHistory()
 		for id := range shown {
