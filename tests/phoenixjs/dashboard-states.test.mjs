@@ -149,6 +149,9 @@ test("the label of an event shortens a long name, and not what happened", async 
   const pod = "production-skein-edge-7d9c6b5f48-hv6rc";
   const page = await open(scenes.eventful([[20, "drain", `Edge ${pod} accepts clients again`, pod]]));
   assert.match(await page.locator(".plane.events text").textContent(), /^Edge production.*…hv6rc accepts clients again$/);
+  const sign = page.locator(".plane.events .sign");
+  await sign.hover(); // fails if the sign is covered, so that no browser would show its title
+  assert.match(await sign.locator("title").textContent(), new RegExp(pod));
 });
 
 test("the chart of a rebalance keeps its own times, target and names, until something else happens", async () => {
@@ -172,12 +175,14 @@ test("the chart of a rebalance keeps its own times, target and names, until some
   // The chart covers a minute, of which 41 s have passed.
   const end = await page.evaluate((time) => new Date(time).toTimeString().slice(0, 8), Date.parse(scene.overview.time) + 19_000);
   const edges = scene.overview.edges.map((edge) => ({ ...edge, target: 9000 }));
-  advance(40, { rebalancing: { phase: "PHASE_BALANCED" }, edges });
+  advance(30, { rebalancing: { phase: "PHASE_BALANCED" }, edges });
+  advance(10, { rebalancing: { phase: "PHASE_BALANCED" }, edges: [...edges, { ...edges[0], id: "later", connections: 0 }] });
   await eventually("the charts have all values", async () =>
     Number(await page.getByRole("slider").getAttribute("aria-valuemax")) === Math.round(Date.parse(scene.overview.time) / 1000));
   assert.equal(await page.locator("#charts-title").textContent(), "Last rebalance");
   assert.equal(await page.locator(".plane.axis .now").textContent(), end);
   assert.deepEqual(await page.locator(".plane.clients .tick").allTextContents(), ["8,000"]);
+  assert.equal(await page.locator(".plane.clients .name", { hasText: "later" }).count(), 0);
   await namesFit();
 
   advance(1, { rebalancing: { phase: "PHASE_BALANCED" }, latestEvents: [{ time: scene.overview.time, kind: "drain", text: "Edge e1 drains" }] });
@@ -187,7 +192,7 @@ test("the chart of a rebalance keeps its own times, target and names, until some
 test("the page does not call a fleet with an empty edge balanced", async () => {
   const scene = scenes.small({});
   scene.overview.edges = [0, 24, 24].map((connections, i) => ({ id: `e${i}`, state: "EDGE_STATE_READY", connections, target: 16 }));
-  await (await open(scene)).getByText("The edges differ, but too few clients would move for a rebalance to start by itself.").waitFor();
+  await (await open(scene)).getByText("The edges differ, but no rebalance is planned.").waitFor();
   await (await open(scenes.healthy())).getByText("Balanced. No clients need to move.").waitFor();
 });
 

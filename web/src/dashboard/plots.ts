@@ -98,7 +98,8 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
 
 function lines(view: View, edges: [string, number[]][], scale: Scale, height: number): SVGElement[] {
   const { target, until } = view.plan ?? { target: 0, until: 0 };
-  const shown = edges.map(([edge, list]) => ({ edge, ...visible(scale, view.times, list) }));
+  const shown = edges.map(([edge, list]) => ({ edge, ...visible(scale, view.times, list) }))
+    .filter(({ values }) => values.some((value) => !Number.isNaN(value)));
   const top = Math.max(1, target, ...shown.flatMap(({ values }) => values.filter((value) => !Number.isNaN(value)))) * 1.04;
   const y = (value: number) => height - 4 - (value / top) * (height - 14);
   const now = view.track.end;
