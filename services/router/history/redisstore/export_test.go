@@ -24,6 +24,9 @@ func (s *Store) EndLostHistories() error { return s.endHistories(s.ledger.Lost()
 // MarkScope returns the keys that share a mark: those of the "server", of a "slot", or of a "topic".
 func (s *Store) MarkScope() string { return []string{"topic", "slot", "server"}[s.conn.Load().scope] }
 
+// RefusedBytes returns the bytes that give the record of an idempotency key another name.
+func (s *Store) RefusedBytes() string { return s.conn.Load().refused }
+
 // CheckInterval is the time between two checks of a store that works.
 const CheckInterval = checkInterval
 

@@ -24,6 +24,7 @@ type provider struct {
 	tag        *regexp.Regexp // its first group is the hash tag; without a match, the whole key is
 	ownHash    bool           // instead of that of Redis Cluster
 	byFirstKey bool           // it does not refuse a script with keys of several slots
+	byShard    bool           // it refuses a script only if its keys are in several shards
 	cluster    bool           // it speaks the cluster protocol, and presents all shards as one node with a replica
 	lacks      string         // commands
 }
@@ -60,6 +61,8 @@ type proxy struct {
 	scripts, refusals atomic.Int64
 	onlyFirst         atomic.Bool  // server is in use
 	loading           atomic.Int64 // the number of further scripts that fail as after a restart
+
+	failure func(keys []string) string // returns the error of a script, or "" to run it
 }
 
 func newProxy(p provider, servers ...*redistest.Server) *proxy {
@@ -160,9 +163,18 @@ func (p *proxy) route(words []string, shards []*bufio.ReadWriter) reply {
 			return reply{text: "-LOADING Redis is loading the dataset in memory\r\n"}
 		}
 		keys, _ := strconv.Atoi(words[2])
+		if p.failure != nil {
+			if text := p.failure(words[3 : 3+keys]); text != "" {
+				return reply{text: "-" + text + "\r\n"}
+			}
+		}
 		slots = nil
 		for _, key := range words[3 : 3+keys] {
-			slots = append(slots, p.slot(key))
+			slot := p.slot(key)
+			if p.byShard {
+				slot -= slot % (16384 / len(shards))
+			}
+			slots = append(slots, slot)
 		}
 	case slices.Contains([]string{"GET", "SET", "DEL", "PTTL", "PEXPIRE"}, name):
 		slots[0] = p.slot(words[1])

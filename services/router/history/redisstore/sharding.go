@@ -18,7 +18,7 @@ import (
 type sharding struct {
 	scope   scope
 	refused string // bytes that would separate a key from the others of its topic
-	guessed bool   // some servers have not answered, so a later connection may find a wider scope
+	guessed bool   // some servers have not answered, so a later connection may find out more
 }
 
 // scope is the largest group of keys that is known to stay on one server.
@@ -51,7 +51,7 @@ func (sh sharding) recordKey(head string, key []byte) string {
 	return head + ":log:" + string(key)
 }
 
-// samples is the number of pairs of keys that must be together to prove a scope.
+// samples is the number of pairs of keys that decide on a scope, or on a special byte.
 const samples = 32
 
 // specialBytes may confuse a server that finds hash tags with a regular expression. The last one stands for all that
@@ -87,28 +87,37 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 		}
 		guessed = true
 	}
-	sh := sharding{scope: oneTopic, guessed: guessed}
-	if i := slices.IndexFunc(found, placement.isKnown); i >= 0 {
-		sh.refused = refusedBytes(ctx, client, sameSlot[i][1])
-	}
-	return sh, nil
+	special, err := s.refusedBytes(ctx, client)
+	return sharding{scope: oneTopic, refused: special, guessed: guessed || err != nil}, nil
 }
 
-// refusedBytes returns the special bytes that a script must not append to a key. If it misses one because a server
-// fails, Redis refuses a publish later, and the store connects again.
-func refusedBytes(ctx context.Context, client rueidis.Client, key string) string {
-	pairs := make([][2]string, len(specialBytes))
-	for i := range pairs {
-		pairs[i] = [2]string{key, key + specialBytes[i:i+1]}
+// refusedBytes returns the special bytes that must not be in the name of a record, and the reason if it may have
+// missed one.
+//
+// All routers must find the same bytes, and a single trial can mislead. A key that has lost its hash tag may stay with
+// its topic by chance, and a passing error looks like a refusal. So each byte needs two refusals among the samples.
+func (s *Store) refusedBytes(ctx context.Context, client rueidis.Client) (string, error) {
+	var pairs [][2]string
+	for i := range samples {
+		root := s.root(strconv.Itoa(i))
+		for _, special := range []byte(specialBytes) {
+			pairs = append(pairs, [2]string{root, sharding{}.recordKey(root, []byte{special})})
+		}
 	}
-	found, _ := locate(ctx, client, pairs)
-	var all []byte
+	found, err := locate(ctx, client, pairs)
+	var refusals [len(specialBytes)]int
 	for i, p := range found {
 		if p == refused {
+			refusals[i%len(specialBytes)]++
+		}
+	}
+	var all []byte
+	for i, n := range refusals {
+		if n >= 2 {
 			all = append(all, specialBytes[i])
 		}
 	}
-	return string(all)
+	return string(all), err
 }
 
 // placement says where two keys are.

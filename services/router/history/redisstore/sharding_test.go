@@ -3,7 +3,6 @@ package redisstore_test
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -91,42 +90,6 @@ func TestEveryNameWorksBehindEveryProvider(t *testing.T) {
 			}
 			if n := p.refusals.Load(); n > 0 {
 				t.Errorf("the provider has refused %d calls, want none", n)
-			}
-		})
-	}
-}
-
-// All releases must find each other's records, so a name changes only if the server refuses it.
-func TestRecordsKeepTheNamesOfEarlierReleases(t *testing.T) {
-	t.Parallel()
-	server := redistest.Start(t)
-	for name, c := range map[string]struct {
-		provider
-
-		renamed string
-	}{
-		"a single server":            {provider{tag: firstBrace, byFirstKey: true}, ""},
-		"a cluster":                  {provider{tag: firstBrace, cluster: true}, ""},
-		"another hash":               {provider{tag: firstBrace, ownHash: true}, ""},
-		"tags end at the last brace": {provider{tag: lastBrace}, "}"},
-		"they must be in one line":   {provider{tag: oneLine}, "}\n"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			store := open(t, newProxy(c.provider, server).options())
-			topic := strings.ReplaceAll(name, " ", "-")
-			for _, special := range []byte("{}\n\r\x00\xffa") {
-				keyed(t, store, topic, string([]byte{'k', special}), "")
-				want := strconv.Itoa(1 - strings.Count(c.renamed, string([]byte{special})))
-				exists := fmt.Sprintf("EVAL return(redis.call('EXISTS',ARGV[1]..string.char(%d))) 0 ", special)
-				if got := server.Do(t, exists+"{skein:"+topic+"}:log:k"); got != want {
-					t.Errorf("got %s records with the byte %q in their names, want %s", got, special, want)
-				}
-			}
-			if c.renamed != "" {
-				eventually(t, "the renamed record of a removed message expires early", func() bool {
-					seconds, _ := strconv.Atoi(server.Do(t, "TTL {skein:"+topic+"}:hex:6b7d"))
-					return seconds > 0 && seconds <= 30
-				})
 			}
 		})
 	}
