@@ -193,6 +193,8 @@ test("the page does not call a fleet with an empty edge balanced", async () => {
   const scene = scenes.small({});
   scene.overview.edges = [0, 24, 24].map((connections, i) => ({ id: `e${i}`, state: "EDGE_STATE_READY", connections, target: 16 }));
   await (await open(scene)).getByText("The edges differ, but no rebalance is planned.").waitFor();
+  scene.overview.rebalancing = { phase: "PHASE_BALANCED", gates: [{ name: "suspect", reason: "e2 missed a report" }] };
+  await (await open(scene)).getByText("The edges differ, but clients cannot be moved now: e2 missed a report.").waitFor();
   await (await open(scenes.healthy())).getByText("Balanced. No clients need to move.").waitFor();
 });
 

@@ -39,7 +39,10 @@ function uneven(edges: Edge[]): boolean {
 }
 
 function planner({ phase, reason = "", gates = [], overrides, moved }: Rebalancing, differ: boolean): string {
-  if (phase === "PHASE_BALANCED" && gates.length > 0) return `Balanced. Clients cannot be moved now: ${gates.map((gate) => gate.reason ?? gate.name).join("; ")}.`;
+  if (phase === "PHASE_BALANCED" && gates.length > 0) {
+    const start = differ ? "The edges differ, but clients" : "Balanced. Clients";
+    return `${start} cannot be moved now: ${gates.map((gate) => gate.reason ?? gate.name).join("; ")}.`;
+  }
   if (overrides?.paused) return overrides.pausedBy ? `Rebalancing is paused by ${overrides.pausedBy}.` : "Rebalancing is paused.";
   if (phase === "PHASE_BALANCED" && differ) return "The edges differ, but no rebalance is planned.";
   if (phase === "PHASE_BALANCED") return "Balanced. No clients need to move.";
