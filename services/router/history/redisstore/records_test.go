@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/skein-mesh/skein/services/router/history/redisstore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -49,46 +50,62 @@ func TestRecordsKeepTheNamesOfEarlierReleases(t *testing.T) {
 // With two shards, half of all keys that lose their hash tag stay with their topic by chance.
 func TestAllRoutersAgreeOnTheNamesOfRecords(t *testing.T) {
 	t.Parallel()
-	p := newProxy(provider{tag: oneLine, byShard: true}, twoServers(t)...)
-	for range 8 {
-		store := open(t, p.options())
-		if got := store.RefusedBytes(); got != "}\n" {
-			t.Errorf("a router renames the records with %q, want those with a brace or a line break", got)
-		}
+	servers := twoServers(t)
+	for _, fleet := range []string{"", "ci", "de", "uk", "v2", "local", "admin", "games"} {
+		t.Run("fleet "+fleet, func(t *testing.T) {
+			options := newProxy(provider{tag: oneLine, byShard: true}, servers...).options()
+			options.Fleet = fleet
+			awaitRefused(t, openRedialing(t, options), "}\n")
+		})
 	}
 }
 
-func TestFailedTrialsLeaveNoWrongNames(t *testing.T) {
+func awaitRefused(t *testing.T, store *redisstore.Store, want string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("only the bytes %q rename a record", want), func() bool { return store.RefusedBytes() == want })
+}
+
+func TestPassingErrorsLeaveNoWrongNames(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	for name, c := range map[string]struct {
-		last     string // byte of the last key of the scripts that fail
-		keys     int    // of those scripts
-		failures int64
-		first    string
+		special string // its first trial fails
+		scripts int    // that fail from then on
 	}{
-		"one error looks like a refusal": {"\xff", 2, 1, "}"},
-		"no trial of a byte works":       {"}", 1, 1 << 20, ""},
+		"an error looks like a refusal": {"\xff", 1},
+		"an outage hides a refusal":     {"}", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var failures atomic.Int64
-			failures.Store(c.failures)
+			var failed atomic.Int64
 			p := newProxy(provider{tag: lastBrace}, server)
 			p.failure = func(keys []string) string {
-				if len(keys) == c.keys && strings.HasSuffix(keys[c.keys-1], ":log:"+c.last) && failures.Add(-1) >= 0 {
+				trial := len(keys) > 2 && strings.HasSuffix(keys[2], "k"+c.special)
+				if (trial || failed.Load() > 0) && failed.Add(1) <= int64(c.scripts) {
 					return "ERR the proxy is overloaded"
 				}
 				return ""
 			}
-			store := openRedialing(t, p.options())
-			if got := store.RefusedBytes(); got != c.first {
-				t.Errorf("the router renames the records with %q at first, want %q", got, c.first)
+			awaitRefused(t, openRedialing(t, p.options()), "}")
+			if failed.Load() == 0 {
+				t.Error("no trial has failed")
 			}
-			if failures.Swap(0) == c.failures {
-				t.Fatal("no trial has failed")
-			}
-			eventually(t, "only a brace renames a record", func() bool { return store.RefusedBytes() == "}" })
 		})
+	}
+}
+
+func TestKeyWorksAlthoughTheProviderForbidsOneOfItsBytes(t *testing.T) {
+	t.Parallel()
+	p := newProxy(provider{tag: lastBrace}, redistest.Start(t))
+	p.failure = func(keys []string) string {
+		if strings.Contains(strings.Join(keys, ""), "\x00") {
+			return "ERR invalid key"
+		}
+		return ""
+	}
+	store := openRedialing(t, p.options())
+	first := keyed(t, store, "t", "k\x00", "")
+	if got := keyed(t, store, "t", "k\x00", ""); !got.Repeated || got.Position != first.Position {
+		t.Errorf("a retry got %+v, want a repetition of %+v", got, first.Position)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/redis/rueidis"
 
@@ -43,7 +44,7 @@ func (sh sharding) unitOf(topic string, slot int) ledger.Unit {
 }
 
 // recordKey returns the name of the record of an idempotency key. All releases use the same name wherever the server
-// accepts it, so they recognize each other's retries. Where it does not, no earlier release has stored a record.
+// accepts its bytes, so they recognize each other's retries. With other bytes, the publishes of earlier releases fail.
 func (sh sharding) recordKey(head string, key []byte) string {
 	if bytes.ContainsAny(key, sh.refused) {
 		return head + ":hex:" + hex.EncodeToString(key)
@@ -51,7 +52,7 @@ func (sh sharding) recordKey(head string, key []byte) string {
 	return head + ":log:" + string(key)
 }
 
-// samples is the number of pairs of keys that decide on a scope, or on a special byte.
+// samples is the number of keys or pairs that must be together to prove a scope, or that a byte is harmless.
 const samples = 32
 
 // specialBytes may confuse a server that finds hash tags with a regular expression. The last one stands for all that
@@ -60,12 +61,12 @@ const specialBytes = "{}\n\r\x00\xff"
 
 // learnSharding finds the widest scope that works.
 func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (sharding, error) {
-	var neighbors, sameSlot [][2]string
+	var neighbors, sameSlot [][]string
 	for i := range samples {
 		number := strconv.Itoa(i)
-		neighbors = append(neighbors, [2]string{s.root(number), s.root(strconv.Itoa(i + 1))})
+		neighbors = append(neighbors, []string{s.root(number), s.root(strconv.Itoa(i + 1))})
 		topic := "{" + number + "}" + number // its slot also depends on the rule for hash tags
-		sameSlot = append(sameSlot, [2]string{s.root(topic), s.markKey(ledger.Unit{Slot: slotOf(topic)})})
+		sameSlot = append(sameSlot, []string{s.root(topic), s.markKey(ledger.Unit{Slot: slotOf(topic)})})
 	}
 	cluster, guessed := client.Mode() == rueidis.ClientModeCluster, false
 	if !cluster {
@@ -87,33 +88,33 @@ func (s *Store) learnSharding(ctx context.Context, client rueidis.Client) (shard
 		}
 		guessed = true
 	}
-	special, err := s.refusedBytes(ctx, client)
-	return sharding{scope: oneTopic, refused: special, guessed: guessed || err != nil}, nil
+	sh := sharding{scope: oneTopic, guessed: guessed}
+	if i := slices.IndexFunc(found, placement.isKnown); i >= 0 {
+		sh.refused, err = refusedBytes(ctx, client, sameSlot[i][1])
+		sh.guessed = guessed || err != nil
+	}
+	return sh, nil
 }
 
-// refusedBytes returns the special bytes that must not be in the name of a record, and the reason if it may have
-// missed one.
+// refusedBytes returns the special bytes that a script must not append to a key, and the reason if it may have missed
+// one. All routers must find the same bytes, so nothing is left to chance:
 //
-// All routers must find the same bytes, and a single trial can mislead. A key that has lost its hash tag may stay with
-// its topic by chance, and a passing error looks like a refusal. So each byte needs two refusals among the samples.
-func (s *Store) refusedBytes(ctx context.Context, client rueidis.Client) (string, error) {
-	var pairs [][2]string
-	for i := range samples {
-		root := s.root(strconv.Itoa(i))
-		for _, special := range []byte(specialBytes) {
-			pairs = append(pairs, [2]string{root, sharding{}.recordKey(root, []byte{special})})
+//   - A name that has lost its hash tag can still be near the key, so a trial has many names. They differ in length,
+//     because names of the same length share their fate under a CRC.
+//   - A passing error looks like a refusal, so each trial runs twice.
+func refusedBytes(ctx context.Context, client rueidis.Client, key string) (string, error) {
+	var trials [][]string
+	for i := range len(specialBytes) {
+		keys := []string{key}
+		for length := range samples {
+			keys = append(keys, key+strings.Repeat("k", length)+specialBytes[i:i+1])
 		}
+		trials = append(trials, append(keys, key))
 	}
-	found, err := locate(ctx, client, pairs)
-	var refusals [len(specialBytes)]int
-	for i, p := range found {
-		if p == refused {
-			refusals[i%len(specialBytes)]++
-		}
-	}
+	found, err := locate(ctx, client, slices.Concat(trials, trials))
 	var all []byte
-	for i, n := range refusals {
-		if n >= 2 {
+	for i := range trials {
+		if found[i] == refused && found[i+len(trials)] == refused {
 			all = append(all, specialBytes[i])
 		}
 	}
@@ -133,16 +134,16 @@ const (
 func (p placement) isKnown() bool { return p != unknown }
 func (p placement) isSplit() bool { return p == apart || p == refused }
 
-// locate returns the placement of each pair of keys, and the reason if one is unknown.
+// locate returns the placement of the first and the last key of each group, and the reason if one is unknown.
 //
-// Providers refuse a script with different texts. So an error counts as a refusal if the same script succeeds with
-// either key alone, just before and after it. That rules out a server that is loading, busy or down.
-func locate(ctx context.Context, client rueidis.Client, pairs [][2]string) (found []placement, err error) {
+// Providers refuse a script with different texts. So an error for a whole group counts as a refusal if the same script
+// succeeds with either key alone, just before and after it. That rules out a server that is loading, busy or down.
+func locate(ctx context.Context, client rueidis.Client, groups [][]string) (found []placement, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 	defer cancel()
 	var commands rueidis.Commands
-	for _, pair := range pairs {
-		for _, keys := range [][]string{pair[:1], pair[:], pair[1:]} {
+	for _, group := range groups {
+		for _, keys := range [][]string{group[:1], group, group[len(group)-1:]} {
 			command := client.B().Eval().Script("return tostring(redis)").Numkeys(int64(len(keys))).Key(keys...)
 			commands = append(commands, command.Build())
 		}
