@@ -28,7 +28,27 @@ type Server struct {
 	exited       chan struct{}
 }
 
-var hosts atomic.Int64 //nolint:gochecknoglobals // all tests of a process share its addresses
+// hostsPerProcess is the number of servers that the running tests of a process can have.
+const hostsPerProcess = 250
+
+var hosts struct { //nolint:gochecknoglobals // all tests of a process share its addresses
+	next  atomic.Int64
+	inUse [hostsPerProcess]atomic.Bool
+}
+
+// reserveHost returns a loopback address that no other server gets until the test ends.
+func reserveHost(tb testing.TB) string {
+	tb.Helper()
+	pid := os.Getpid()
+	for range hostsPerProcess {
+		if n := hosts.next.Add(1) % hostsPerProcess; hosts.inUse[n].CompareAndSwap(false, true) {
+			tb.Cleanup(func() { hosts.inUse[n].Store(false) })
+			return fmt.Sprintf("127.%d.%d.%d", 128+pid>>8&63, pid&255, 1+n)
+		}
+	}
+	tb.Fatalf("the running tests have %d servers already", hostsPerProcess)
+	return ""
+}
 
 // Start starts a server with these arguments. With -short, it skips the test.
 func Start(tb testing.TB, args ...string) *Server {
@@ -36,8 +56,7 @@ func Start(tb testing.TB, args ...string) *Server {
 	if testing.Short() {
 		tb.Skip("it needs Redis; make check runs it")
 	}
-	pid := os.Getpid()
-	s := &Server{Host: fmt.Sprintf("127.%d.%d.%d", 128+pid>>8&63, pid&255, 1+hosts.Add(1)%250), folder: tb.TempDir(), Args: args}
+	s := &Server{Host: reserveHost(tb), folder: tb.TempDir(), Args: args}
 	s.Run(tb)
 	return s
 }

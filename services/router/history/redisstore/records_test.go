@@ -62,7 +62,8 @@ func TestAllRoutersAgreeOnTheNamesOfRecords(t *testing.T) {
 
 func awaitRefused(t *testing.T, store *redisstore.Store, want string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("only the bytes %q rename a record", want), func() bool { return store.RefusedBytes() == want })
+	what := fmt.Sprintf("only the bytes %q rename a record", want)
+	eventually(t, what, func() bool { return store.RefusedBytes() == want })
 }
 
 func TestPassingErrorsLeaveNoWrongNames(t *testing.T) {
