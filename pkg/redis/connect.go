@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -46,6 +47,9 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 	// Redis repeats the arguments of a command that it does not know, such as a password.
 	if text, _, found := strings.Cut(err.Error(), ", with args"); found {
 		return nil, errors.New(text)
+	}
+	if errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%w; a proxy closes new connections if it has no server, or lacks the command HELLO", err)
 	}
 	return nil, err
 }
@@ -117,7 +121,7 @@ func Explain(err error) error {
 	}
 	const withoutName = "add tls_ca=FILE&tls_verify=ca to the address, which accepts any certificate of that CA"
 	for _, e := range []struct{ text, advice string }{
-		{"MOVED ", "the server belongs to a cluster: use redis+cluster://"},
+		{"MOVED ", "the server belongs to a cluster: use redis+cluster://, and allow CLUSTER SLOTS and CLUSTER SHARDS"},
 		{"CROSSSLOT", "Skein needs a server that keeps all keys with the same {hash tag} in one shard"},
 		{"NOPERM", "docs/redis.md has the ACL that Skein needs"},
 		{"unknown authority", "add ?tls_ca=FILE to the address"},

@@ -83,6 +83,8 @@ func TestCluster(t *testing.T) {
 	}
 	wrong := connect(t, redisstore.Options{Address: a.Address()})
 	eventually(t, "the wrong address is reported", func() bool { return strings.Contains(wrong.Problem(), "use redis+cluster://") })
+	a.Do(t, "ACL SETUSER blind on >secret ~* +@all -cluster")
+	reports(t, connect(t, redisstore.Options{Address: "redis+cluster://blind:secret@" + a.Host}), "allow CLUSTER SLOTS")
 }
 
 func TestTLS(t *testing.T) {
