@@ -18,10 +18,10 @@ const (
 
 // Validate returns an error for an unknown level.
 func (l Level) Validate() error {
-	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6", "0.7", "0.8"}, l) {
+	if slices.Contains([]Level{"", v03, v04, "0.5", "0.6", "0.7", "0.8", "0.9"}, l) {
 		return nil
 	}
-	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4, 0.5, 0.6, 0.7 and 0.8; use 0.3 for earlier releases too", string(l))
+	return fmt.Errorf("compatibility: %q is none of 0.3, 0.4, 0.5, 0.6, 0.7, 0.8 and 0.9; use 0.3 for earlier releases too", string(l))
 }
 
 // Unanswered returns the HTTP status for a client whose handler was down, slow or overloaded.
