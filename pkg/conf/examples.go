@@ -5,7 +5,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
@@ -14,7 +13,7 @@ import (
 func exampleKeys(opts []*option) []Warning {
 	var all []Warning
 	warn := func(name string, o *option) {
-		all = append(all, Warning{Option: name, Text: examplekeys.Problem, Fix: replaceExample(o.name)})
+		all = append(all, Warning{Option: name, Text: keyfile.ExampleProblem, Fix: replaceExample(o.name)})
 	}
 	for _, o := range opts {
 		if !o.isTable() {
@@ -36,7 +35,7 @@ func (o *option) hasExampleKey() bool {
 	if o.tag.Get("secret") == "file" {
 		return slices.ContainsFunc(o.values(), fileHasExampleKey)
 	}
-	return slices.ContainsFunc(o.values(), examplekeys.In)
+	return slices.ContainsFunc(o.values(), keyfile.HasExample)
 }
 
 // fileHasExampleKey leaves errors to the code that uses the file. It skips a pipe, because that
@@ -47,7 +46,7 @@ func fileHasExampleKey(path string) bool {
 		return false
 	}
 	data, err := keyfile.Read(path)
-	return err == nil && examplekeys.InFile(data)
+	return err == nil && keyfile.FileHasExample(data)
 }
 
 // replaceExample says how to replace the key of an option.

@@ -3,7 +3,7 @@ package doctor
 import (
 	"time"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/steps"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -84,7 +84,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"gossip-without-udp":  {fleetv1.Level_LEVEL_NOTICE, usualDelay, otherProblems},
 	"other-cluster":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"configuration":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
-	examplekeys.Check:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+	keyfile.ExampleCheck:  {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"reload-needed":       {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"restart-needed":      {fleetv1.Level_LEVEL_NOTICE, 0, "skeinrestartneeded"},
 	PausedRebalancing:     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -76,9 +76,9 @@ func (n *Node) describeConfiguration(info *adminv1.NodeInfo) {
 }
 
 func findingOf(w conf.Warning) *adminv1.Finding {
-	if w.Text == examplekeys.Problem {
+	if w.Text == keyfile.ExampleProblem {
 		return &adminv1.Finding{
-			Check: examplekeys.Check, Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
+			Check: keyfile.ExampleCheck, Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
 			Meaning: "The key protects nothing: whoever can reach Skein can use it as your own backend or servers do.",
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/tests/process"
 )
 
@@ -39,7 +39,7 @@ func TestOwnApplication(t *testing.T) {
 	m.until(t, say)
 	m.run(t, "docker compose exec -T backend /go-chat announce room:lobby hello")
 	logs := m.run(t, "docker compose logs --no-color router presence edge")
-	if strings.Contains(logs, examplekeys.Problem) || strings.Contains(logs, "collector") {
+	if strings.Contains(logs, keyfile.ExampleProblem) || strings.Contains(logs, "collector") {
 		t.Errorf("want no warning about keys or about the missing collector, got:\n%s", logs)
 	}
 
@@ -105,12 +105,12 @@ func TestInitLeavesNoWayToAnExampleKey(t *testing.T) {
 			sed -i 's/image: .*/image: shop:1/' app.yaml
 			docker compose config`)
 		p := parseProject(t, text, err)
-		if examplekeys.In(text) || p.Services["valkey"].Image == "" || len(p.Secrets) != 3 {
+		if keyfile.HasExample(text) || p.Services["valkey"].Image == "" || len(p.Secrets) != 3 {
 			t.Errorf("want Valkey, three secrets and no example key, got:\n%s", text)
 		}
 		for name, secret := range p.Secrets {
 			key, err := os.ReadFile(secret.File)
-			if err != nil || filepath.Dir(secret.File) != dir+"/secrets" || len(key) < 32 || examplekeys.InFile(key) {
+			if err != nil || filepath.Dir(secret.File) != dir+"/secrets" || len(key) < 32 || keyfile.FileHasExample(key) {
 				t.Errorf("%s: got %q in %s, want a new key in %s: %v", name, key, secret.File, dir, err)
 			}
 		}

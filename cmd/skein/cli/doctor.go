@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
@@ -103,7 +103,7 @@ func isLoose(f doctor.Finding) bool { return f.Check == steps.LooseConsent }
 
 // isExample reports whether f is about a public example key. The demo of Compose has such keys on
 // purpose, and scripts wait until doctor succeeds there, so it is a note.
-func isExample(f doctor.Finding) bool { return f.Check == examplekeys.Check }
+func isExample(f doctor.Finding) bool { return f.Check == keyfile.ExampleCheck }
 
 // isWeaker reports whether f is about an edge that was given weaker rules, perhaps on purpose. It is a note.
 func isWeaker(f doctor.Finding) bool { return f.Check == openness.Weaker }

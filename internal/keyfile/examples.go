@@ -1,6 +1,4 @@
-// Package examplekeys recognizes the secrets that this repository has published as examples, in any
-// release. Everybody can read them, so a process warns when one of its options has such a key.
-package examplekeys
+package keyfile
 
 import (
 	"crypto/sha256"
@@ -8,15 +6,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
-// Check is the kind of the note that skein doctor prints for an example key.
-const Check = "example-key"
+// ExampleCheck is the kind of the note that skein doctor prints for an example key.
+const ExampleCheck = "example-key"
 
-// Problem is the text of the warning about an option with an example key.
-const Problem = "has a public example key from the repository of Skein"
+// ExampleProblem is the text of the warning about an option with an example key.
+const ExampleProblem = "has a public example key from the repository of Skein"
 
 // digests contains the SHA-256 hash of each example key, with the file that published it. Never
 // remove an entry, because installations keep a key after the repository has dropped it.
@@ -34,24 +30,22 @@ var digests = []string{ //nolint:gochecknoglobals // a constant table
 	"1e0e7d9c89709ca1d58416774c733a0f200a9d8df7ea57e215b27388a480d83c", // docs/security.md
 }
 
-var (
-	// word matches a key as text or in base64, without its padding. Shorter words are names of
-	// hosts and topics, although one of the hashes belongs to such a word.
-	word = regexp.MustCompile(`[\w+/-]{12,}`)
-	// comment matches the comments of all files with keys. A key in a comment is withdrawn.
-	comment = regexp.MustCompile(`(?m)(^|\s)(#|// |; ).*`)
-)
+// keyWord matches a key as text or in base64, without its padding. Shorter words are names of
+// hosts and topics, although one of the hashes belongs to such a word.
+var keyWord = regexp.MustCompile(`[\w+/-]{12,}`)
 
-// In reports whether a text contains an example key: as it is, in base64, or as the hash that
+// HasExample reports whether a text contains an example key: as it is, in base64, or as the hash that
 // api_keys lists. It does not matter which option the key was published for.
-func In(text string) bool { return slices.ContainsFunc(word.FindAllString(text, -1), isExample) }
+func HasExample(text string) bool {
+	return slices.ContainsFunc(keyWord.FindAllString(text, -1), isExample)
+}
 
-// InFile is [In] for the content of a file with keys, without its comments.
-func InFile(data []byte) bool { return In(comment.ReplaceAllString(keyfile.Text(data), "")) }
+// FileHasExample is [HasExample] for the content of a file with keys, without its comments.
+func FileHasExample(data []byte) bool { return HasExample(anyComment.ReplaceAllString(Text(data), "")) }
 
 func isExample(word string) bool {
 	word = strings.TrimPrefix(word, "whsec_") // as handler secrets begin
-	decoded, _ := keyfile.Base64(word)
+	decoded, _ := Base64(word)
 	// "base64 token.key" also encodes the line break at the end of the file.
 	return slices.Contains(digests, strings.ToLower(word)) || listed(word) || listed(strings.TrimSpace(string(decoded)))
 }

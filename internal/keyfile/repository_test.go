@@ -1,4 +1,4 @@
-package examplekeys_test
+package keyfile_test
 
 import (
 	"io/fs"
@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 const root = "../.."
@@ -63,7 +63,7 @@ func TestEveryExampleSecretIsListed(t *testing.T) {
 		text, err := fs.ReadFile(files, name)
 		for _, secret := range secretsIn(name, string(text)) {
 			switch {
-			case examplekeys.In(secret):
+			case keyfile.HasExample(secret):
 				known++
 			case exec.CommandContext(t.Context(), "git", "-C", root, "check-ignore", "-q", name).Run() != nil:
 				t.Errorf("%s has the secret %q: let the reader generate one, or add its hash to digests", name, secret)
@@ -97,7 +97,7 @@ func TestNewSecretsAreFound(t *testing.T) {
 		{"a.md", "skein tail --api-key a-key-for-the-guide"},
 		{"a.js", `const SECRET = "development-only";`},
 	} {
-		if found := secretsIn(c.name, c.text); len(found) == 0 || slices.ContainsFunc(found, examplekeys.In) {
+		if found := secretsIn(c.name, c.text); len(found) == 0 || slices.ContainsFunc(found, keyfile.HasExample) {
 			t.Errorf("%s: got %q, want a secret that is not listed", c.text, found)
 		}
 	}

@@ -1,4 +1,4 @@
-package examplekeys_test
+package keyfile_test
 
 import (
 	"crypto/rand"
@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/examplekeys"
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 const tokenKey = "skein-example-key-not-secret-tokens-000001"
@@ -21,7 +21,7 @@ func TestKeysOfEarlierReleasesAreKnown(t *testing.T) {
 		"8a65c483703778e5c45b8958daa7efd37ecbdd1f991b8ffe474a2f0dc355efda",
 		"1e0e7d9c89709ca1d58416774c733a0f200a9d8df7ea57e215b27388a480d83c",
 	} {
-		if !examplekeys.In(key) {
+		if !keyfile.HasExample(key) {
 			t.Errorf("%s is not recognized", key)
 		}
 	}
@@ -55,7 +55,7 @@ func TestFormsOfAKeyFile(t *testing.T) {
 		base64.StdEncoding.EncodeToString([]byte(tokenKey + "\n")): true,
 		fmt.Sprintf("%X", sha256.Sum256([]byte(tokenKey))):         true,
 	} {
-		if got := examplekeys.InFile([]byte(text)); got != want {
+		if got := keyfile.FileHasExample([]byte(text)); got != want {
 			t.Errorf("%q: got %t, want %t", text, got, want)
 		}
 	}
