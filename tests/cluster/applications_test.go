@@ -7,7 +7,6 @@ import (
 	"time"
 
 	backend "github.com/skein-mesh/skein/client"
-	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/tests/cluster/internal/checker"
 )
 
@@ -44,6 +43,7 @@ func (s *site) publish(topic, key string, binary bool) error {
 	w.trace("result of publish", n, receipt, err)
 	if err == nil {
 		w.checker.Acknowledge(n, receipt.Cursor)
+		s.cursors.LoadOrStore(topic, receipt.Cursor)
 	}
 	return err
 }
@@ -90,92 +90,3 @@ func (r *reader) connect() {
 		r.cursors[topic] = h.Cursor
 	}
 }
-
-// stream is a backend with a subscription of the Go client. It has its own host, so that it
-// can lose its connection.
-type stream struct {
-	site       *site
-	name, host string
-	topics     map[string]*checker.Subscriber
-}
-
-func (s *site) newStream(kind string, topics []string) *stream {
-	b := &stream{site: s, host: fmt.Sprint("10.8.1.", len(s.world.applications))}
-	b.name, b.topics = s.register(b, kind, topics)
-	return b
-}
-
-// openStream adds a backend that subscribes to topics with cursors.
-func (s *site) openStream(topics ...string) *stream {
-	b, since := s.newStream("stream", topics), map[string]string{}
-	for _, topic := range topics {
-		eventually(s.t, repairTime, "a cursor of "+topic, func() bool {
-			h, err := s.backend.History(s.world.ctx, backend.HistoryQuery{Topic: topic})
-			since[topic] = h.Cursor
-			return err == nil
-		})
-		b.topics[topic].Load(since[topic])
-	}
-	b.subscribe(backend.Subscription{Since: since, OnGap: b.load, OnSubscribed: b.subscribed})
-	return b
-}
-
-// openPrefix adds a backend that subscribes to all topics. It has no cursors, so each new
-// subscription is a notice.
-func (s *site) openPrefix() *stream {
-	b := s.newStream("prefix", rooms)
-	b.subscribe(backend.Subscription{Topics: []string{"room:*"}, OnSubscribed: func(router string) {
-		b.subscribed(router)
-		for _, topic := range rooms {
-			b.load(topic)
-		}
-	}})
-	return b
-}
-
-func (b *stream) subscribed(router string) { b.site.world.trace(b.name, "subscribes at", router) }
-
-func (b *stream) load(topic string) {
-	b.site.world.trace(b.name, "loads", topic)
-	b.topics[topic].Load("")
-}
-
-func (b *stream) subscribe(s backend.Subscription) {
-	w, client := b.site.world, b.site.dialBackend(b.host)
-	s.OnInterrupted = func(err error) { w.trace(b.name, err) }
-	w.running.Go(func() {
-		for w.ctx.Err() == nil {
-			b.receive(client, s)
-			time.Sleep(time.Second) // virtual time
-		}
-	})
-}
-
-// receive returns when a router without a history rejects the cursors. It updates them in s.
-func (b *stream) receive(client *backend.Client, s backend.Subscription) {
-	w, cursors := b.site.world, map[int]string{}
-	for m, err := range client.Subscribe(w.ctx, s) {
-		w.trace(b.name, "receives", numberOf(m), m.Topic, m.Cursor, err)
-		switch {
-		case err != nil || b.topics[m.Topic] == nil: // the prefix also matches topics that nobody follows
-		case s.Since == nil:
-			// It continues in a new history, which does not know the keys of the previous one.
-			if earlier, again := cursors[numberOf(m)]; !again || sameHistory(earlier, m.Cursor) {
-				b.topics[m.Topic].ReceiveByPrefix(numberOf(m), m.Cursor)
-			}
-			cursors[numberOf(m)] = m.Cursor
-		default:
-			b.topics[m.Topic].Receive(numberOf(m), m.Cursor)
-			s.Since[m.Topic] = m.Cursor
-		}
-	}
-}
-
-func sameHistory(a, b string) bool {
-	x, _ := channel.ParsePosition(a)
-	y, _ := channel.ParsePosition(b)
-	return x.Epoch == y.Epoch && x.Epoch != 0
-}
-
-func (b *stream) connect()    { b.site.network.unplug(b.host, false) }
-func (b *stream) disconnect() { b.site.network.unplug(b.host, true) }

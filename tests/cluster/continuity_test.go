@@ -14,8 +14,8 @@ import (
 
 // TestContinuityUnderFaults draws a world and its applications, and lets them go through two
 // episodes. In each, applications have trouble, something is out of order for a while, and
-// processes change in the middle of that outage. Bursts of publishes (load_test.go) and requests
-// for new work (liveness_test.go) arrive at random moments.
+// processes change in the middle of that outage. Bursts of publishes (load_test.go), requests for new
+// work (liveness_test.go) and further applications (arrivals_test.go) arrive at random moments.
 func TestContinuityUnderFaults(t *testing.T) {
 	p := startPrograms(t)
 	eachSeed(t, func(t *testing.T, seed uint64) {
@@ -41,25 +41,11 @@ func drawLayout(seed uint64) layout {
 	r := rand.New(rand.NewPCG(seed, 7))
 	stores := pick(r, oneSite, withRedis, withRedis, twoSites, twoSites, twoSites,
 		[]string{firstRedis, firstRedis}, []string{secondRedis, secondRedis}, []string{firstRedis, secondRedis}, []string{inMemory, secondRedis},
-		[]string{secondRedis, firstRedis})
+		[]string{secondRedis, firstRedis}, []string{secondRedis, secondRedis})
 	return layout{stores: stores, size: size{
 		seed: seed, routers: 1 + r.IntN(4-len(stores)), edges: 1 + r.IntN(3-len(stores)),
 		history: pick(r, 3, 100, 100), ttl: pick(r, 30*time.Second, time.Hour), presence: r.IntN(3),
 	}}
-}
-
-func (s *site) openAny() {
-	topics := pick(s.random, rooms, rooms[:1], rooms[1:])
-	switch s.random.IntN(10) {
-	case 0:
-		s.openPrefix()
-	case 1, 2:
-		s.openStream(topics...)
-	case 3, 4:
-		s.openReader(topics...)
-	default:
-		s.openPage(pick(s.random, "websocket", "longpoll"), topics...)
-	}
 }
 
 // episode is one combination of faults.
@@ -90,6 +76,7 @@ func (e *episode) run() {
 	}
 	e.perhapsLoad()
 	e.outage(func() {
+		e.crowd()
 		e.traffic()
 		e.wait()
 		e.traffic()
@@ -112,6 +99,10 @@ func (e *episode) run() {
 
 // traffic starts up to four events. Some are still in flight during the next step.
 func (e *episode) traffic() {
+	e.perhapsArrive()
+	if e.random.IntN(4) == 0 {
+		e.converse()
+	}
 	for range e.random.IntN(5) {
 		s, binary := pick(e.random, e.sites...), e.random.IntN(4) == 0
 		key := pick(e.random, "", fmt.Sprint(e.random.Uint64()))
@@ -255,6 +246,7 @@ func (e *episode) change() {
 		defer s.parts.Break(checker.Store)()
 	}
 	e.askSoon(pick(e.random, 2*time.Second, 10*time.Second))
+	e.perhapsArrive()
 	e.choose(choices{
 		"restart of all routers": s.roll,
 		"restart of " + r.id:     func() { s.restart(r) },

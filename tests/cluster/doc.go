@@ -11,7 +11,7 @@
 // their faults at random, resume_test.go adds load, and sending_test.go follows what pages send.
 //
 // During random faults, load_test.go sends bursts of publishes, and liveness_test.go asks each
-// process that reports ready for new work.
+// process that reports ready for new work. arrivals_test.go lets receivers of every kind begin then.
 //
 // overload_test.go limits the capacity of links. A large fleet needs some GB of memory:
 //

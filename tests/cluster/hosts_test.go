@@ -128,6 +128,7 @@ func TestHostsUnderFaults(t *testing.T) {
 			traffic := func() {
 				time.Sleep(hs.between(0, pick(r, 2*time.Second, 8*time.Second))) // virtual time
 				e.askSoon(5 * time.Second)
+				e.perhapsArrive()
 				hs.sendThrough(pick(r, hs.all...))
 				hs.sendThrough(lost[0])
 			}

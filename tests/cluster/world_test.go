@@ -70,6 +70,7 @@ type world struct {
 	// Used by the goroutine of the test only.
 	random       *rand.Rand
 	applications []application
+	quiet        []string // the topics of their own that the latest applications follow
 }
 
 // site is a fleet with a backend.
@@ -77,6 +78,7 @@ type site struct {
 	*faults
 	world   *world
 	backend *backend.Client
+	cursors sync.Map // of the first message that the backend has published, by topic
 }
 
 // run starts a world in a bubble, calls f, and checks that the world works afterwards.

@@ -4,6 +4,7 @@
 //   - A subscriber receives each message that was acknowledged, or that any subscriber
 //     received, unless it gets a notice after the loss. An application reloads its state
 //     after a notice, which replaces the earlier messages, but no later one.
+//     The promise begins when the application is told "subscribed" or "joined".
 //   - Between two notices, messages arrive once and in order.
 //   - A message that a client sends until it has a reply is acknowledged in the end, and follows
 //     the earlier ones of this client, even if these had no reply yet.

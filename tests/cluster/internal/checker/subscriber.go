@@ -15,6 +15,7 @@ type Subscriber struct {
 	checker     *Checker
 	name, topic string
 	notices     int
+	begun       chan struct{} // closed by the first Load
 	state
 }
 
@@ -37,12 +38,15 @@ type receipt struct {
 func (c *Checker) Subscriber(name, topic string) *Subscriber {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := &Subscriber{checker: c, name: name, topic: topic}
+	s := &Subscriber{checker: c, name: name, topic: topic, begun: make(chan struct{})}
 	c.subscribers = append(c.subscribers, s)
 	return s
 }
 
 func (s *Subscriber) String() string { return s.name + " in " + s.topic }
+
+// Begun is closed when the subscription is confirmed for the first time.
+func (s *Subscriber) Begun() <-chan struct{} { return s.begun }
 
 // Load records that the application loads its state: first when the subscription begins, and
 // then after each notice. The subscription continues after the cursor, which may be empty.
@@ -52,6 +56,8 @@ func (s *Subscriber) Load(cursor string) {
 	defer c.mu.Unlock()
 	if s.loaded > 0 {
 		s.notices++
+	} else {
+		close(s.begun)
 	}
 	at := c.parse(cursor)
 	s.state = state{loaded: c.next(), first: at, last: at, receipts: map[*message]*receipt{}, newest: map[string]*message{}, lastSent: map[string]*message{}}
