@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -47,6 +48,7 @@ type Server struct {
 	edges     Edges
 	histories Histories
 	current   *func() *namespace.Set // nil for [Config.Namespaces]; a pointer keeps the type comparable
+	locating  *semaphore.Weighted    // see [maxLocating]
 
 	mu       sync.Mutex // guards the fields below
 	refusing bool
@@ -56,6 +58,7 @@ type Server struct {
 // New returns the API of an exchange.
 func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetry.Tracer, c Config) *Server {
 	s := &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories}
+	s.locating = semaphore.NewWeighted(maxLocating)
 	if c.Sessions != nil {
 		c.Sessions.Open = s.open
 	}

@@ -23,21 +23,38 @@ func entryOf(b *meshv1.Broadcast) entry {
 type feed struct {
 	// Static while the subscription runs.
 	topic   string
+	named   bool             // the request names the topic; otherwise only a prefix matches it
 	resumes bool             // the backend has requested the topic with a cursor
-	start   channel.Position // this cursor, or the position of the first message
+	cursor  channel.Position // that cursor; zero if it is empty
+	placed  bool             // the follower begins before every message that the confirmation promises
 
 	queued channel.Position // of the last delivery; guarded by the mutex of the subscriber
 
 	// Owned by the goroutine of the call.
 	follower *follow.Follower[*meshv1.Broadcast]
+	first    channel.Position    // of the message with which the follower of a feed that is not placed began
 	ready    []*meshv1.Broadcast // to be sent
 	lost     bool                // messages after them may be missing
 }
 
-func newFeed(topic string, start channel.Position, resumes bool) *feed {
-	f := &feed{topic: topic, start: start, resumes: resumes}
+func newFeed(topic string) *feed {
+	f := &feed{topic: topic}
 	f.follower = follow.New(channel.Position{}, f)
 	return f
+}
+
+// needsHead reports whether the backend has sent an empty cursor.
+func (f *feed) needsHead() bool { return f.resumes && f.cursor.Epoch == 0 }
+
+// place takes a head from before the confirmation. The caller holds the mutex of the subscriber.
+func (f *feed) place(head channel.Position) {
+	switch {
+	case f.cursor.Epoch != 0 && f.cursor != head: // resume reads what lies between them
+	case !f.resumes && f.queued.Epoch != 0: // that delivery precedes the confirmation too, and need not be skipped
+		f.placed = true
+	default:
+		f.placed, f.follower = true, follow.New(head, f)
+	}
 }
 
 // Deliver implements [follow.Sink].
@@ -57,38 +74,59 @@ func (f *feed) Stray(b *meshv1.Broadcast) {
 }
 
 func (f *feed) add(e entry) {
-	overtaken := !f.resumes && !e.Announcement && e.At.Epoch == f.start.Epoch && e.At.Offset < f.start.Offset
+	if !f.placed && f.first.Epoch == 0 && !e.Announcement {
+		f.first = e.At
+	}
 	switch {
-	case e.Message.GetSkipHistory() || overtaken: // between sites, overtaking is too frequent to end the subscription
+	case e.Announcement:
+		f.announced(e)
+	case e.Message.GetSkipHistory():
 		f.Deliver(e.Message)
 	case e.At.Epoch == 0: // its owner keeps no history
 		f.Stray(e.Message)
+	case e.At.Epoch == f.first.Epoch && e.At.Offset < f.first.Offset:
+		f.Deliver(e.Message) // between sites, overtaking is too frequent to end the subscription
 	default:
+		f.follower.Add(e)
+	}
+}
+
+// announced handles a head, or the doubt of [fanout.Follower]. The head that follows a doubt repairs a placed feed, but
+// no read can tell whether a message before the first one is missing. A prefix needs no such check, because a gap
+// between sites interrupts it anyway.
+func (f *feed) announced(e entry) {
+	switch {
+	case e.At.Epoch == 0:
+		f.lost = f.lost || f.named && !f.placed
+	case f.placed || f.first.Epoch != 0:
 		f.follower.Add(e)
 	}
 }
 
 // resume reports whether f continues after its cursor, and sends what the backend has missed.
 func (s *Server) resume(stream handover.Stream, f *feed) error {
-	page, err := s.read(stream.Context(), f.topic, f.start, 0)
-	if err != nil {
-		return err
+	after, recovered := f.follower.Last(), true
+	if !f.placed {
+		page, err := s.read(stream.Context(), f.topic, f.cursor, 0)
+		if err != nil {
+			return err
+		}
+		after, recovered = f.cursor, page.recovered
+		if !recovered {
+			after = page.head
+		}
+		f.placed, f.follower = true, follow.New(after, f)
+		f.follower.EndRead(page.entries, page.head)
 	}
-	if c, ok := s.histories.(fanout.ResumeCounter); ok && f.start.Epoch != 0 {
-		c.Resumed(page.recovered)
+	if c, ok := s.histories.(fanout.ResumeCounter); ok && !f.needsHead() {
+		c.Resumed(recovered)
 	}
-	after := f.start
-	if after.Epoch == 0 || !page.recovered {
-		after = page.head
-	}
-	err = stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{
-		Topic: f.topic, Recovered: page.recovered, Cursor: after.String(),
+	err := stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{
+		Topic: f.topic, Recovered: recovered, Cursor: after.String(),
 	}}})
 	if err != nil {
 		return err
 	}
-	f.follower = follow.New(after, f)
-	f.follower.EndRead(page.entries, page.head)
 	return s.flush(stream, f)
 }
 

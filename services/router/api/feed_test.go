@@ -21,14 +21,18 @@ import (
 type scripted struct {
 	routerv1.RouterService_SubscribeServer
 
-	log *history.Log
-	got []string
+	log  *history.Log
+	got  []string
+	down bool
 }
 
 func (*scripted) Has(string) bool          { return true }
 func (*scripted) Context() context.Context { return context.Background() }
 
 func (s *scripted) Read(_ context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+	if s.down {
+		return nil, context.DeadlineExceeded
+	}
 	return s.log.Page(req), nil
 }
 
@@ -61,41 +65,47 @@ func (s *scripted) play(sub *subscriber, step string, stored map[string]*meshv1.
 }
 
 func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {
-	for script, want := range map[string][2]string{ // with a cursor, and without
-		"a -b doubt head":    {"a b", "a b"},
-		"-a doubt head":      {"a", "ABORTED"},
-		"a -b c +b +c":       {"a b c", "a b c"},
-		"-a b +a":            {"a b", "b a"},
-		"-a head +a":         {"a", "a"},
-		"a -b -c -d head":    {"a ABORTED", "a ABORTED"},
-		"a epoch b":          {"a ABORTED", "a b"},
-		"a epoch -b -c -d e": {"a ABORTED", "a ABORTED"},
-		"a skipped b":        {"a skipped b", "a skipped b"},
-		"a unlogged":         {"a ABORTED", "a unlogged"},
+	kinds := []struct {
+		name  string
+		topic *routerv1.TopicSubscription
+		down  bool // the store, until the confirmation
+	}{
+		{"an empty cursor", &routerv1.TopicSubscription{Pattern: "t", Since: new("")}, false},
+		{"a name", &routerv1.TopicSubscription{Pattern: "t"}, false},
+		{"a name during an outage", &routerv1.TopicSubscription{Pattern: "t"}, true},
+		{"a prefix", &routerv1.TopicSubscription{Pattern: "t*"}, false},
+	}
+	for script, want := range map[string][4]string{
+		"a -b doubt head":    {"a b", "a b", "a ABORTED", "a b"},
+		"-a doubt head":      {"a", "a", "ABORTED", "ABORTED"},
+		"a -b c +b +c":       {"a b c", "a b c", "a b c", "a b c"},
+		"-a b +a":            {"a b", "a b", "b a", "b a"},
+		"-a head +a":         {"a", "a", "a", "a"},
+		"a -b -c -d head":    {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
+		"a epoch b":          {"a ABORTED", "a b", "a b", "a b"},
+		"epoch head a":       {"ABORTED", "a", "a", "a"},
+		"a epoch -b -c -d e": {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
+		"a skipped b":        {"a skipped b", "a skipped b", "a skipped b", "a skipped b"},
+		"a unlogged":         {"a ABORTED", "a unlogged", "a unlogged", "a unlogged"},
 	} {
-		for i, feeds := range [][]*feed{{newFeed("t", channel.Position{}, true)}, nil} {
+		for i, kind := range kinds {
 			bubble.Test(t, func(t *testing.T) {
-				stream, sub, stored := &scripted{}, newSubscriber(1<<20, 1, feeds), map[string]*meshv1.Broadcast{}
-				s := &Server{histories: stream}
-				stream.play(sub, "epoch", stored)
-				sub.Established()
-				for _, f := range feeds {
-					if err := s.resume(stream, f); err != nil {
-						t.Fatal(err)
-					}
-				}
+				stream, stored := &scripted{down: kind.down}, map[string]*meshv1.Broadcast{}
+				stream.play(nil, "epoch", stored)
+				src := openSource(t, alone(stream, meshv1.State_STATE_READY, nil), kind.topic, false)
+				stream.down = false
 				go func() {
-					code := status.Code(s.run(sub, stream, nil))
+					code := status.Code(src.Run(stream, nil))
 					stream.got = append(stream.got, strings.ToUpper(code.String()))
 				}()
 				for step := range strings.FieldsSeq(script) {
-					stream.play(sub, step, stored)
+					stream.play(src.subscriber, step, stored)
 					synctest.Wait()
 				}
 				if got := strings.Join(stream.got, " "); got != want[i] {
-					t.Errorf("%s with %d cursors: got %q, want %q", script, len(feeds), got, want[i])
+					t.Errorf("%s with %s: got %q, want %q", script, kind.name, got, want[i])
 				}
-				sub.Interrupted()
+				src.Interrupted()
 			})
 		}
 	}

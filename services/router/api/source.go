@@ -21,17 +21,20 @@ type source struct {
 
 	server  *Server
 	handles []*exchange.Subscription
-	resumed []*feed // that begin with a read at their cursor
+	named   []*feed // that need their first position; none if this source continues another one
 }
 
 // open is a [handover.Opener].
 func (s *Server) open(req *routerv1.SubscribeRequest, atCut bool) (handover.Source, error) {
-	filters, resumed, err := s.parse(req)
+	filters, named, err := s.parse(req)
 	if err != nil {
 		return nil, err
 	}
-	src := &source{subscriber: newSubscriber(s.config.QueueBytes, len(filters), resumed), server: s, resumed: resumed}
+	src := &source{subscriber: newSubscriber(s.config.QueueBytes, len(filters), named), server: s}
 	src.gate.Shut = atCut
+	if !atCut {
+		src.named = named
+	}
 	for _, f := range filters {
 		handle, err := s.exchange.Subscribe(f, src.subscriber)
 		if err != nil {
@@ -43,30 +46,44 @@ func (s *Server) open(req *routerv1.SubscribeRequest, atCut bool) (handover.Sour
 	return src, nil
 }
 
-// establishTime limits the wait for the other routers. A router that starts, or that has just lost a peer, needs up to
-// half of it. One that is cut off would never finish, and its backend must learn that before its own watchdog fires.
+// establishTime limits the wait for the other routers, and for the heads. A router that starts, or that has just lost a
+// peer, needs up to half of it. One that is cut off would never finish, and its backend must learn that before its own
+// watchdog fires.
 const establishTime = 10 * time.Second
 
 // Establish implements [handover.Source].
 func (s *source) Establish(ctx context.Context) error {
-	late := time.NewTimer(establishTime)
-	defer late.Stop()
+	limited, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(establishTime, cancel).Stop()
+	var err error
 	select {
-	case <-late.C:
-		return status.Errorf(codes.Unavailable,
+	case <-limited.Done():
+		err = status.Errorf(codes.Unavailable,
 			"router %s is not connected to all routers; subscribe at another router, or try again", s.server.config.ID)
 	case <-s.established:
-		return nil
+		err = s.locate(limited)
 	case <-s.ended:
-		return s.reason
-	case <-ctx.Done():
+		err = s.reason
+	}
+	if ctx.Err() != nil {
 		return ended(ctx)
 	}
+	return err
 }
 
-// Run implements [handover.Source].
+// Run implements [handover.Source]. The positions of empty cursors come before any backlog, because a backend cannot
+// resume these topics until it has them.
 func (s *source) Run(out handover.Stream, last <-chan struct{}) error {
-	for _, f := range s.resumed {
+	var empty, others []*feed
+	for _, f := range s.named {
+		if f.needsHead() {
+			empty = append(empty, f)
+		} else if f.resumes {
+			others = append(others, f)
+		}
+	}
+	for _, f := range append(empty, others...) {
 		if err := s.server.resume(out, f); err != nil {
 			return err
 		}
@@ -82,8 +99,11 @@ func (s *source) Positions() []*meshv1.TopicPosition {
 	positions := make([]*meshv1.TopicPosition, 0, len(s.feeds))
 	for topic, f := range s.feeds {
 		last := f.follower.Last()
+		if last.Epoch == 0 {
+			continue
+		}
 		positions = append(positions, &meshv1.TopicPosition{
-			Topic: topic, Epoch: last.Epoch, Offset: last.Offset, StartEpoch: f.start.Epoch, StartOffset: f.start.Offset,
+			Topic: topic, Epoch: last.Epoch, Offset: last.Offset, StartEpoch: f.first.Epoch, StartOffset: f.first.Offset,
 		})
 	}
 	return positions
@@ -93,14 +113,16 @@ func (s *source) Positions() []*meshv1.TopicPosition {
 func (s *source) Continue(positions []*meshv1.TopicPosition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.resumed = nil
 	for _, p := range positions {
 		f := s.feeds[p.GetTopic()]
 		if f == nil {
-			f = &feed{topic: p.GetTopic()}
+			f = newFeed(p.GetTopic())
 			s.feeds[f.topic] = f
 		}
-		f.start = channel.Position{Epoch: p.GetStartEpoch(), Offset: p.GetStartOffset()}
+		f.placed = f.resumes || p.GetStartEpoch() == 0
+		if !f.placed {
+			f.first = channel.Position{Epoch: p.GetStartEpoch(), Offset: p.GetStartOffset()}
+		}
 		f.follower = follow.New(channel.Position{Epoch: p.GetEpoch(), Offset: p.GetOffset()}, f)
 	}
 }

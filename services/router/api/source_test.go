@@ -28,15 +28,18 @@ func alone(histories Histories, state meshv1.State, sessions *handover.Sessions)
 	return New(x, nil, histories, telemetry.Nop().Tracer, Config{ID: "r", QueueBytes: 1 << 20, Sessions: sessions})
 }
 
-func openSource(t *testing.T, s *Server, since *string, atCut bool) *source {
+func openSource(t *testing.T, s *Server, topic *routerv1.TopicSubscription, atCut bool) *source {
 	t.Helper()
-	topics := []*routerv1.TopicSubscription{{Pattern: "t", Since: since}}
+	topics := []*routerv1.TopicSubscription{topic}
 	src, err := s.open(&routerv1.SubscribeRequest{Topics: topics}, atCut)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if src.Gate().Shut != atCut {
 		t.Errorf("the gate is shut: %t, want %t", !atCut, atCut)
+	}
+	if err := src.Establish(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 	return src.(*source)
 }
@@ -58,19 +61,24 @@ func (s *scripted) runUntilCut(t *testing.T, src *source, steps string, stored m
 
 // The steps are those of the old source, and those of the new one before and after it gets the positions.
 func TestMovedSourceContinuesAtThePositionsOfTheOldOne(t *testing.T) {
-	for script, want := range map[string][2]string{ // with a cursor, and without
+	for script, want := range map[string][2]string{ // by name, and by prefix
 		"a -b head | +b | c": {"a b | c", "a b | c"},
 		"a -b head | | +b c": {"a b | c", "a b | c"},
 		"a | -b c |":         {"a | b c", "a | b c"},
 		"a | | -b c":         {"a | b c", "a | b c"},
+		"| | -a b":           {"| a b", "| b"},
+		"| -a head |":        {"| a", "|"},
+		"a | | doubt b":      {"a | b", "a | b"},
 		"-a b | | +a":        {"a b |", "b | a"},
 	} {
-		for i, since := range []*string{new(""), nil} {
+		for topic, i := range map[*routerv1.TopicSubscription]int{
+			{Pattern: "t", Since: new("")}: 0, {Pattern: "t"}: 0, {Pattern: "t*"}: 1,
+		} {
 			bubble.Test(t, func(t *testing.T) {
 				stream, steps, stored := &scripted{}, strings.Split(script, "|"), map[string]*meshv1.Broadcast{}
 				stream.play(nil, "epoch", stored)
 				s := alone(stream, meshv1.State_STATE_READY, nil)
-				old, next := openSource(t, s, since, false), openSource(t, s, since, true)
+				old, next := openSource(t, s, topic, false), openSource(t, s, topic, true)
 				stream.runUntilCut(t, old, steps[0], stored)
 				stream.got = append(stream.got, "|")
 				for step := range strings.FieldsSeq(steps[1]) {
@@ -79,7 +87,7 @@ func TestMovedSourceContinuesAtThePositionsOfTheOldOne(t *testing.T) {
 				next.Continue(old.Positions())
 				stream.runUntilCut(t, next, steps[2], stored)
 				if got := strings.Join(stream.got, " "); got != want[i] {
-					t.Errorf("%s with a cursor: %t: got %q, want %q", script, since != nil, got, want[i])
+					t.Errorf("%s with %v: got %q, want %q", script, topic, got, want[i])
 				}
 			})
 		}
@@ -87,7 +95,7 @@ func TestMovedSourceContinuesAtThePositionsOfTheOldOne(t *testing.T) {
 }
 
 func TestDiscardLeavesNoTraceOfEarlierMessages(t *testing.T) {
-	sub := newSubscriber(1<<20, 1, []*feed{newFeed("cursor", channel.Position{}, true)})
+	sub := newSubscriber(1<<20, 1, []*feed{{topic: "cursor", named: true}})
 	sub.Established()
 	sub.Deliver(&meshv1.Broadcast{Topic: "cursor", Epoch: 1, Offset: 1})
 	sub.Deliver(&meshv1.Broadcast{Topic: "other", Epoch: 1, Offset: 1})
@@ -115,7 +123,7 @@ func TestSourceWithALossBeforeItsCutDoesNotMove(t *testing.T) {
 	last := make(chan struct{})
 	close(last)
 	for range 50 { // select chooses at random
-		src := openSource(t, alone(nil, meshv1.State_STATE_READY, nil), nil, false)
+		src := openSource(t, alone(nil, meshv1.State_STATE_READY, nil), &routerv1.TopicSubscription{Pattern: "t"}, false)
 		src.Deliver(&meshv1.Broadcast{Topic: "t"})
 		if err := src.Run(&interrupting{sub: src.subscriber}, last); !errors.Is(err, errInterrupted) {
 			t.Fatalf("got %v, want %v", err, errInterrupted)
@@ -156,15 +164,16 @@ func TestSubscriptionBeginsOrFailsWithoutLeavingAnything(t *testing.T) {
 		room         int // for filters at the exchange; 0 for plenty
 		want         string
 	}{
-		"without a token":     {state: ready, want: "subscribed DeadlineExceeded"},
-		"with a token":        {state: ready, token: new(""), want: "subscribed token DeadlineExceeded"},
-		"without sessions":    {state: ready, token: new(""), noSessions: true, want: "subscribed DeadlineExceeded"},
-		"invalid token":       {state: ready, token: new("s:1:1"), want: "InvalidArgument"},
-		"invalid cursor":      {state: ready, since: new("x"), want: "InvalidArgument"},
-		"not established":     {state: joining, want: "DeadlineExceeded"},
-		"broken stream":       {state: ready, sendErr: status.Error(codes.Internal, ""), want: "subscribed Internal"},
-		"broken history":      {state: ready, since: new(""), want: "subscribed Unavailable"},
-		"room for one filter": {state: ready, room: 1, want: "ResourceExhausted"},
+		"without a token":      {state: ready, want: "subscribed DeadlineExceeded"},
+		"with a token":         {state: ready, token: new(""), want: "subscribed token DeadlineExceeded"},
+		"without sessions":     {state: ready, token: new(""), noSessions: true, want: "subscribed DeadlineExceeded"},
+		"invalid token":        {state: ready, token: new("s:1:1"), want: "InvalidArgument"},
+		"invalid cursor":       {state: ready, since: new("x"), want: "InvalidArgument"},
+		"not established":      {state: joining, want: "DeadlineExceeded"},
+		"broken stream":        {state: ready, sendErr: status.Error(codes.Internal, ""), want: "subscribed Internal"},
+		"broken history":       {state: ready, since: new(""), want: "Unavailable"},
+		"the same at a cursor": {state: ready, since: new("s:1:1"), want: "subscribed Unavailable"},
+		"room for one filter":  {state: ready, room: 1, want: "ResourceExhausted"},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			var sessions *handover.Sessions

@@ -56,10 +56,13 @@ func (s *Server) subscribe(req *routerv1.SubscribeRequest, stream handover.Strea
 	return source.Run(stream, nil)
 }
 
-// parse returns the filters of a request, and the feeds of its topics with a cursor.
+// parse returns the filters of a request, and the feeds of its named topics.
 func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*feed, error) {
 	filters, bad := filtersOf(req)
-	resumed, invalid := s.feedsOf(req)
+	if len(req.GetTopics()) > maxPatterns {
+		return nil, nil, bad.err()
+	}
+	named, invalid := s.feedsOf(req)
 	bad = append(bad, invalid...)
 	if token := req.GetResumeToken(); !handover.IsToken(token) {
 		bad = append(bad, badField("resume_token", "must be empty or the resume_token of a response, got %.100q", token)...)
@@ -67,26 +70,30 @@ func (s *Server) parse(req *routerv1.SubscribeRequest) ([]exchange.Filter, []*fe
 	if bad != nil {
 		return nil, nil, bad.err()
 	}
-	return filters, resumed, nil
+	return filters, named, nil
 }
 
-// feedsOf returns the topics of a request that have a cursor. The zero position begins now.
+// feedsOf returns a feed for each topic that a request names.
 func (s *Server) feedsOf(req *routerv1.SubscribeRequest) ([]*feed, problems) {
 	var bad problems
-	since := map[string]*feed{}
+	feeds := map[string]*feed{}
 	for i, t := range req.GetTopics() {
+		f := cmp.Or(feeds[t.GetPattern()], newFeed(t.GetPattern()))
+		if !strings.HasSuffix(f.topic, "*") {
+			f.named, feeds[f.topic] = true, f
+		}
 		if t.Since == nil {
 			continue
 		}
 		field := fmt.Sprintf("topics[%d].since", i)
 		at, invalid := parseCursor(t.GetSince(), field)
-		if strings.HasSuffix(t.GetPattern(), "*") || !s.histories.Has(t.GetPattern()) {
+		if !f.named || !s.histories.Has(f.topic) {
 			invalid = badField(field, "requires one topic with a history as pattern, got %q", t.GetPattern())
 		}
 		bad = append(bad, invalid...)
-		since[t.GetPattern()] = newFeed(t.GetPattern(), at, true)
+		f.resumes, f.cursor = true, at
 	}
-	return slices.Collect(maps.Values(since)), bad
+	return slices.Collect(maps.Values(feeds)), bad
 }
 
 // ended returns the reason why the context of a stream ended, as a status.

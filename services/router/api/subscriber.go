@@ -34,7 +34,7 @@ type subscriber struct {
 	mu      sync.Mutex       // guards the fields below
 	pending int              // filters that not all routers have received
 	reason  error            // set before ended is closed
-	feeds   map[string]*feed // topics with a cursor, and those that had a message with a position
+	feeds   map[string]*feed // named topics, and those that had a message with a position
 }
 
 var (
@@ -48,12 +48,12 @@ type delivery struct {
 	feed *feed
 }
 
-func newSubscriber(queueBytes, filters int, resumed []*feed) *subscriber {
+func newSubscriber(queueBytes, filters int, named []*feed) *subscriber {
 	s := &subscriber{
 		out:         queue.New(queueBytes, func(d delivery) int { return 64 + d.Bytes }),
 		established: make(chan struct{}), ended: make(chan struct{}), pending: filters, feeds: map[string]*feed{},
 	}
-	for _, f := range resumed {
+	for _, f := range named {
 		s.feeds[f.topic] = f
 	}
 	return s
@@ -70,7 +70,7 @@ func (s *subscriber) Discard() {
 	for _, f := range s.feeds {
 		f.queued = channel.Position{}
 	}
-	maps.DeleteFunc(s.feeds, func(_ string, f *feed) bool { return !f.resumes })
+	maps.DeleteFunc(s.feeds, func(_ string, f *feed) bool { return !f.named })
 }
 
 // Deliver implements [exchange.Sink].
@@ -83,9 +83,9 @@ func (s *subscriber) Deliver(b *meshv1.Broadcast) bool {
 	f := s.feeds[b.GetTopic()]
 	if f == nil && b.GetEpoch() != 0 {
 		if len(s.feeds) >= maxFeeds {
-			maps.DeleteFunc(s.feeds, func(_ string, f *feed) bool { return !f.resumes })
+			maps.DeleteFunc(s.feeds, func(_ string, f *feed) bool { return !f.named })
 		}
-		f = newFeed(b.GetTopic(), positionOf(b), false)
+		f = newFeed(b.GetTopic())
 		s.feeds[f.topic] = f
 	}
 	return s.push(delivery{entryOf(b), f}) || !errors.Is(s.reason, errSlow) // false counts as a full queue
@@ -100,7 +100,7 @@ func (s *subscriber) Announce(topic string, at channel.Position) {
 	case s.pending > 0:
 	case f == nil && at.Epoch == 0:
 		s.end(errInterrupted)
-	case f != nil && at.Epoch != 0 && at != f.queued:
+	case f != nil && (at.Epoch == 0 || at != f.queued):
 		s.push(delivery{entry{At: at, Announcement: true}, f})
 	}
 }

@@ -55,7 +55,7 @@ type Stream interface {
 // Source is a subscription at the exchange of this router. Only Gate may be called during Run.
 type Source interface {
 	Gate() *fanout.Gate
-	// Establish returns when every router delivers to this subscription.
+	// Establish returns when every router delivers to this subscription, and its topics have their positions.
 	Establish(ctx context.Context) error
 	// Run sends the responses that follow Subscribed. When last is closed, it sends the remaining ones
 	// and returns nil.

@@ -287,7 +287,8 @@ type TopicPosition struct {
 	Epoch uint64 `protobuf:"fixed64,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Offset of the last message.
 	Offset uint64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	// StartEpoch is the epoch in which the subscription began to follow the history.
+	// StartEpoch is the epoch in which the subscription began to follow the history. It is 0 if the
+	// subscription had a position before it was confirmed.
 	StartEpoch uint64 `protobuf:"fixed64,4,opt,name=start_epoch,json=startEpoch,proto3" json:"start_epoch,omitempty"`
 	// StartOffset is the offset at which it began.
 	StartOffset   uint64 `protobuf:"varint,5,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`

@@ -704,6 +704,7 @@ type SubscribeResponse_Message struct {
 
 type SubscribeResponse_Resumed struct {
 	// Resumed comes once for each topic that was requested with since, before its messages.
+	// Those for empty cursors directly follow Subscribed, with a position from before it.
 	Resumed *Resumed `protobuf:"bytes,3,opt,name=resumed,proto3,oneof"`
 }
 

@@ -1,0 +1,73 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+)
+
+const (
+	// maxLocating limits the concurrent reads of all new subscriptions. Many backends return at once after a crash, and
+	// their reads must not make the appends to Redis time out.
+	maxLocating = 2 * maxPatterns
+	// optionalTime is how long a confirmation waits for the heads that it can do without.
+	optionalTime = time.Second
+)
+
+var errCrowded = status.Error(codes.Unavailable, "too many new subscriptions wait for their histories; try again")
+
+// locate reads the head of each named topic with a history, all at once. It runs after every router has begun to
+// deliver and before the confirmation, so each message that the confirmation promises follows that head.
+//
+// An empty cursor has no meaning without its head, so the subscription fails if that read does. The other topics can
+// begin without one: a real cursor is a position itself, and a topic without a cursor reports each doubt as a loss.
+func (s *source) locate(ctx context.Context) error {
+	feeds := slices.DeleteFunc(slices.Clone(s.named), func(f *feed) bool {
+		return !f.resumes && (s.server.histories == nil || !s.server.histories.Has(f.topic))
+	})
+	if len(feeds) == 0 {
+		return nil
+	}
+	reads, required := errgroup.WithContext(ctx)
+	optional, giveUp := context.WithCancel(required) // a deadline would also break the connection to Redis
+	defer giveUp()
+	defer time.AfterFunc(optionalTime, giveUp).Stop()
+
+	// Subscriptions take all their turns at once, so that some are confirmed even if there is no time for all.
+	turns := s.server.locating
+	if slices.ContainsFunc(feeds, (*feed).needsHead) {
+		if turns.Acquire(required, int64(len(feeds))) != nil {
+			return errCrowded
+		}
+	} else if turns.Acquire(optional, int64(len(feeds))) != nil {
+		return nil //nolint:nilerr // no head is required
+	}
+	for _, f := range feeds {
+		reads.Go(func() error {
+			defer turns.Release(1)
+			if f.needsHead() {
+				return s.readHead(required, f)
+			}
+			_ = s.readHead(optional, f) // the store logs its own failures, and reports them to doctor
+			return nil
+		})
+	}
+	return reads.Wait()
+}
+
+func (s *source) readHead(ctx context.Context, f *feed) error {
+	page, err := s.server.read(ctx, f.topic, channel.Position{}, 0)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f.place(page.head)
+	return nil
+}
