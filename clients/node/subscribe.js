@@ -134,21 +134,38 @@ export async function* subscribe(routers, { topics = [], since = {}, signal, onS
     ],
     resumeToken,
   });
+  // The first confirmation waits for the positions of empty cursors. If the stream broke before they arrive, the next
+  // one would begin later, and skip messages that the application was promised.
+  const empty = new Set(Object.keys(since).filter((topic) => since[topic] === ""));
+  let router = "";
+  let confirmed = false;
+  const confirm = () => {
+    confirmed = true;
+    return onSubscribed?.(router);
+  };
   /** @type {Subscription} */
-  const options = { signal, onInterrupted: (error) => interruptions.failed(error) };
+  const options = {
+    signal,
+    onInterrupted: (error) => (confirmed ? interruptions.failed(error) : onInterrupted?.(error)),
+  };
   for await (const response of stream(watched(routers), "subscribe", request, options)) {
     const { subscribed, resumed, message, moving } = response;
     resumeToken = response.resumeToken ?? "";
     if (message) {
+      if (!confirmed) await confirm();
       yield message;
       // A message that skips the history has no cursor.
       if (message.cursor && cursors.has(message.topic)) cursors.set(message.topic, message.cursor);
     } else if (subscribed) {
       await interruptions.subscribed(response);
-      await onSubscribed?.(subscribed.router);
+      router = subscribed.router;
+      if (confirmed || empty.size === 0) await confirm();
     } else if (resumed) {
       cursors.set(resumed.topic, resumed.cursor);
-      if (!resumed.recovered) await onGap?.(resumed.topic);
+      // Routers before 0.9.0 can send a backlog first, which forces the confirmation, and read this position later.
+      const gap = (empty.delete(resumed.topic) && confirmed) || !resumed.recovered;
+      if (!confirmed && (gap || empty.size === 0)) await confirm();
+      if (gap) await onGap?.(resumed.topic);
     } else if (moving) {
       interruptions.moving = true;
     }

@@ -51,6 +51,12 @@ type Listener struct {
 	token    string                                 // of the last response
 	silence  time.Duration
 
+	// The first confirmation waits for the positions of empty cursors. If the stream broke before they arrive, the next
+	// one would begin later, and skip messages that the application was promised.
+	empty     int    // cursors without a position
+	router    string // of the current stream
+	confirmed bool   // the handler has received a confirmation
+
 	active   bool      // a router has confirmed the current stream
 	moving   bool      // that router has announced that another one keeps the subscription
 	withheld error     // with which a stream has ended, while the subscription may still continue
@@ -60,13 +66,19 @@ type Listener struct {
 // New returns a listener that advances the cursors in topics. patience is how long a subscription that has moved may
 // look for a router before that counts as an interruption.
 func New(topics []*routerv1.TopicSubscription, patience time.Duration, h Handler) *Listener {
-	cursors := map[string]*routerv1.TopicSubscription{}
+	l := &Listener{handler: h, patience: patience, topics: topics, silence: silence}
+	l.cursors = map[string]*routerv1.TopicSubscription{}
 	for _, t := range topics {
 		if t.Since != nil {
-			cursors[t.GetPattern()] = t
+			l.cursors[t.GetPattern()] = t
 		}
 	}
-	return &Listener{handler: h, patience: patience, topics: topics, cursors: cursors, silence: silence}
+	for _, t := range l.cursors {
+		if t.GetSince() == "" {
+			l.empty++
+		}
+	}
+	return l
 }
 
 // Moving reports whether the last router has announced that another one keeps the subscription.
@@ -79,7 +91,7 @@ func (l *Listener) Failed(err error) (interruptions []error) {
 	wasActive := l.active
 	l.active = false
 	switch {
-	case wasActive && l.token != "" && !Lost(err):
+	case wasActive && l.confirmed && l.token != "" && !Lost(err):
 		l.withheld, l.ended = err, time.Now()
 		return nil
 	case l.withheld == nil:
@@ -129,29 +141,64 @@ func (l *Listener) handle(response *routerv1.SubscribeResponse) error {
 		if kind.Subscribed.GetContinued() {
 			l.withheld = nil
 		}
-		err := l.handler.Subscribed(kind.Subscribed.GetRouter(), l.withheld)
+		var err error
+		l.router = kind.Subscribed.GetRouter()
+		if l.confirmed || l.empty == 0 {
+			l.confirmed = true
+			err = l.handler.Subscribed(l.router, l.withheld)
+		}
 		l.active, l.moving, l.withheld = true, false, nil
 		return err
 	case *routerv1.SubscribeResponse_Moving:
 		l.moving = true
 	case *routerv1.SubscribeResponse_Resumed:
-		l.advance(kind.Resumed.GetTopic(), kind.Resumed.GetCursor())
-		if !kind.Resumed.GetRecovered() {
-			l.handler.Gap(kind.Resumed.GetTopic())
-		}
+		return l.resumed(kind.Resumed)
 	case *routerv1.SubscribeResponse_Message:
 		l.silence = silence
 		if cursor := kind.Message.GetCursor(); cursor != "" { // a message can skip the history
 			l.advance(kind.Message.GetTopic(), cursor)
+		}
+		if err := l.confirm(); err != nil {
+			return err
 		}
 		return l.handler.Message(kind.Message)
 	}
 	return nil
 }
 
-// advance moves the cursor of a topic that has one, so that a new subscription repeats nothing.
-func (l *Listener) advance(topic, cursor string) {
-	if t := l.cursors[topic]; t != nil {
-		t.Since = new(cursor)
+// resumed takes the position of a topic. Routers before 0.9.0 can send a backlog first, which forces the confirmation.
+// They read the other positions only after that, so these count as gaps.
+func (l *Listener) resumed(r *routerv1.Resumed) error {
+	wasEmpty := l.advance(r.GetTopic(), r.GetCursor())
+	gap := !r.GetRecovered() || wasEmpty && l.confirmed
+	if !gap && l.empty > 0 {
+		return nil
 	}
+	err := l.confirm()
+	if gap && err == nil {
+		l.handler.Gap(r.GetTopic())
+	}
+	return err
+}
+
+// confirm passes on the first confirmation, if it is still waiting.
+func (l *Listener) confirm() error {
+	if l.confirmed {
+		return nil
+	}
+	l.confirmed = true
+	return l.handler.Subscribed(l.router, nil)
+}
+
+// advance moves the cursor of a topic that has one, so that a new subscription repeats nothing.
+func (l *Listener) advance(topic, cursor string) (wasEmpty bool) {
+	t := l.cursors[topic]
+	if t == nil {
+		return false
+	}
+	wasEmpty, t.Since = t.GetSince() == "", new(cursor)
+	if wasEmpty {
+		l.empty--
+	}
+	return wasEmpty
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { subscribe } from "../../clients/node/subscribe.js";
@@ -64,3 +65,42 @@ test("a stream without heartbeats ends after 15 s", async (t) => {
   t.mock.timers.tick(2000);
   assert.equal(await played, "on UNAVAILABLE on");
 });
+
+// The Go client runs the same scripts.
+const scripts = readFileSync(new URL("../../internal/subscription/testdata/scripts.json", import.meta.url));
+const steps = {
+  subscribed: () => subscribed(false),
+  continued: () => subscribed(true),
+  resumed: (topic) => ({ resumed: { topic, cursor: "2", recovered: true } }),
+  lost: (topic) => ({ resumed: { topic, cursor: "2", recovered: false } }),
+  message: (topic) => ({ message: { topic, cursor: "3" } }),
+  moving: () => moving,
+};
+
+for (const [name, [script, want]] of Object.entries(JSON.parse(scripts))) {
+  test(name, async () => {
+    const [got, streams, closing] = [[], script.split("|"), new AbortController()];
+    const routers = {
+      count: 1,
+      closing: closing.signal,
+      current: () => ({ address: "r:1", failover() {} }),
+      async *receive(_router, _method, { topics }) {
+        got.push(`since:${topics.map((t) => `${t.pattern}=${t.since}`)}`);
+        if (streams.length === 0) closing.abort();
+        for (const step of streams.shift()?.match(/\S+/g) ?? []) {
+          const [kind, topic] = step.split(":");
+          yield { ...steps[kind](topic), resumeToken: "t" };
+        }
+        yield gone;
+      },
+    };
+    const messages = subscribe(routers, {
+      since: { a: "", b: "", c: "1" },
+      onSubscribed: () => got.push("confirmed"),
+      onInterrupted: () => got.push("interrupted"),
+      onGap: (topic) => got.push(`gap:${topic}`),
+    });
+    for await (const { topic } of messages) got.push(`message:${topic}`);
+    assert.equal(got.join(" "), want);
+  });
+}

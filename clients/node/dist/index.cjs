@@ -152,15 +152,17 @@ moving&&Date.now()-this.#withheld.at<MOVE_PATIENCE)){await this.#reportWithheld(
 if(!subscribed?.continued)await this.#reportWithheld();this.#withheld=void 0;this.#resumable=Boolean(resumeToken);this.moving=false}async#reportWithheld(){const withheld=this.#withheld;
 this.#withheld=void 0;if(withheld)await this.#onInterrupted?.(withheld.error)}};async function*subscribe(routers,{topics=[],since={},signal,onSubscribed,onInterrupted,
 onGap}){const cursors=new Map(Object.entries(since));const interruptions=new Interruptions(onInterrupted);let resumeToken="";const request=()=>({topics:[...topics.
-map(pattern=>({pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const options={signal,onInterrupted:error=>interruptions.
-failed(error)};for await(const response of stream(watched(routers),"subscribe",request,options)){const{subscribed,resumed,message,moving}=response;resumeToken=response.
-resumeToken??"";if(message){yield message;if(message.cursor&&cursors.has(message.topic))cursors.set(message.topic,message.cursor)}else if(subscribed){await interruptions.
-subscribed(response);await onSubscribed?.(subscribed.router)}else if(resumed){cursors.set(resumed.topic,resumed.cursor);if(!resumed.recovered)await onGap?.(resumed.
-topic)}else if(moving){interruptions.moving=true}}}async function*stream(routers,method,request,{signal,onInterrupted}){const stop=AbortSignal.any([routers.closing,
-...signal?[signal]:[]]);for(let failures=0;!stop.aborted;){const router=routers.current();let active=false;let last;for await(const response of routers.receive(
-router,method,request(),stop)){if(stop.aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}const error=last?.
-error;if(finalCodes.has(error.code))throw error.during(`${method} through ${router.address}`);await onInterrupted?.(error);if(!active||!lossCodes.has(error.code))
-router.failover();failures=active?0:failures+1;if(active||failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#allowDuplicates;constructor(addresses,{
+map(pattern=>({pattern})),...Array.from(cursors,([pattern,cursor])=>({pattern,since:cursor}))],resumeToken});const empty=new Set(Object.keys(since).filter(topic=>since[topic]===
+""));let router="";let confirmed=false;const confirm=()=>{confirmed=true;return onSubscribed?.(router)};const options={signal,onInterrupted:error=>confirmed?interruptions.
+failed(error):onInterrupted?.(error)};for await(const response of stream(watched(routers),"subscribe",request,options)){const{subscribed,resumed,message,moving}=response;
+resumeToken=response.resumeToken??"";if(message){if(!confirmed)await confirm();yield message;if(message.cursor&&cursors.has(message.topic))cursors.set(message.topic,
+message.cursor)}else if(subscribed){await interruptions.subscribed(response);router=subscribed.router;if(confirmed||empty.size===0)await confirm()}else if(resumed){
+cursors.set(resumed.topic,resumed.cursor);const gap=empty.delete(resumed.topic)&&confirmed||!resumed.recovered;if(!confirmed&&(gap||empty.size===0))await confirm();
+if(gap)await onGap?.(resumed.topic)}else if(moving){interruptions.moving=true}}}async function*stream(routers,method,request,{signal,onInterrupted}){const stop=AbortSignal.
+any([routers.closing,...signal?[signal]:[]]);for(let failures=0;!stop.aborted;){const router=routers.current();let active=false;let last;for await(const response of routers.
+receive(router,method,request(),stop)){if(stop.aborted)return;active||=Boolean(response.subscribed??response.state);last=response;if(!response.error)yield response}
+const error=last?.error;if(finalCodes.has(error.code))throw error.during(`${method} through ${router.address}`);await onInterrupted?.(error);if(!active||!lossCodes.
+has(error.code))router.failover();failures=active?0:failures+1;if(active||failures>=routers.count)await pause(Math.floor(failures/routers.count),Infinity,stop)}}var TIMEOUT=1e4;var FAILOVER_TIMEOUT=3e4;var MAX_PAYLOAD=8*2**20;var MAX_BATCH=1e3;var MAX_BATCH_BYTES=4*2**20;var Client=class{#routers;#timeout;#allowDuplicates;constructor(addresses,{
 tls,apiKey,insecure=false,timeout,allowDuplicates=false}={}){this.#routers=new Routers(addresses,{tls,apiKey,insecure});this.#timeout=timeout;this.#allowDuplicates=
 allowDuplicates}close(){this.#routers.close()}async publish(topic,event,payload,options={}){const message=encode({...options,topic,event,payload});const limits={
 deadline:this.#deadline([message]),...this.#retries([message]),waits:true};try{return receipt(await this.#routers.call("publish",message,limits))}catch(error){throw error.
