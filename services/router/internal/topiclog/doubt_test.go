@@ -162,3 +162,24 @@ func TestNoLogBeginsBeforeACutOffRouterHasStopped(t *testing.T) {
 	f.run(ownership.YieldTime - ownership.SilenceTime)
 	equal(t, "ready afterwards", r.Ready("t"), true)
 }
+
+func TestFormerOwnerReportsItsDoubtsBeforeItReleasesTheTopic(t *testing.T) {
+	for _, untilMove := range []time.Duration{0, tick, time.Minute} {
+		s := &store{err: errors.New("no response")}
+		f := newFleet(Config{Limits: all, Store: s}, Config{Limits: all, Store: &store{}})
+		r := f.routers[0]
+		r.publish("t", "a", 0)
+		f.run(untilMove)
+		f.moveTo(1)
+		for r.AppendsForOthers() {
+			f.run(tick)
+		}
+		equal(t, "a doubt before the release", len(r.events) > 0, true)
+		r.events = nil
+		f.run(time.Minute)
+		r.Reassign()
+		s.err = nil
+		f.run(time.Minute)
+		equal(t, "the later events", strings.Join(r.events, " "), "")
+	}
+}

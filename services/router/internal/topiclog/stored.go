@@ -149,7 +149,8 @@ func (s *stored) Tick(now time.Time) {
 	s.round = now
 	s.each(func(t *calls) {
 		if !t.late.IsZero() && now.After(t.late) {
-			t.doubt, t.late = true, time.Time{}
+			t.late = time.Time{}
+			s.doubt(t)
 		}
 		s.appendGap(t)
 	})

@@ -147,11 +147,9 @@ func (s *stored) failed(t *calls, requests []publish.Request, err error) {
 		return true
 	})
 	if failure.Uncertain {
-		t.doubt, t.late = true, s.c.Now().Add(LateTime)
+		t.late = s.c.Now().Add(LateTime)
+		s.doubt(t)
 		s.check(t)
-		if s.c.Sites != nil && !s.c.Owners.Owns(t.topic) { // this router may stop before the store works again
-			s.c.Sites.Missed(t.topic)
-		}
 	}
 }
 

@@ -24,7 +24,17 @@ const (
 	lostFraction = 4
 )
 
-// reportDoubt is called when the store works again, so that subscribers can read from it.
+// doubt records that a failed append may have added messages. The owner reports that when the store works again, so
+// that subscribers can read from it. A former owner reports it at once, before it releases the topic: it may never
+// reach the store again, and a later report would interrupt subscriptions that have begun since.
+func (s *stored) doubt(t *calls) {
+	t.doubt = true
+	if !s.c.Owners.Owns(t.topic) {
+		s.reportDoubt(t)
+		s.check(t)
+	}
+}
+
 func (s *stored) reportDoubt(t *calls) {
 	if !t.doubt {
 		return
