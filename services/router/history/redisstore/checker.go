@@ -23,6 +23,7 @@ type checker struct {
 	verifier *verifier      // has its own goroutine until the store stops
 	running  sync.WaitGroup // the goroutines that the checker has started
 
+	attempted  func()                 // closes tried
 	connected  time.Time              // when it last tried
 	probes     map[string]*scriptCall // of the last check, by root
 	reached    int                    // probes whose problem, if any, a new connection would not solve
@@ -34,7 +35,9 @@ type checker struct {
 	warnings loglimit.Allowance
 }
 
-func newChecker(s *Store) *checker { return &checker{Store: s, verifier: &verifier{Store: s}} }
+func newChecker(s *Store) *checker {
+	return &checker{Store: s, verifier: &verifier{Store: s}, attempted: sync.OnceFunc(func() { close(s.tried) })}
+}
 
 // run checks the store, and runs its other background work, until ctx ends.
 func (ch *checker) run(ctx context.Context) {
@@ -55,6 +58,7 @@ func (ch *checker) run(ctx context.Context) {
 			checked = time.Now()
 			err := ch.check(ctx, replicas)
 			ch.report(ctx, err, failure)
+			ch.attempted()
 			if err == nil {
 				ch.inspect(ctx, ch.conn.Load().client, ch.healthy)
 			}

@@ -38,6 +38,17 @@ func (s *Store) acquire() *conn {
 	return c
 }
 
+// awaitFirstAttempt lets the calls of a router that has just started succeed. Later ones fail at once without a client.
+func (s *Store) awaitFirstAttempt() {
+	if s.conn.Load() != nil {
+		return
+	}
+	select {
+	case <-s.tried:
+	case <-time.After(firstConnectTime):
+	}
+}
+
 // replace makes a client the current one. It returns the previous one, which gets no further pipelines.
 func (s *Store) replace(next *conn) *conn {
 	s.replacing.Lock()
@@ -92,6 +103,7 @@ func (ch *checker) connect(ctx context.Context) error {
 	ch.noInfo.Store(false)
 	ch.inspection = inspection{}
 	ch.clock.reset()
+	ch.attempted()
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
@@ -25,4 +26,26 @@ func TestPasswordFileThatVanishesIsNamed(t *testing.T) {
 	options := redisstore.Options{Address: "redis://" + server.Host + "?password_file=" + file, Log: telemetry.Nop().Log}
 	store := start(t, options, remove)
 	eventually(t, "the problem names the file", func() bool { return strings.Contains(store.Problem(), file) })
+}
+
+func TestFirstCallsWaitForTheFirstConnection(t *testing.T) {
+	t.Parallel()
+	options := redisstore.Options{Address: "redis://" + redistest.Start(t).Host, Log: telemetry.Nop().Log}
+	at := add(t, start(t, options), publish("a", ""))
+	page := read(t, t, start(t, options), &meshv1.ReadHistoryRequest{Epoch: at.Epoch})
+	if got := events(page.GetMessages()); got != "1=a " {
+		t.Errorf("got %q, want 1=a", got)
+	}
+}
+
+func TestFirstCallsFindTheirShards(t *testing.T) {
+	t.Parallel()
+	both, address := shards(t, 20)
+	topics := append(both[0].topics, both[1].topics...)
+	results := appendEach(start(t, redisstore.Options{Address: address, Log: telemetry.Nop().Log}), topics...)
+	for range topics {
+		if r := <-results; r.err != nil {
+			t.Errorf("%s: %v", r.topic, r.err)
+		}
+	}
 }

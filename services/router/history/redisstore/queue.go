@@ -147,6 +147,7 @@ func (qs *queues) again(c *call) {
 
 // run sends a batch, and completes its calls or lists them again.
 func (qs *queues) run(q *queue, b *batch) {
+	qs.store.awaitFirstAttempt()
 	stalled := qs.fill(q, b)
 	calls := make([]*scriptCall, 0, len(b.calls))
 	now := time.Now()

@@ -20,6 +20,7 @@ import (
 // Read implements [history.Store]. After a failover, it begins a new epoch unless this store
 // knows the latest position. So only the owner of the topic should call it.
 func (s *Store) Read(ctx context.Context, topic string, limits namespace.History, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+	s.awaitFirstAttempt()
 	c, before, err := s.read(ctx, topic, limits, req)
 	if err != nil && ctx.Err() == nil {
 		s.failed(topic, err)

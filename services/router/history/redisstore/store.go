@@ -31,6 +31,8 @@ const (
 	readTimeout = 2 * callTimeout
 	// maxWait is the maximum time for which a publish waits behind others while Redis responds.
 	maxWait = 3 * callTimeout
+	// firstConnectTime is the maximum time for which a call waits for the first attempt to connect.
+	firstConnectTime = 2 * callTimeout
 	// checkInterval is the time between two checks of a store that works.
 	checkInterval = 3 * time.Second
 	// retryInterval is the time between two checks while calls fail.
@@ -90,6 +92,7 @@ type Store struct {
 
 	// Only the checker changes these.
 	conn       atomic.Pointer[conn] // nil until Run has connected
+	tried      chan struct{}        // closed when its first attempt has ended
 	layout     atomic.Pointer[layout]
 	problem    atomic.Pointer[string]
 	identity   atomic.Pointer[string]
@@ -110,6 +113,7 @@ func Open(o Options) (*Store, error) {
 	s.serverMark, s.ledger = s.root("0")+":mark:"+s.process+":all", ledger.New(ledgerTopics)
 	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*call{}}
 	o.Link.Append = s.append
+	s.tried = make(chan struct{})
 	s.layout.Store(&layout{})
 	s.now, s.redial = time.Now, redialInterval
 	s.problem.Store(new(s.explain(errors.New("not connected yet")).Error()))
