@@ -1,10 +1,13 @@
 // Command apicheck compares the exported Go names of a checkout with those of its releases:
 //
-//	apicheck -api client,proto/gen CHECKOUT RELEASE...
+//	apicheck CHECKOUT RELEASE...
 //
-// It fails if a released name has changed, if a package outside the API has a new name, or if a
-// release's external tests or programs no longer compile. A type may move to an internal package
-// if an alias stays behind, and back. A struct may gain one field that points to an internal struct.
+// It fails if a released name has changed, if a new package is public, or if a release's external tests or programs no
+// longer compile. A type may move to an internal package if an alias stays behind, and back.
+//
+//	apicheck -list FOLDER CHECKOUT
+//
+// writes all names that other modules can reach into a folder.
 package main
 
 import (
@@ -18,19 +21,24 @@ import (
 )
 
 func main() {
-	api := flag.String("api", "", "folders whose packages may get new names, separated by commas")
+	list := flag.String("list", "", "folder for the lists of reachable names")
 	flag.Parse()
-	if flag.NArg() < 2 {
-		fmt.Fprintln(os.Stderr, "usage: apicheck -api FOLDERS CHECKOUT RELEASE...")
-		os.Exit(2)
+	var err error
+	switch {
+	case *list != "" && flag.NArg() == 1:
+		err = writeNames(flag.Arg(0), *list)
+	case *list == "" && flag.NArg() >= 2:
+		err = check(os.Stdout, flag.Arg(0), flag.Args()[1:])
+	default:
+		err = errors.New("usage: apicheck CHECKOUT RELEASE..., or apicheck -list FOLDER CHECKOUT")
 	}
-	if err := check(os.Stdout, strings.Split(*api, ","), flag.Arg(0), flag.Args()[1:]); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
-func check(out io.Writer, api []string, checkout string, releases []string) error {
+func check(out io.Writer, checkout string, releases []string) error {
 	now, err := load(checkout)
 	if err != nil {
 		return err
@@ -55,11 +63,10 @@ func check(out io.Writer, api []string, checkout string, releases []string) erro
 		}
 		report("these programs of "+release+" no longer compile:", failures)
 		fmt.Fprintf(out, "%s: compared %d packages, and compiled %d files of its tests and programs\n", release, len(old.public), files)
-		for _, name := range old.frozenNames(api) {
-			released[name.String()] = true
+		for _, p := range old.public {
+			released[p.Path()] = true
 		}
 	}
-	report("these names are new, but their packages are frozen: see \"Where new code goes\" in CONTRIBUTING.md",
-		forbidden(now.frozenNames(api), released))
+	report("these packages are new: move them below a folder internal", now.newPackages(released))
 	return errors.Join(problems...)
 }

@@ -56,10 +56,6 @@ func TestChanges(t *testing.T) {
 	withField := func(field string) map[string]string {
 		return map[string]string{"line/line.go": strings.Replace(release["line/line.go"], "}", "; "+field+" }", 1)}
 	}
-	withInternal := func(fields string) map[string]string {
-		line := strings.Replace(withField(fields)["line/line.go"], "\nimport", "\nimport \"m/internal/live\"\nimport", 1)
-		return map[string]string{"line/line.go": line, "internal/live/live.go": live + "type Deps struct{}\ntype Size int"}
-	}
 	old := write(t, release)
 	for name, c := range map[string]struct {
 		change map[string]string
@@ -78,20 +74,13 @@ func TestChanges(t *testing.T) {
 		"a changed internal type":  {map[string]string{"internal/live/live.go": "package live\ntype Value[T any] []T"}, "internalValue: changed from func()"},
 		"a removed function":       {map[string]string{"client/client.go": "package client"}, "client: Dial: removed"},
 		"a removed package":        {map[string]string{"line/line.go": ""}, "line: removed"},
-		"a new function":           {map[string]string{"geo/new.go": "package geo\nfunc New() {}"}, "geo.New"},
-		"a new method":             {map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}, "geo.Point.Len"},
-		"a new field":              {withField("To geo.Point"), "line.Line.To"},
-		"a new dependency":         {change: withInternal("Deps *live.Deps")},
-		"two dependencies":         {withInternal("A, B *live.Deps"), "line.Line.B"},
-		"an internal value":        {withInternal("Deps live.Deps"), "line.Line.Deps"},
-		"an internal number":       {withInternal("Size *live.Size"), "line.Line.Size"},
-		"a public pointer":         {withField("To *geo.Point"), "line.Line.To"},
-		"a promoted method":        {map[string]string{"line/line.go": withField("*more")["line/line.go"] + "type more struct{ *more }\nfunc (more) Len() {}"}, "line.Line.Len"},
-		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "clients.N"},
+		"a new method":             {change: map[string]string{"geo/new.go": "package geo\nfunc (*Point) Len() {}"}},
+		"a new package of protos":  {change: map[string]string{"proto/gen/v2/c.go": "package v2\nconst N = 1"}},
+		"a new package":            {map[string]string{"clients/c.go": "package clients\nconst N = 1"}, "internal\n  clients"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			err := check(io.Discard, []string{"client"}, write(t, release, c.change), []string{old})
+			err := check(io.Discard, write(t, release, c.change), []string{old})
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
@@ -103,7 +92,40 @@ func TestATypeMayReturnFromItsInternalPackage(t *testing.T) {
 	old := write(t, release, map[string]string{
 		"geo/geo.go": moved, "internal/live/live.go": live + strings.ReplaceAll(point, "Point", "Place"),
 	})
-	if err := check(io.Discard, nil, write(t, release), []string{old}); err != nil {
+	if err := check(io.Discard, write(t, release), []string{old}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestTheListHasEachReachableName(t *testing.T) {
+	checkout, lists := write(t, map[string]string{
+		"go.mod": release["go.mod"],
+		"geo/geo.go": head + `
+type Point = live.Place
+type Line struct { *more; Style struct{ Width int }; secret live.Secret }
+type more struct{ *more }
+func (more) Len() {}
+func Follow(func(map[live.Key][]live.Value[live.Item])) error { return nil }`,
+		"internal/live/live.go": live + `
+type Place struct{ X, y int }
+func (*Place) Watch() <-chan Watcher { return nil }
+type Watcher interface{ Stop() }
+type Key int
+type Item struct{ Next *Item }
+type Secret struct{ Text string }
+func New() {}`,
+	}), t.TempDir()
+	if err := writeNames(checkout, lists); err != nil {
+		t.Fatal(err)
+	}
+	short := strings.NewReplacer("internal/live.", "", "geo.", "", "\n", " ")
+	for file, want := range map[string]string{
+		"geo.txt":      "Follow Line Line.Style Line.Style.Width Point more more.Len ",
+		"internal.txt": "Item Item.Next Key Place Place.Watch Place.X Value Watcher Watcher.Stop ",
+	} {
+		text, err := os.ReadFile(filepath.Join(lists, file))
+		if got := short.Replace(string(text)); got != want {
+			t.Errorf("%s: got %q, %v, want %q", file, got, err, want)
+		}
 	}
 }
