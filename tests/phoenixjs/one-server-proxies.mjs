@@ -118,6 +118,14 @@ function openClients(token) {
   source.addEventListener("news", ({ data }) => (stream.text = JSON.parse(data).payload.text));
 }
 
+test("nginx: a stream still tells a further nginx not to buffer it", async (t) => {
+  await start(t, skein, listen);
+  await start(t, proxies.nginx, front);
+  const response = await fetch(`http://${front}/socket/sse?topic=room:1&token=${token}`);
+  await response.body.cancel();
+  assert.equal(response.headers.get("x-accel-buffering"), "no");
+});
+
 for (const [name, program] of Object.entries(proxies)) {
   test(`${name}: sockets and streams return after a restart, and no log has a token`, async (t) => {
     t.after(() => browser.closeTabs());
