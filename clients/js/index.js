@@ -121,6 +121,62 @@ async function within(milliseconds, name, result) {
   }
 }
 
+// src/patience.js
+
+const longestRequest = 80_000;
+const longestTransfer = 3_600_000;
+const worthReporting = 3; // failures in a row; one lost connection can cause two
+
+class Patience {
+  constructor(longest = longestTransfer) {
+    this.longest = longest;
+    this.factor = 1;
+    this.failures = 0;
+    this.hurry = () => {}; // leaves the latest call of within no more than the usual time
+  }
+
+  limit(usual = patience) {
+    return Math.max(usual, Math.min(usual * this.factor, this.longest));
+  }
+
+  timedOut() {
+    this.factor = Math.min(2 * this.factor, this.longest);
+    return this.failed();
+  }
+
+  failed() {
+    return ++this.failures === worthReporting;
+  }
+
+  succeeded() {
+    [this.factor, this.failures] = [1, 0];
+  }
+
+  async within(usual, name, result) {
+    const timers = [];
+    const late = new Promise((_, reject) => {
+      const expire = (limit) => {
+        this.timedOut();
+        reject(tooSlow(name, limit));
+      };
+      timers.push(setTimeout(expire, this.limit(usual), this.limit(usual)));
+      this.hurry = () => void (timers.length === 1 && timers.push(setTimeout(expire, usual, usual)));
+    });
+    try {
+      const value = await Promise.race([result, late]);
+      this.succeeded();
+      return value;
+    } finally {
+      for (const timer of timers.splice(0)) clearTimeout(timer);
+    }
+  }
+}
+
+function stalledError(problem) {
+  const text = `${problem}; the network may be too slow for the size of a message, and the client keeps trying`;
+  return Object.assign(new Error(text), { name: "TimeoutError" });
+}
+
 // src/base64.js
 
 // Older versions of React Native have neither atob nor btoa.
@@ -198,8 +254,8 @@ function claimsOf(token) {
   }
 }
 
-async function requestToken(caller, getToken, timeout) {
-  const text = await within(timeout, `${caller}: getToken`, getToken());
+async function requestToken(caller, getToken, patience, usual) {
+  const text = await patience.within(usual, `${caller}: getToken`, getToken());
   const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
   if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
   return token;
@@ -265,7 +321,8 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
 class Authenticator {
   constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    const request = () => requestToken(caller, getToken, owner.wire.timing.timeout).catch((error) => {
+    this.patience = new Patience(longestRequest);
+    const request = () => requestToken(caller, getToken, this.patience, owner.wire.timing.timeout).catch((error) => {
       report(error);
       return "";
     });
@@ -1455,6 +1512,49 @@ class Logins {
   }
 }
 
+// src/silence.js
+
+class Silence {
+  constructor(owner) {
+    this.owner = owner;
+    this.patience = new Patience();
+    this.openedAt = 0;
+    this.check = (null); // the ref of that heartbeat, until the next one is due
+  }
+
+  opened() {
+    [this.openedAt, this.check] = [now(), null];
+  }
+
+  timedOut() {
+    if (this.patience.timedOut()) this.report();
+  }
+
+  broken() {
+    if (now() - this.openedAt >= patience && this.patience.failed()) this.report();
+  }
+
+  report() {
+    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
+  }
+
+  heard({ ref }) {
+    if (this.patience.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+  }
+
+  handled(ref) {
+    const { owner } = this;
+    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
+      this.check = null;
+    } else if (this.check === null) {
+      this.check = owner.beat();
+    } else if (this.check === ref) {
+      this.patience.succeeded();
+      if (owner.wire.polls) owner.beat(); // its reply ends the poll that still has the longer limit
+    }
+  }
+}
+
 // src/size.js
 
 // A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
@@ -1520,7 +1620,7 @@ const closePolicy = 1008;
 const closeTooLarge = 1009;
 const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
-const longestHandshake = 80_000;
+const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
 
 class Connection {
   constructor(wire) {
@@ -1536,7 +1636,8 @@ class Connection {
     this.report = reporter(undefined);
     this.onOpen = () => {}; // precedes the joins of each connection
     this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
-    this.handshakeTime = patience; // it doubles after each timeout, so that a slow connect handler still succeeds
+    this.handshakes = new Patience(longestRequest);
+    this.silence = new Silence(this);
     this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
   }
 
@@ -1588,13 +1689,17 @@ class Connection {
     this.admission.greeted = false;
     this.connector.enter("connecting");
     this.replyDue = Infinity;
-    this.expectReply(Math.max(this.handshakeTime, this.wire.timing.timeout));
+    this.expectReply(Math.max(this.handshakes.limit(), this.wire.timing.timeout));
   }
 
   expectReply(limit) {
     this.replyDue = Math.min(this.replyDue, now() + limit);
-    this.connector.after(Math.max(this.replyDue - now(), 0), () => {
-      if (!this.isOpen) this.handshakeTime = Math.min(2 * this.handshakeTime, longestHandshake);
+    const left = Math.max(this.replyDue - now(), 0);
+    const interval = this.wire.timing.heartbeatIntervalMs;
+    // Heartbeats continue during a long download, or the edge would take the client for idle.
+    if (this.isOpen && left > interval) return this.connector.after(interval, () => this.heartbeat(left - interval));
+    this.connector.after(left, () => {
+      (this.isOpen ? this.silence : this.handshakes).timedOut();
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
@@ -1602,7 +1707,8 @@ class Connection {
   opened(announce) {
     if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
-    this.handshakeTime = patience;
+    this.handshakes.succeeded();
+    this.silence.opened();
     this.planHeartbeat();
     this.sizes.reset();
     this.authenticator?.token.trust();
@@ -1619,23 +1725,33 @@ class Connection {
     this.connector.failures = 0; // not earlier, because a refused connection opens too
     this.connector.hold.release();
     if (this.replyDue < Infinity) this.planHeartbeat();
+    this.silence.heard(frame);
     return true;
   }
 
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
-    this.connector.after(heartbeatIntervalMs, () => this.wire.polls || this.heartbeat(heartbeatIntervalMs));
+    this.connector.after(heartbeatIntervalMs, () => {
+      if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
+    });
   }
 
   heartbeat(limit) {
-    const { wire } = this;
     this.expectReply(limit);
-    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref: wire.makeRef(), join_ref: null });
+    this.silence.check = null;
+    this.beat();
+  }
+
+  beat() {
+    const ref = this.wire.makeRef();
+    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
   }
 
   probe() {
     this.authenticator?.wake();
+    this.authenticator?.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
     else this.expectReply(patience);
   }
@@ -1657,6 +1773,7 @@ class Connection {
     if (code === closePolicy) this.authenticator?.token.doubt();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
     if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
     if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
@@ -1787,6 +1904,7 @@ class Outbox {
     this.size = 0;
     this.attempts = (new Map()); // of all rounds, by the number in the ref
     this.round = (new Set()); // the messages in transit
+    this.backlog = (new Set()); // the messages that have waited for the latest join
     this.failures = 0; // since the last final reply
     this.pause = (undefined); // before the next round
     this.watchers = (new Set());
@@ -1851,6 +1969,7 @@ class Outbox {
     for (const { due } of this.watchers) due.delete(message);
     for (const ref of message.refs) this.attempts.delete(ref);
     this.round.delete(message);
+    this.backlog.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
     if (this.queue.size === 0) this.endPause();
@@ -1897,6 +2016,11 @@ class Outbox {
 
   clear(reason) {
     for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
   }
 
   interrupt() {
@@ -2106,6 +2230,7 @@ class ChannelState {
     this.wanted = false; // the application has asked for the join
     this.deferred = false; // the join waits for the store, or for the first frame
     this.failures = 0; // of joins, in a row
+    this.patience = new Patience(); // with joins
     this.hold = new Hold();
     this.timer = (undefined); // of the current join, or before the next
     this.response = (null); // to the latest join that succeeded
@@ -2120,6 +2245,10 @@ class ChannelState {
 
   get isJoined() {
     return this.wire.status === "joined" && this.connection.isOpen;
+  }
+
+  get isBehind() {
+    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
 
   write(event, payload, ref = this.connection.wire.makeRef()) {
@@ -2158,11 +2287,17 @@ class ChannelState {
     this.login = this.connection.logins.current;
     [this.failures, this.response, this.error] = [0, reply, null];
     this.hold.release();
+    this.patience.succeeded();
     this.renewal.joined();
     this.presence?.expectState();
     const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
-    this.outbox.flush();
+    this.outbox.joined();
+  }
+
+  joinTimedOut() {
+    const { connection, patience, wire } = this;
+    if (connection.isOpen && patience.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
 
   pause() {
@@ -2288,10 +2423,11 @@ class PhoenixChannel {
     joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
     for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
     joinPush.receive("ok", (reply) => state.joined(reply));
+    joinPush.receive("timeout", () => state.joinTimedOut());
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
-    channel.rejoin = (...args) => {
+    channel.rejoin = (timeout = channel.timeout) => {
       channel.rejoinTimer.reset(); // it can run from before the takeover
-      if (state.beginJoin()) rejoin.apply(channel, args);
+      if (state.beginJoin()) rejoin.call(channel, state.patience.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
     };
     channel.onClose((payload) => {
@@ -2451,9 +2587,10 @@ class WebSocketChannel {
     if (!state.beginJoin() || !socket.connection.isOpen) return;
     this.status = "joining";
     this.joinRef = socket.makeRef();
-    state.after(socket.timing.timeout, () => {
+    state.after(state.patience.limit(), () => {
       state.write("phx_leave", {});
       this.abandon("timeout");
+      state.joinTimedOut();
     });
     state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
   }
@@ -2497,6 +2634,7 @@ class WebSocketChannel {
 // src/phoenix-socket.js
 
 const closingTime = 3000; // for which phoenix.js lets the callback of disconnect wait
+const timerPrecision = 0.99; // a timeout can end a little earlier than the clock says
 
 function wireOf(object, create) {
   if (object.skeinWire) return object.skeinWire();
@@ -2694,11 +2832,19 @@ class PhoenixSocket {
     this.watched = conn;
     const current = () => conn === this.socket.conn;
     conn.ajax = (method, headers, body, onTimeout, callback) => {
+      const { isOpen, silence } = this.connection;
+      const usual = this.socket.longpollerTimeout;
+      conn.timeout = isOpen ? silence.patience.limit(usual) : usual;
+      const due = now() + timerPrecision * conn.timeout;
       const timedOut = () => {
+        if (!current()) return;
+        if (this.connection.isOpen) silence.timedOut();
         onTimeout();
         if (current()) this.connection.drop({ reason: "timeout" }); // older versions never send again after the timeout of a POST
       };
       const responded = (response) => {
+        // XMLHttpRequest first reports a timeout as an empty response.
+        if (!response && now() >= due) return timedOut();
         if (current()) this.polled(method, response);
         if (!current()) return;
         callback(response);
@@ -2756,7 +2902,7 @@ class Loader {
     this.call = (null); // the one that counts, while it runs
     this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
-    this.limit = patience; // it doubles after each timeout, so that a slow backend still succeeds
+    this.patience = new Patience(longestLoad);
     this.timer = (undefined); // of the call, or before the next
   }
 
@@ -2796,7 +2942,7 @@ class Loader {
     const call = { abort: () => controller?.abort() };
     this.call = call;
     this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
-    this.timer = setTimeout(() => this.overdue(), this.limit);
+    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
     try {
       const result = reader.app[this.name]?.(controller?.signal);
       this.unfinished = true;
@@ -2813,14 +2959,16 @@ class Loader {
 
   succeeded() {
     clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures, this.limit] = [null, false, 0, patience];
+    [this.call, this.unfinished, this.failures] = [null, false, 0];
+    this.patience.succeeded();
     if (this.again) this.pause();
   }
 
   overdue() {
-    const { reader, limit } = this;
+    const { reader } = this;
+    const limit = this.patience.limit();
     if (reader.ordered) {
-      this.limit = Math.min(2 * limit, longestLoad);
+      this.patience.timedOut();
       this.pause();
     }
     reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));
@@ -3889,6 +4037,7 @@ class Follower {
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
     this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
+    this.tokenPatience = new Patience(longestRequest);
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
     this.pace = new TokenPace();
     this.user = (undefined); // of the latest stream, if its token names one
@@ -3913,7 +4062,7 @@ class Follower {
 
   requestToken(getToken) {
     this.proven = false;
-    return requestToken("follow", getToken, patience).catch((error) => {
+    return requestToken("follow", getToken, this.tokenPatience, patience).catch((error) => {
       this.report(error);
       return "";
     });
@@ -3942,6 +4091,7 @@ class Follower {
   }
 
   probe(networkChanged) {
+    this.tokenPatience.hurry();
     if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
   }
 

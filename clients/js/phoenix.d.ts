@@ -38,6 +38,7 @@ export interface Transport {
   readyState: number;
   binaryType: string;
   skipHeartbeat?: boolean;
+  timeout?: number;
   onopen(): void;
   onerror(): void;
   onmessage(event: { data: string | ArrayBuffer }): void;
@@ -53,8 +54,9 @@ export interface Channel {
   socket: Socket;
   state: string;
   joinedOnce: boolean;
+  timeout: number;
   bindings: { callback: Listener }[];
-  joinPush: { recHooks: { callback: Listener }[]; payload(): Params; receive(status: "ok", callback: (reply: JoinReply | null) => void): unknown };
+  joinPush: { recHooks: { callback: Listener }[]; payload(): Params; receive(status: "ok" | "timeout", callback: (reply: JoinReply | null) => void): unknown };
   rejoinTimer: Timer;
   params(): Params;
   joinRef(): string | null;
@@ -72,6 +74,7 @@ export interface Socket extends Timing {
   transport: unknown;
   closeWasClean: boolean;
   connectClock: number;
+  longpollerTimeout: number;
   establishedConnections: number;
   fallbackTimer?: ReturnType<typeof setTimeout>;
   primaryPassedHealthCheck?: boolean;

@@ -1,6 +1,7 @@
 import { backoff } from "./backoff.js";
 import { guarded } from "./callback.js";
 import { now } from "./clock.js";
+import { Patience, longestRequest } from "./patience.js";
 import { Token, requestToken } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
@@ -14,7 +15,8 @@ export class Authenticator {
    */
   constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    const request = () => requestToken(caller, getToken, owner.wire.timing.timeout).catch((error) => {
+    this.patience = new Patience(longestRequest);
+    const request = () => requestToken(caller, getToken, this.patience, owner.wire.timing.timeout).catch((error) => {
       report(error);
       return "";
     });

@@ -5,6 +5,7 @@ import { positionOf } from "./cursor.js";
 import { labelOf } from "./guess.js";
 import { isBlank } from "./login.js";
 import { Outbox } from "./outbox.js";
+import { Patience, stalledError } from "./patience.js";
 import { Renewal } from "./renewal.js";
 
 /** @import { JoinReply, Params, Reply } from "../phoenix.js" */
@@ -41,6 +42,7 @@ export class ChannelState {
     this.wanted = false; // the application has asked for the join
     this.deferred = false; // the join waits for the store, or for the first frame
     this.failures = 0; // of joins, in a row
+    this.patience = new Patience(); // with joins
     this.hold = new Hold();
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the current join, or before the next
     this.response = /** @type {JoinReply | null} */ (null); // to the latest join that succeeded
@@ -57,6 +59,11 @@ export class ChannelState {
   /** @returns {boolean} */
   get isJoined() {
     return this.wire.status === "joined" && this.connection.isOpen;
+  }
+
+  /** @returns {boolean} whether the join has no reply yet, or a message that has waited for the join */
+  get isBehind() {
+    return this.isJoined ? this.outbox.backlog.size > 0 : this.wanted && this.error === null;
   }
 
   /** @type {(event: string, payload: unknown, ref?: string) => void} */
@@ -102,11 +109,18 @@ export class ChannelState {
     this.login = this.connection.logins.current;
     [this.failures, this.response, this.error] = [0, reply, null];
     this.hold.release();
+    this.patience.succeeded();
     this.renewal.joined();
     this.presence?.expectState();
     const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
-    this.outbox.flush();
+    this.outbox.joined();
+  }
+
+  /** @returns {void} sets no error, because applications take that for a rejection */
+  joinTimedOut() {
+    const { connection, patience, wire } = this;
+    if (connection.isOpen && patience.timedOut()) connection.report(stalledError(`joins of "${wire.topic}" time out`));
   }
 
   /** @returns {void} plans the next join */

@@ -6,6 +6,8 @@ import { Connector } from "./connector.js";
 import { labelOf } from "./guess.js";
 import { Listing } from "./listing.js";
 import { Logins } from "./login.js";
+import { Patience, longestRequest } from "./patience.js";
+import { Silence } from "./silence.js";
 import { SizeGuard } from "./size.js";
 
 /** @import { Store } from "../index.js" */
@@ -21,7 +23,7 @@ const closePolicy = 1008;
 const closeTooLarge = 1009;
 export const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
-const longestHandshake = 80_000;
+const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
 
 /** Connection owns what the channels of a socket share: the wire, the token and the user. It is the line of its Connector. */
 export class Connection {
@@ -39,7 +41,8 @@ export class Connection {
     this.report = reporter(undefined);
     this.onOpen = () => {}; // precedes the joins of each connection
     this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
-    this.handshakeTime = patience; // it doubles after each timeout, so that a slow connect handler still succeeds
+    this.handshakes = new Patience(longestRequest);
+    this.silence = new Silence(this);
     this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
   }
 
@@ -99,14 +102,18 @@ export class Connection {
     this.admission.greeted = false;
     this.connector.enter("connecting");
     this.replyDue = Infinity;
-    this.expectReply(Math.max(this.handshakeTime, this.wire.timing.timeout));
+    this.expectReply(Math.max(this.handshakes.limit(), this.wire.timing.timeout));
   }
 
   /** @type {(limit: number) => void} drops the connection unless the edge responds within the limit; an earlier limit stays */
   expectReply(limit) {
     this.replyDue = Math.min(this.replyDue, now() + limit);
-    this.connector.after(Math.max(this.replyDue - now(), 0), () => {
-      if (!this.isOpen) this.handshakeTime = Math.min(2 * this.handshakeTime, longestHandshake);
+    const left = Math.max(this.replyDue - now(), 0);
+    const interval = this.wire.timing.heartbeatIntervalMs;
+    // Heartbeats continue during a long download, or the edge would take the client for idle.
+    if (this.isOpen && left > interval) return this.connector.after(interval, () => this.heartbeat(left - interval));
+    this.connector.after(left, () => {
+      (this.isOpen ? this.silence : this.handshakes).timedOut();
       this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
     });
   }
@@ -115,7 +122,8 @@ export class Connection {
   opened(announce) {
     if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
     this.connector.enter("open");
-    this.handshakeTime = patience;
+    this.handshakes.succeeded();
+    this.silence.opened();
     this.planHeartbeat();
     this.sizes.reset();
     this.authenticator?.token.trust();
@@ -133,6 +141,7 @@ export class Connection {
     this.connector.failures = 0; // not earlier, because a refused connection opens too
     this.connector.hold.release();
     if (this.replyDue < Infinity) this.planHeartbeat();
+    this.silence.heard(frame);
     return true;
   }
 
@@ -140,19 +149,29 @@ export class Connection {
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
-    this.connector.after(heartbeatIntervalMs, () => this.wire.polls || this.heartbeat(heartbeatIntervalMs));
+    this.connector.after(heartbeatIntervalMs, () => {
+      if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
+    });
   }
 
   /** @type {(limit: number) => void} */
   heartbeat(limit) {
-    const { wire } = this;
     this.expectReply(limit);
-    wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref: wire.makeRef(), join_ref: null });
+    this.silence.check = null;
+    this.beat();
+  }
+
+  /** @returns {string} the ref of the heartbeat */
+  beat() {
+    const ref = this.wire.makeRef();
+    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
   }
 
   /** @returns {void} */
   probe() {
     this.authenticator?.wake();
+    this.authenticator?.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
     else this.expectReply(patience);
   }
@@ -177,6 +196,7 @@ export class Connection {
     if (code === closePolicy) this.authenticator?.token.doubt();
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
     if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
     if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));

@@ -4,6 +4,7 @@ import { callListener, patience, reporter } from "./callback.js";
 import { now } from "./clock.js";
 import { Connector } from "./connector.js";
 import { OwnCheck, hintsOf } from "./guess.js";
+import { Patience, longestRequest } from "./patience.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
 import { readStream, streamHeartbeat } from "./stream.js";
 import { Token, requestToken } from "./token.js";
@@ -51,6 +52,7 @@ class Follower {
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
     this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
+    this.tokenPatience = new Patience(longestRequest);
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
     this.pace = new TokenPace();
     this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
@@ -77,7 +79,7 @@ class Follower {
   /** @type {(getToken: () => string | Promise<string>) => Promise<string>} */
   requestToken(getToken) {
     this.proven = false;
-    return requestToken("follow", getToken, patience).catch((error) => {
+    return requestToken("follow", getToken, this.tokenPatience, patience).catch((error) => {
       this.report(error);
       return "";
     });
@@ -111,6 +113,7 @@ class Follower {
 
   /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
   probe(networkChanged) {
+    this.tokenPatience.hurry();
     if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
   }
 

@@ -1,5 +1,6 @@
 import { backoff } from "./backoff.js";
-import { isPromise, patience, tooSlow } from "./callback.js";
+import { isPromise, tooSlow } from "./callback.js";
+import { Patience } from "./patience.js";
 
 const longestLoad = 320_000;
 
@@ -16,7 +17,7 @@ export class Loader {
     this.call = /** @type {{ abort(): void } | null} */ (null); // the one that counts, while it runs
     this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
-    this.limit = patience; // it doubles after each timeout, so that a slow backend still succeeds
+    this.patience = new Patience(longestLoad);
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the call, or before the next
   }
 
@@ -62,7 +63,7 @@ export class Loader {
     const call = { abort: () => controller?.abort() };
     this.call = call;
     this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
-    this.timer = setTimeout(() => this.overdue(), this.limit);
+    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
     try {
       const result = reader.app[this.name]?.(controller?.signal);
       this.unfinished = true;
@@ -80,15 +81,17 @@ export class Loader {
   /** @returns {void} */
   succeeded() {
     clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures, this.limit] = [null, false, 0, patience];
+    [this.call, this.unfinished, this.failures] = [null, false, 0];
+    this.patience.succeeded();
     if (this.again) this.pause();
   }
 
   /** @returns {void} gives up a call only if messages wait for it */
   overdue() {
-    const { reader, limit } = this;
+    const { reader } = this;
+    const limit = this.patience.limit();
     if (reader.ordered) {
-      this.limit = Math.min(2 * limit, longestLoad);
+      this.patience.timedOut();
       this.pause();
     }
     reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));

@@ -37,6 +37,7 @@ export class Outbox {
     this.size = 0;
     this.attempts = /** @type {Map<string, Outgoing>} */ (new Map()); // of all rounds, by the number in the ref
     this.round = /** @type {Set<Outgoing>} */ (new Set()); // the messages in transit
+    this.backlog = /** @type {Set<Outgoing>} */ (new Set()); // the messages that have waited for the latest join
     this.failures = 0; // since the last final reply
     this.pause = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next round
     this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
@@ -115,6 +116,7 @@ export class Outbox {
     for (const { due } of this.watchers) due.delete(message);
     for (const ref of message.refs) this.attempts.delete(ref);
     this.round.delete(message);
+    this.backlog.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
     if (this.queue.size === 0) this.endPause();
@@ -167,6 +169,12 @@ export class Outbox {
   /** @type {(reason: string) => void} */
   clear(reason) {
     for (const message of [...this.queue]) this.giveUp(message, reason);
+  }
+
+  /** @returns {void} */
+  joined() {
+    this.backlog = new Set(this.queue);
+    this.flush();
   }
 
   /** @returns {void} ends the round, because its join has ended. A pause continues: the backend is still busy. */

@@ -46,10 +46,11 @@ export class PhoenixChannel {
     joinPush.payload = () => ({ ...payload.call(joinPush), ...state.joinParams() });
     for (const hook of joinPush.recHooks) hook.callback = this.guard(hook.callback);
     joinPush.receive("ok", (reply) => state.joined(reply));
+    joinPush.receive("timeout", () => state.joinTimedOut());
     channel.rejoinTimer.scheduleTimeout = () => state.pause();
-    channel.rejoin = (...args) => {
+    channel.rejoin = (timeout = channel.timeout) => {
       channel.rejoinTimer.reset(); // it can run from before the takeover
-      if (state.beginJoin()) rejoin.apply(channel, args);
+      if (state.beginJoin()) rejoin.call(channel, state.patience.limit(timeout));
       else if (!this.wasClosed) channel.state = "errored"; // phoenix.js joins such a channel when the socket opens
     };
     channel.onClose((payload) => {

@@ -1,4 +1,5 @@
 import { guarded } from "./callback.js";
+import { now } from "./clock.js";
 import { Connection, closeForbidden, closeNormal, closeSessionGone } from "./connection.js";
 import { pageIsHiding } from "./device.js";
 import { utf8 } from "./frame.js";
@@ -10,6 +11,7 @@ import { closeQuietly, queryOf } from "./websocket.js";
 /** @import { Frame } from "./wire.js" */
 
 const closingTime = 3000; // for which phoenix.js lets the callback of disconnect wait
+const timerPrecision = 0.99; // a timeout can end a little earlier than the clock says
 
 /**
  * wireOf returns the wire of an object of phoenix.js, and creates it once. The object may be behind
@@ -243,12 +245,20 @@ class PhoenixSocket {
     this.watched = conn;
     const current = () => conn === this.socket.conn;
     conn.ajax = (method, headers, body, onTimeout, callback) => {
+      const { isOpen, silence } = this.connection;
+      const usual = this.socket.longpollerTimeout;
+      conn.timeout = isOpen ? silence.patience.limit(usual) : usual;
+      const due = now() + timerPrecision * conn.timeout;
       const timedOut = () => {
+        if (!current()) return;
+        if (this.connection.isOpen) silence.timedOut();
         onTimeout();
         if (current()) this.connection.drop({ reason: "timeout" }); // older versions never send again after the timeout of a POST
       };
       /** @type {(response: PollResponse | null) => void} */
       const responded = (response) => {
+        // XMLHttpRequest first reports a timeout as an empty response.
+        if (!response && now() >= due) return timedOut();
         if (current()) this.polled(method, response);
         if (!current()) return;
         callback(response);

@@ -1,7 +1,8 @@
 import { fromBase64 } from "./base64.js";
-import { within } from "./callback.js";
 import { now } from "./clock.js";
 import { textOf } from "./frame.js";
+
+/** @import { Patience } from "./patience.js" */
 
 /** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
 export function claimsOf(token) {
@@ -15,10 +16,10 @@ export function claimsOf(token) {
 
 /**
  * requestToken calls getToken of the application, and fails if that has no token in time.
- * @type {(caller: string, getToken: () => string | Promise<string>, timeout: number) => Promise<string>}
+ * @type {(caller: string, getToken: () => string | Promise<string>, patience: Patience, usual: number) => Promise<string>}
  */
-export async function requestToken(caller, getToken, timeout) {
-  const text = await within(timeout, `${caller}: getToken`, getToken());
+export async function requestToken(caller, getToken, patience, usual) {
+  const text = await patience.within(usual, `${caller}: getToken`, getToken());
   const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
   if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
   return token;

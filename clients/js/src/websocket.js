@@ -135,9 +135,10 @@ class WebSocketChannel {
     if (!state.beginJoin() || !socket.connection.isOpen) return;
     this.status = "joining";
     this.joinRef = socket.makeRef();
-    state.after(socket.timing.timeout, () => {
+    state.after(state.patience.limit(), () => {
       state.write("phx_leave", {});
       this.abandon("timeout");
+      state.joinTimedOut();
     });
     state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
   }
