@@ -6,7 +6,6 @@ import kotlinx.coroutines.channels.trySendBlocking
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.launch
-import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.coroutines.yield
 import okhttp3.Request
 import okhttp3.Response
@@ -24,7 +23,7 @@ import kotlin.time.Duration.Companion.seconds
 
 internal const val HEARTBEAT_TOPIC = "phoenix"
 
-/** The time for a handshake, a join, a call of the app, or a heartbeat after a change of the network. */
+/** The usual time for a handshake, a join, a call of the app, or a heartbeat after a change of the network. */
 internal val timeout = 10.seconds
 
 internal fun silence(time: Duration = timeout) = TimeoutException("no response in $time")
@@ -41,6 +40,10 @@ private val needToken = setOf(401, FORBIDDEN, 1008)
 /** Where and how a client connects. */
 internal class Endpoint(mount: String, params: Map<String, String>, sockets: WebSocket.Factory, val heartbeat: Duration) {
     val dialer = Dialer(sockets)
+    val handshakes = Patience(longest = longestRequest)
+
+    /** A large message on a slow network looks like a dead connection, and the next connection carries it again. */
+    val silences = Patience(heartbeat)
     private val request: Request
 
     init {
@@ -89,6 +92,7 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     private var isClosed = false
     private var lastRef = 0L
     private var largest = 0
+    private var check: String? = null // the ref of the heartbeat of checkCaughtUp, until the next one is due
 
     val ending get() = firstEnding.get() ?: Ending()
 
@@ -100,14 +104,17 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
 
     /** Returns the first frame, because only that shows whether the edge admits the client, and as whom. */
     suspend fun open(): Frame? {
-        val result = withTimeoutOrNull(timeout) { opened.await() }
-        if (result == null) end(Ending(ConnectionException("the connection did not open in $timeout")))
+        val patience = endpoint.handshakes
+        val limit = patience.limit
+        val result = patience.within { opened.await() }.getOrNull()
+        if (result == null) end(Ending(ConnectionException("the connection did not open in $limit")))
         if (result == null || ending.error?.cause is SocketTimeoutException) endpoint.dialer.skipAddress()
         wasOpen = result == true
         // An edge can admit a client without a user if its token has expired during the handshake.
         if (!wasOpen || validToken?.isExpired == true) return null
         beat() // An older edge sends nothing unasked.
-        val first = withTimeoutOrNull(timeout) { frames.receiveCatching().getOrNull() } ?: Result.failure(silence())
+        val first = patience.within { frames.receive() }.getOrElse { Result.failure(silence(limit)) }
+        first.onSuccess { patience.succeeded() }
         first.onFailure { end(Ending(ConnectionException("cannot read the first frame", cause = it))) }
         return first.getOrNull().takeUnless { isClosed }
     }
@@ -118,7 +125,7 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
     suspend fun receive(onError: (SkeinException) -> Unit, onFrame: (Frame) -> Unit): Unit = coroutineScope {
         val heartbeats = launch {
             delay(endpoint.heartbeat)
-            while (true) probe(endpoint.heartbeat)
+            while (firstEnding.get() == null) probe(endpoint.silences.limit)
         }
         for (frame in frames) {
             if (isClosed) break
@@ -146,17 +153,32 @@ internal class Connection(private val endpoint: Endpoint, val tokens: Tokens?) {
         while (frames.tryReceive().isSuccess) continue // This frees a reader that waits for room.
     }
 
-    /** Sends a heartbeat, and drops the connection unless something arrives in time. */
-    suspend fun probe(patience: Duration) {
+    /** Drops the connection unless something arrives in time. Heartbeats continue, or the edge would find it idle. */
+    suspend fun probe(limit: Duration) {
         val before = arrivals.get()
-        beat()
-        delay(patience)
-        if (arrivals.get() != before) return
-        end(Ending(ConnectionException("no reply to a heartbeat in $patience")))
+        var left = limit
+        while (left.isPositive()) {
+            check = null
+            beat()
+            delay(minOf(left, endpoint.heartbeat))
+            if (arrivals.get() != before) return
+            left -= endpoint.heartbeat
+        }
+        if (firstEnding.get() == null) endpoint.silences.timedOut()
+        end(Ending(ConnectionException("no reply to a heartbeat in $limit")))
         socket.cancel()
     }
 
-    private fun beat() = write(Frame(null, nextRef(), HEARTBEAT_TOPIC, "heartbeat"))
+    /** Follows each frame. The extra time ends when no channel is behind, and no replay holds up a heartbeat. */
+    fun checkCaughtUp(frame: Frame, isBehind: () -> Boolean) {
+        when {
+            !endpoint.silences.isExtended || isBehind() -> check = null
+            check == null -> check = beat()
+            check == frame.ref -> endpoint.silences.succeeded()
+        }
+    }
+
+    private fun beat() = nextRef().also { write(Frame(null, it, HEARTBEAT_TOPIC, "heartbeat")) }
 
     private fun end(ending: Ending) {
         firstEnding.compareAndSet(null, ending)

@@ -46,7 +46,8 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
     /** A change of the network can leave a connection that carries nothing, so an open one has to prove itself. */
     fun networkAvailable() {
         networkBack.trySend(Unit)
-        tokens?.skipPause()
+        tokens?.hurry()
+        endpoint.handshakes.hurry()
         val connection = core.connection ?: return
         host.scope.launch { connection.probe(timeout) }
     }

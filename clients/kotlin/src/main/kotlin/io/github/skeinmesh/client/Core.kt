@@ -78,6 +78,7 @@ internal class Core(val host: Host, store: Store?, val sharesChannels: Boolean, 
 
     fun receive(frame: Frame) {
         channels[frame.topic]?.receive(frame)
+        connection?.checkCaughtUp(frame) { channels.values.any { it.isBehind } }
     }
 
     /** Passes on what [users] has learned. */

@@ -7,6 +7,7 @@ import okhttp3.WebSocket
 import okhttp3.WebSocketListener
 import java.net.InetAddress
 import java.util.Collections
+import java.util.concurrent.TimeUnit
 import java.util.concurrent.atomic.AtomicInteger
 
 /**
@@ -18,7 +19,12 @@ internal class Dialer(factory: WebSocket.Factory) {
 
     // A copy of a subclass would lose its overrides.
     private val client = (factory as? OkHttpClient)?.takeIf { it.javaClass == OkHttpClient::class.java }
-    private val sockets = client?.let { it.newBuilder().dns(Rotation(OkHttpVersions.dns(it))).build() } ?: factory
+
+    // The fixed limits of OkHttp would end each slow handshake or upload. The connection has its own, which grow.
+    private val sockets = client?.let {
+        val builder = it.newBuilder().readTimeout(0, TimeUnit.SECONDS).writeTimeout(0, TimeUnit.SECONDS)
+        builder.dns(Rotation(OkHttpVersions.dns(it))).build()
+    } ?: factory
 
     fun dial(request: Request, listener: WebSocketListener): WebSocket = sockets.newWebSocket(request, listener)
 

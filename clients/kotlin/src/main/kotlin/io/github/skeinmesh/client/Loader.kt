@@ -44,13 +44,13 @@ internal class Loader(
     // Messages flow in the pauses, because the next call brings a newer state than they do.
     private suspend fun loadUntilSuccess() {
         val backoff = Backoff()
-        var patience = timeout
+        val patience = Patience()
         while (true) {
             core.isForeign.first { !it } // The call would carry the credentials of that user.
-            val result = if (core.sharesChannels) callAlone(patience) else callBesideMessages()
+            val result = if (core.sharesChannels) callAlone(patience.limit) else callBesideMessages()
             if (result?.isSuccess == true) return
-            host.report(LoadException(topic, result?.exceptionOrNull() ?: silence(patience)))
-            if (result == null) patience *= 2 // A slow backend must succeed in the end.
+            host.report(LoadException(topic, result?.exceptionOrNull() ?: silence(patience.limit)))
+            if (result == null) patience.timedOut()
             delay(backoff.next())
         }
     }

@@ -25,6 +25,7 @@ internal class Unsent(val message: Outgoing, var login: Login) {
 internal class Outbox(private val core: Core, private val channel: Subscription) {
     private val queue = LinkedHashSet<Unsent>()
     private val round = HashSet<Unsent>() // the beginning of the queue, which is in transit
+    private val backlog = HashSet<Unsent>() // the messages that have waited for the latest join
     private val pushes = HashMap<String?, Unsent>() // of all rounds of this join, until their replies
     private val backoff = Backoff(100.milliseconds, 5.seconds)
     private var size = 0
@@ -36,6 +37,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
 
     private val canSend get() = channel.isJoined && pause == null
     val hasSuspectNext get() = canSend && queue.firstOrNull()?.isSuspect == true
+    val hasBacklog get() = backlog.isNotEmpty()
     val isIdle get() = round.isEmpty()
     val entries: Collection<Unsent> get() = queue
 
@@ -101,6 +103,10 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         core.flush()
     }
 
+    fun joined() {
+        backlog += queue
+    }
+
     /** A pause continues, because the backend is still busy. */
     fun endJoin() {
         round.clear()
@@ -162,6 +168,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private fun remove(entry: Unsent): Boolean {
         if (!queue.remove(entry)) return false
         round -= entry
+        backlog -= entry
         size -= entry.message.size
         archives.forEach { it.remove(entry) }
         if (queue.isEmpty()) core.host.post(channel::closeIfUnused)

@@ -18,6 +18,8 @@ internal class Subscription(private val core: Core, val topic: String) {
     private lateinit var cursor: Cursor // Each first screen brings a new one.
     private val renewal = Renewal(core, this)
     private val backoff = Backoff()
+    private val patience = Patience()
+    private var hasReply = false // to a join on this connection
     private var restored = false
     private var joinRef: String? = null
     private var joinedAs: String? = null // the user whom the edge has named for this channel only
@@ -26,6 +28,7 @@ internal class Subscription(private val core: Core, val topic: String) {
     private var latestPush: Frame? = null // Pushes without a key need not get a reply, so only this one is kept.
 
     val isJoined get() = state is ChannelState.Joined
+    val isBehind get() = !hasReply || (isJoined && outbox.hasBacklog)
 
     fun frame(ref: String?, event: String, payload: JsonElement = emptyObject) = Frame(joinRef, ref, topic, event, payload)
 
@@ -100,13 +103,15 @@ internal class Subscription(private val core: Core, val topic: String) {
         joinRef = connection.nextRef()
         enter(ChannelState.Joining)
         connection.write(frame(joinRef, "phx_join", payload))
-        timer = core.host.after(timeout) {
+        timer = core.host.after(patience.limit) {
+            patience.timedOut()
             sendLeave()
             reject(JoinException(topic, "timeout"))
         }
     }
 
     fun connectionEnded() {
+        hasReply = false
         joinRef = null
         renewal.stop()
         enter(state as? ChannelState.Waiting ?: ChannelState.Waiting())
@@ -166,6 +171,7 @@ internal class Subscription(private val core: Core, val topic: String) {
     }
 
     private fun joinReplied(reply: Frame) {
+        hasReply = true
         if (reply.status != "ok") {
             reject(JoinException(topic, reply.reason, reply.response))
             retryTime = core.host.after(retryTimeIn(reply.response)) {
@@ -176,6 +182,8 @@ internal class Subscription(private val core: Core, val topic: String) {
             return
         }
         backoff.reset()
+        patience.succeeded()
+        outbox.joined()
         presence.expectState()
         enter(ChannelState.Joined(JsonObject((reply.response as? JsonObject).orEmpty() - "_skein")))
         cursor.joined(reply.response["_skein"])

@@ -7,7 +7,6 @@ import kotlinx.coroutines.async
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.launch
-import kotlinx.coroutines.withTimeout
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.jsonObject
@@ -59,6 +58,7 @@ internal class Tokens(
 ) {
     var current: Token? = null
         private set
+    private val patience = Patience(longest = longestRequest)
     private var request: Deferred<Boolean>? = null
     private var renewal: Job? = null
     private var freshness: Job? = null
@@ -79,7 +79,12 @@ internal class Tokens(
         renewal?.cancel()
     }
 
-    fun skipPause() {
+    fun hurry() {
+        patience.hurry()
+        skipPause()
+    }
+
+    private fun skipPause() {
         renewal?.cancel() // Its callers begin another one.
     }
 
@@ -117,7 +122,8 @@ internal class Tokens(
     }
 
     private suspend fun ask(): String {
-        val text = withTimeout(timeout) { host.callApp(getToken) }.trim() // A file or a response often ends with a line break.
+        val result = patience.within { host.callApp(getToken) }.onSuccess { patience.succeeded() }
+        val text = result.getOrThrow().trim() // A file or a response often ends with a line break.
         require(text.isNotEmpty()) { "the token is empty" }
         return text
     }

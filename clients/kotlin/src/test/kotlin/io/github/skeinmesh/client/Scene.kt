@@ -112,7 +112,13 @@ internal class MemoryStore : Store {
 }
 
 /** A client in virtual time. Each step runs until nothing more happens without a pause. */
-internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expectedUser: String? = null, hasTokens: Boolean = true) {
+internal class Scene(
+    store: Store? = null,
+    sharedChannels: Boolean = false,
+    expectedUser: String? = null,
+    hasTokens: Boolean = true,
+    heartbeat: Duration = 60.minutes,
+) {
     val time = VirtualTime()
     val scope = CoroutineScope(time + Engine(time))
     val sockets = mutableListOf<FakeSocket>()
@@ -129,7 +135,7 @@ internal class Scene(store: Store? = null, sharedChannels: Boolean = false, expe
         }.takeIf { hasTokens },
         store = store,
         httpClient = { request, listener -> FakeSocket(request, listener).also(sockets::add) },
-        heartbeatInterval = 60.minutes,
+        heartbeatInterval = heartbeat,
         sharedChannels = sharedChannels,
         expectedUser = expectedUser,
         onError = { errors += it },
