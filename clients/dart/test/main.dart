@@ -5,6 +5,7 @@ import 'channel.dart';
 import 'connection.dart';
 import 'io.dart' if (dart.library.js_interop) 'web.dart';
 import 'pages.dart';
+import 'patience.dart';
 import 'scene.dart';
 import 'screens.dart';
 import 'store.dart';
@@ -13,6 +14,7 @@ import 'users.dart';
 
 Future<void> main() => run({
   ...connectionTests,
+  ...patienceTests,
   ...channelTests,
   ...screenTests,
   ...storeTests,

@@ -7,12 +7,12 @@ import 'client.dart';
 import 'exceptions.dart';
 import 'frame.dart';
 import 'outbox.dart';
+import 'patience.dart';
 import 'position.dart';
 import 'presence.dart';
 import 'renewal.dart';
 import 'screen.dart';
 import 'states.dart';
-import 'tokens.dart';
 import 'users.dart';
 
 /// Owns the join of a topic, and passes each event to its parts and screens.
@@ -54,6 +54,7 @@ final class Channel {
   final _screens = <Screen>{};
   final _presence = Presence();
   final _backoff = Backoff();
+  final _patience = Patience();
 
   ChannelState _state = const ChannelWaiting();
   var _login = Login(); // The position and the screens have this user's data.
@@ -64,9 +65,10 @@ final class Channel {
   String _params;
   bool _needsPosition = true;
 
-  // These belong to the latest join.
-  String? _joinRef;
-  Timer? _timeout;
+  String? _joinRef; // That of the latest join.
+  bool _hasReply = false; // A join on this connection has one.
+
+  bool get isBehind => !_hasReply || outbox.hasBacklog;
 
   PresenceList get presence => _presence.list;
 
@@ -170,7 +172,7 @@ final class Channel {
     final ref = _joinRef = _client.connection.nextRef();
     _client.connection.write(ref, ref, topic, 'phx_join', jsonEncode(params));
     _enter(const ChannelJoining());
-    _timeout = Timer(patience, () {
+    _patience.start(() {
       _write('phx_leave', '{}');
       _joinRef = null; // The phx_close of this leave must not end the channel.
       _pause();
@@ -178,6 +180,7 @@ final class Channel {
   }
 
   void connectionEnded() {
+    _hasReply = false;
     _joinRef = null;
     _backoff.cancel();
     _renewal.interrupt();
@@ -327,6 +330,7 @@ final class Channel {
   }
 
   void _joinReplied(Reply reply) {
+    _hasReply = true;
     if (!reply.isOk) {
       _renewal.joinRejected(reply.reason);
       if (_screens.isEmpty) {
@@ -335,6 +339,7 @@ final class Channel {
       return _pause(reply.response);
     }
     _backoff.reset();
+    _patience.succeeded();
     _enter(ChannelJoined(reply.response));
     _presence.joined();
     _renewal.joined();
@@ -385,7 +390,7 @@ final class Channel {
   }
 
   void _enter(ChannelState state) {
-    _timeout?.cancel();
+    _patience.stop();
     if (_state is ChannelJoined) outbox.interrupt();
     _state = state;
     for (final screen in _screens) {

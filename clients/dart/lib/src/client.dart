@@ -170,6 +170,7 @@ final class Client implements SkeinClient {
           : Tokens(getToken, onToken: _tokenArrived, onError: report),
       heartbeatInterval: heartbeatInterval,
       admit: _admit,
+      isBehind: () => channels.values.any((channel) => channel.isBehind),
       onRefused: (reason) => users.current.guess.refused(reason),
       onState: _stateChanged,
       onFrame: (frame) => channels[frame.topic]?.receive(frame),

@@ -4,6 +4,7 @@ import 'dart:convert';
 import 'backoff.dart';
 import 'exceptions.dart';
 import 'frame.dart';
+import 'patience.dart';
 import 'states.dart';
 import 'tokens.dart';
 import 'transport.dart';
@@ -16,6 +17,7 @@ final class Connection {
     required this.tokens,
     required this.heartbeatInterval,
     required this.admit,
+    required this.isBehind,
     required this.onRefused,
     required this.onState,
     required this.onFrame,
@@ -38,6 +40,9 @@ final class Connection {
   /// Decides about a connection with its user, whom older edges do not name.
   final bool Function(String? user, Token? token) admit;
 
+  /// Returns whether a channel still waits for what it had to repeat.
+  final bool Function() isBehind;
+
   /// Receives the reason of each refusal by an edge.
   final void Function(String reason) onRefused;
   final void Function(ClientState state) onState;
@@ -47,6 +52,11 @@ final class Connection {
   final void Function(Object? source) onTooLarge;
   final void Function(Object error, StackTrace stackTrace) onError;
   final _backoff = Backoff.connections();
+  final _handshakes = Patience.requests();
+
+  // A large message on a slow network looks like a dead connection, and the
+  // next connection carries it again.
+  late final _silences = Patience(heartbeatInterval);
 
   ClientState _state = ClientState.closed;
   int _attempts = 0;
@@ -68,7 +78,8 @@ final class Connection {
   Transport? _transport;
   Timer? _timer;
   ({int size, Object? source}) _largest = (size: 0, source: null);
-  bool _isSilent = false;
+  Duration? _timeLeft; // After the timer, while a heartbeat awaits a frame.
+  String? _check; // The heartbeat of _checkCaughtUp, until the next one is due.
   bool _isProbing = false;
 
   /// The token with which the WebSocket was opened, unless it had expired.
@@ -101,11 +112,14 @@ final class Connection {
 
   /// Skips a pause, or checks soon that the connection has survived.
   void networkAvailable() {
-    tokens?.skipPause();
+    tokens
+      ?..hurry()
+      ..skipPause();
+    _handshakes.hurry();
     _backoff.skip();
     if (!isOpen || _isProbing) return;
     _isProbing = true;
-    _beat(patience);
+    _expectFrame(patience);
   }
 
   /// Writes a frame whose [payload] is JSON, if the connection is open.
@@ -139,8 +153,7 @@ final class Connection {
     // If the clock of the device is far ahead, even a new token seems expired.
     final wasValid = token?.isValid ?? false;
     this.token = wasValid ? token : null;
-    _timer = Timer(
-      patience,
+    _handshakes.start(
       () => _ended(const ConnectionException('the handshake has timed out')),
     );
     _transport = dial(
@@ -156,7 +169,7 @@ final class Connection {
   // An older edge sends none unasked.
   void _upgraded() {
     _isUpgraded = true;
-    _transport?.send('[null,"${nextRef()}","phoenix","heartbeat",{}]');
+    _beat();
   }
 
   void _open(Frame first) {
@@ -167,6 +180,7 @@ final class Connection {
     refusal = null;
     isForeign = false;
     _backoff.reset();
+    _handshakes.succeeded();
     _schedule(heartbeatInterval);
     _enter(ClientState.open);
   }
@@ -174,21 +188,43 @@ final class Connection {
   void _schedule(Duration delay) {
     _timer?.cancel();
     _timer = Timer(delay, () {
-      if (_isSilent) {
-        return _ended(const ConnectionException('the heartbeat has no reply'));
-      }
-      _beat(heartbeatInterval);
+      final left = _timeLeft ?? _silences.limit;
+      if (left > Duration.zero) return _expectFrame(left);
+      _silences.timedOut();
+      _ended(const ConnectionException('the heartbeat has no reply'));
     });
   }
 
-  void _beat(Duration deadline) {
-    _isSilent = true;
-    write(null, nextRef(), 'phoenix', 'heartbeat', '{}');
-    _schedule(deadline);
+  // Heartbeats continue meanwhile, or the edge would take the client for idle.
+  void _expectFrame(Duration limit) {
+    final step = limit < heartbeatInterval ? limit : heartbeatInterval;
+    _timeLeft = limit - step;
+    _check = null;
+    _beat();
+    _schedule(step);
+  }
+
+  String _beat() {
+    final ref = nextRef();
+    _transport?.send('[null,"$ref","phoenix","heartbeat",{}]');
+    return ref;
+  }
+
+  // The extra time ends when no channel is behind, and no replay holds up a
+  // heartbeat.
+  void _checkCaughtUp(Frame frame) {
+    if (!isOpen || !_silences.isExtended || isBehind()) {
+      _check = null;
+    } else if (_check == null) {
+      _check = _beat();
+    } else if (_check == frame.ref) {
+      _silences.succeeded();
+    }
   }
 
   void _received(Object message) {
-    _isSilent = _isProbing = false;
+    _timeLeft = null;
+    _isProbing = false;
     final Frame frame;
     try {
       frame = Frame.decode(message);
@@ -201,6 +237,7 @@ final class Connection {
       return start();
     }
     onFrame(frame);
+    _checkCaughtUp(frame);
   }
 
   // A released app reads the status of each attempt, so repetitions have it too.
@@ -247,11 +284,13 @@ final class Connection {
   void _drop(ClientState next) {
     _attempts++;
     _backoff.cancel();
+    _handshakes.stop();
     _timer?.cancel();
     _transport?.close();
     _transport = null;
     _largest = (size: 0, source: null);
-    _isUpgraded = _isSilent = _isProbing = false;
+    _isUpgraded = _isProbing = false;
+    _timeLeft = _check = null;
     _enter(next);
   }
 

@@ -1,6 +1,6 @@
 import 'dart:async';
 
-import 'tokens.dart';
+import 'patience.dart';
 
 /// Gives values to one subscription at a time, and finds out how each has ended.
 ///

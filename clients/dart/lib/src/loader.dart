@@ -1,7 +1,7 @@
 import 'dart:async';
 
 import 'backoff.dart';
-import 'tokens.dart';
+import 'patience.dart';
 
 /// Calls `onLoad` of one screen until its latest call has succeeded.
 final class Loader {
@@ -21,9 +21,9 @@ final class Loader {
   final void Function() onEnd;
   final void Function(Object error, StackTrace stackTrace) onError;
   final _backoff = Backoff();
+  final _patience = Patience(); // A screen keeps the time that it has needed.
 
   Timer? _call; // The time limit of the latest call, which also identifies it.
-  Duration _limit = patience;
 
   /// Whether the app lacks something, so that its cursor has to stay.
   bool isDue = false;
@@ -63,7 +63,7 @@ final class Loader {
 
   Future<void> _load() async {
     if (!mayLoad()) return retry();
-    final call = _call = Timer(_limit, _timedOut);
+    final call = _call = Timer(_patience.limit, _timedOut);
     try {
       await Future.microtask(() => call == _call ? _onLoad!() : null);
     } on Object catch (error, stackTrace) {
@@ -82,11 +82,11 @@ final class Loader {
 
   void _timedOut() {
     onError(
-      TimeoutException('onLoad has not returned', _limit),
+      TimeoutException('onLoad has not returned', _patience.limit),
       StackTrace.empty,
     );
     if (!repeatsSlowCalls) return;
-    _limit *= 2; // A backend that is only slow succeeds in the end.
+    _patience.timedOut();
     retry();
   }
 }

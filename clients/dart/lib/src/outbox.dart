@@ -26,12 +26,16 @@ final class Outbox {
 
   final _backoff = Backoff.rounds();
   final _round = <QueuedMessage>{};
+  final _backlog = <QueuedMessage>{};
   final _attempts = <String, QueuedMessage>{}; // Those of all rounds, by ref.
   var _queue = <QueuedMessage>{};
   int _size = 0;
   bool _isJoined = false;
 
   Iterable<QueuedMessage> get messages => _queue;
+
+  /// Whether a message that has waited for the current join has no reply yet.
+  bool get hasBacklog => _isJoined && _backlog.isNotEmpty;
 
   /// The oldest message, unless the channel has to wait anyway.
   QueuedMessage? get _next =>
@@ -61,6 +65,7 @@ final class Outbox {
 
   void joined() {
     _isJoined = true;
+    _backlog.addAll(_queue);
     _flush();
   }
 
@@ -108,6 +113,7 @@ final class Outbox {
   bool _remove(QueuedMessage message) {
     if (!_queue.remove(message)) return false;
     _round.remove(message);
+    _backlog.remove(message);
     _size -= message.size;
     if (_queue.isEmpty) _backoff.cancel();
     onChange();

@@ -2,8 +2,8 @@ import 'dart:async';
 import 'dart:convert';
 
 import 'exceptions.dart';
+import 'patience.dart';
 import 'platform/platform.dart';
-import 'tokens.dart';
 
 /// A place for strings that survive the end of the app.
 ///

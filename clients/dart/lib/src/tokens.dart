@@ -4,9 +4,7 @@ import 'dart:math';
 
 import 'backoff.dart';
 import 'frame.dart';
-
-/// The longest wait for a connection, a join, a token, or a read of the store.
-const patience = Duration(seconds: 10);
+import 'patience.dart';
 
 /// A token, with what its claims reveal if it is a JWT.
 final class Token {
@@ -61,12 +59,12 @@ final class Tokens {
   final void Function(Token token) onToken;
   final void Function(Object error, StackTrace stackTrace) onError;
   final _backoff = Backoff();
+  final _patience = Patience.requests();
 
   /// The latest token, which may have expired.
   Token? current;
 
   Completer<bool>? _request;
-  Timer? _timeout;
   Timer? _freshness;
 
   bool get isValid => current?.isValid ?? false;
@@ -91,6 +89,9 @@ final class Tokens {
   /// Ends the pause after a failed request.
   void skipPause() => _backoff.skip();
 
+  /// Ends the extra time of a request that is under way.
+  void hurry() => _patience.hurry();
+
   /// Drops the token, and the result of a request that is under way.
   void forget() {
     current = null;
@@ -111,10 +112,10 @@ final class Tokens {
       onError(error, stackTrace);
     }
 
-    _timeout = Timer(
-      patience,
+    final limit = _patience.limit;
+    _patience.start(
       () => fail(
-        TimeoutException('getToken has not returned', patience),
+        TimeoutException('getToken has not returned', limit),
         StackTrace.empty,
       ),
     );
@@ -134,6 +135,7 @@ final class Tokens {
   void _accept(Token token) {
     current = token;
     _backoff.reset();
+    _patience.succeeded();
     _freshness?.cancel();
     _freshness = Timer(const Duration(seconds: 1), () {});
     _finish(succeeded: true);
@@ -141,7 +143,7 @@ final class Tokens {
   }
 
   void _finish({required bool succeeded}) {
-    _timeout?.cancel();
+    _patience.stop();
     _request?.complete(succeeded);
     _request = null;
   }
