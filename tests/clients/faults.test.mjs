@@ -14,6 +14,10 @@ import { Scene } from "./scene.mjs";
 import { Stage } from "./stage.mjs";
 
 const faults = {
+  "the extra time of a slow period never ends": {
+    replace: ["this.check === ref", "false"],
+    scenario: "an upload outlasts", complaint: /extra time must end/,
+  },
   "a failed request for a token is not repeated": {
     replace: ["if (owner.isOpen) await this.pause(backoff.rejoinAfterMs(tries));", "return false;"],
     scenario: "a failed request is repeated", complaint: /must repeat a failed request/,

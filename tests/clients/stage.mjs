@@ -25,6 +25,7 @@ namespaces:
   - {topics: "short:*", history: {size: 3, ttl: 1h}}
   - {topics: "chat:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 5000, ttl: 1h}}
   - {topics: "brief:*", push: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
+  - {topics: "document:*", join: handler, handler: "${handler}", timeout: 5m, history: {size: 3, ttl: 1h}}
   - {topics: "plain:*"}
   - {topics: "who:*", presence: {key: claims.sub}}
 `;
@@ -100,6 +101,7 @@ export class Stage {
       const user = call.info.cookies.session;
       result = user ? { user } : [401, { reason: "no session" }];
     }
+    if (request.url === "/join") result = { reply: { state: "x".repeat(call.params.size) } };
     if (request.url === "/push") {
       this.calls.push({ topic: call.caller.topic, user: call.caller.user, id: call.payload.id });
       result = await (this.handlers.get(call.caller.topic) ?? broadcast)(call);

@@ -4,11 +4,12 @@ import expected from "./expected.mjs";
 import receiving from "./receiving.mjs";
 import screens from "./screens.mjs";
 import sending from "./sending.mjs";
+import slow from "./slow.mjs";
 import store from "./store.mjs";
 import tokens from "./tokens.mjs";
 import users from "./users.mjs";
 import waiting from "./waiting.mjs";
 
 /** scenarios has all scenarios by their full name. They run at the same time, and break no process. */
-export const scenarios = new Map(Object.entries({ receiving, sending, waiting, tokens, store, users, expected, screens, callbacks, devices })
+export const scenarios = new Map(Object.entries({ receiving, sending, waiting, slow, tokens, store, users, expected, screens, callbacks, devices })
   .flatMap(([group, all]) => Object.entries(all).map(([name, scenario]) => [`${group}: ${name}`, scenario])));

@@ -1,0 +1,103 @@
+// Each scenario makes every attempt slower than the usual limit, so only a client that adds time passes.
+// Limits are counted in heartbeats, because that does not depend on the speed of the machine.
+
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { needs } from "../scene.mjs";
+
+/** @import { App } from "../app.mjs" */
+
+const tooLong = 12_000;
+const heartbeat = 2000;
+const large = { id: "large", text: "x".repeat(140_000) };
+const rate = 20_000; // the large message needs 3.5 heartbeats
+
+/** @type {(app: App, since: number) => object[]} */
+const beatsOf = ({ network }, since) => network.frames("heartbeat", "phoenix").filter(({ at }) => at > since);
+
+/** @type {(app: App, room: string) => Promise<void>} ends the slow period, and then lets the connection die */
+async function isAlertAgain(app, room) {
+  const { network, scene } = app;
+  const fast = performance.now();
+  network.rate = Infinity;
+  await scene.until("heartbeats must continue", () => {
+    return beatsOf(app, Math.max(fast, network.handshakes.at(-1).at)).length >= 5;
+  });
+  const [died, handshakes] = [performance.now(), network.handshakes.length];
+  await app.rejoins(room, () => network.silence());
+  const unanswered = beatsOf(app, died).filter(({ at }) => at < network.handshakes[handshakes].at).length;
+  assert.ok(unanswered <= 2, `the extra time must end, but a dead connection got ${unanswered} heartbeats`);
+}
+
+export default {
+  async "a handshake gets more time"(scene) {
+    const app = await scene.create();
+    Object.defineProperty(app.network, "delay", { get: () => sleep(tooLong) });
+    app.connect();
+    await app.join(scene.topic("room"));
+  },
+
+  async "a request for a token gets more time"(scene) {
+    const app = await scene.create();
+    const { token } = app;
+    app.token = () => sleep(tooLong, token());
+    app.connect();
+    await app.join(scene.topic("room"));
+  },
+
+  async "a join with a large reply gets more time"(scene) {
+    const [room, app] = [scene.topic("document"), await scene.create()];
+    app.network.rate = rate;
+    app.connect();
+    app.open(room, { params: { size: (rate * tooLong) / 1000 } });
+    await app.reports("joined", room);
+    await app.receives(room, []);
+  },
+
+  async "the reply to a join outlasts heartbeats"(scene) {
+    const [room, app] = [scene.topic("document"), await scene.create({ heartbeat })];
+    app.network.rate = rate;
+    app.connect();
+    await app.join(scene.topic("room"));
+    app.open(room, { params: { size: large.text.length } });
+    await app.reports("joined", room);
+    await isAlertAgain(app, room);
+  },
+
+  async "a replay outlasts heartbeats, which continue"(scene) {
+    const room = scene.topic("room");
+    const app = await scene.start(room, { heartbeat });
+    app.network.rate = rate;
+    await scene.stage.call("publish", { topic: room, event: "message", payload: large, idempotency_key: large.id });
+    await app.receives(room, [large.id]);
+    assert.ok(beatsOf(app, app.network.handshakes.at(-1).at).length > 1, "heartbeats must continue during a download");
+    await isAlertAgain(app, room);
+  },
+
+  async "an upload outlasts heartbeats"(scene) {
+    const room = scene.topic("chat");
+    const app = await scene.start(room, { heartbeat });
+    app.network.rate = rate;
+    app.send(room, "before", large, "after");
+    await app.succeeds("before", large.id, "after");
+    await isAlertAgain(app, room);
+  },
+
+  async "the late reply to a push outlasts heartbeats"(scene) {
+    const room = scene.topic("chat");
+    const app = await scene.start(room, { heartbeat });
+    scene.stage.handlers.set(room, () => sleep(500, { reply: { response: large } }));
+    app.network.rate = rate;
+    app.send(room, "request");
+    await app.succeeds("request");
+    await isAlertAgain(app, room);
+  },
+
+  "a poll gets more time": needs("longpoll", async (scene) => {
+    const room = scene.topic("room");
+    const app = await scene.start(room, { transport: "longpoll" });
+    app.network.rate = large.text.length / 22; // phoenix.js allows 20 s
+    await scene.stage.call("publish", { topic: room, event: "message", payload: large, idempotency_key: large.id });
+    await app.receives(room, [large.id]);
+  }),
+};
