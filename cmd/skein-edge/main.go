@@ -98,6 +98,8 @@ func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edg
 	}
 	deps := edge.Deps{
 		Dial:      security.Dialer(tel),
+		Probe:     security.ProbeDialer(),
+		Resolve:   net.DefaultResolver.LookupHost,
 		Usage:     usage,
 		Memory:    resources.MemoryLimit(),
 		CPUs:      resources.CPUs(),

@@ -28,6 +28,7 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	"history-store-down": {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinhistorystoredown"},
 	"loop-stuck":         {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"router-cut-off":     {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
+	"fleet-split":        {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"router-unknown":     {fleetv1.Level_LEVEL_TROUBLE, 0, otherProblems},
 	"router-absent":      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
 	"router-standby":     {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},

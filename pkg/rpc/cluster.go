@@ -20,6 +20,9 @@ const (
 	otherCluster  = "OTHER_CLUSTER"     // reason of the google.rpc.ErrorInfo of a rejection
 )
 
+// probeMethod is the call with which an edge finds out who has an address. Meeting another cluster is no fault then.
+const probeMethod = "/skein.mesh.v1.ProbeService/Probe"
+
 // OtherCluster reports whether a process rejected a call because it belongs to another cluster.
 // It has not processed the call.
 func OtherCluster(err error) bool {
@@ -77,7 +80,9 @@ func (c clusterCheck) admit(ctx context.Context, method string) error {
 			continue
 		}
 		text := fmt.Sprintf("the caller belongs to cluster %.255q, and the server to cluster %q", theirs, c.name)
-		c.refusals.Add(ctx, refusal.OtherCluster, address(ctx), "call of another cluster refused", "method", method, "error", text)
+		if method != probeMethod {
+			c.refusals.Add(ctx, refusal.OtherCluster, address(ctx), "call of another cluster refused", "method", method, "error", text)
+		}
 		rejection, err := status.New(codes.Unavailable, text).WithDetails(&errdetails.ErrorInfo{Reason: otherCluster, Domain: "skein"})
 		if err != nil {
 			return status.Error(codes.Unavailable, text)

@@ -171,7 +171,7 @@ func instrumentation(tel *telemetry.Telemetry) []otelgrpc.Option {
 }
 
 // unary reports whether a method, as "/package.Service/Method", is known and unary. It
-// excludes health checks and the check-ins of the outbox, because their traces are not useful.
+// excludes health checks, probes and the check-ins of the outbox, because their traces are not useful.
 func unary(method string) bool {
 	path, ok := strings.CutPrefix(method, "/")
 	name := protoreflect.FullName(strings.ReplaceAll(path, "/", "."))
@@ -179,7 +179,7 @@ func unary(method string) bool {
 		return false
 	}
 	descriptor, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
-	if err != nil {
+	if err != nil || method == probeMethod {
 		return false
 	}
 	m, ok := descriptor.(protoreflect.MethodDescriptor)

@@ -111,14 +111,17 @@ func (s Security) Knows(authorization string) bool {
 func (s Security) Keys() *apikey.Keys { return s.keys.Keys() }
 
 // Client returns the options for connections to other servers of the fleet, for [Dial].
-func (s Security) Client() []grpc.DialOption {
+func (s Security) Client() []grpc.DialOption { return s.client(s.refusals) }
+
+func (s Security) client(refusals *refusal.Log) []grpc.DialOption {
+	s.cluster.refusals = refusals
 	switch {
 	case s.refusals == nil:
 		return nil
 	case s.tls != nil:
-		return append(s.cluster.client(), grpc.WithTransportCredentials(s.tls.ClientCredentials(s.refusals)))
+		return append(s.cluster.client(), grpc.WithTransportCredentials(s.tls.ClientCredentials(refusals)))
 	}
-	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, s.refusals)))
+	options := append(s.cluster.client(), grpc.WithTransportCredentials(tlsfiles.Plaintext(s.insecure, refusals)))
 	if s.ownKey != "" {
 		return append(options, apikey.Send(s.ownKey))
 	}
@@ -144,5 +147,12 @@ func (s Security) Refusals() *refusal.Log { return s.refusals }
 // Dialer returns a [Dial] function with the protection of s and with traces.
 func (s Security) Dialer(tel *telemetry.Telemetry) func(address string) (*grpc.ClientConn, error) {
 	options := append(s.Client(), Traced(tel))
+	return func(address string) (*grpc.ClientConn, error) { return Dial(address, options...) }
+}
+
+// ProbeDialer is [Security.Dialer] for addresses that may belong to anybody. Failures are normal there, so they
+// reach neither the refusals nor the metrics and traces.
+func (s Security) ProbeDialer() func(address string) (*grpc.ClientConn, error) {
+	options := s.client(nil)
 	return func(address string) (*grpc.ClientConn, error) { return Dial(address, options...) }
 }

@@ -69,6 +69,12 @@ type Deps struct {
 	// Refusals are those of the connections of Dial; nil for none.
 	Refusals *refusal.Log
 
+	// Probe connects to addresses of Config.Routers that belong to no known router, see [rpc.Security.ProbeDialer].
+	// Without it, the edge does not look for routers that are outside the fleet.
+	Probe func(address string) (*grpc.ClientConn, error)
+	// Resolve returns the IP addresses of a host for these probes; it may be nil.
+	Resolve func(ctx context.Context, host string) ([]string, error)
+
 	// Seeds replaces Config.Routers in tests without a network.
 	Seeds seeds.Strategy
 
@@ -206,7 +212,7 @@ func (e *Edge) newParts() error {
 	e.uplink = uplink.New(uplink.Config{
 		ID: cfg.ID, Incarnation: e.incarnation, Version: version.Version, QueueBytes: int(cfg.UplinkBytes),
 	}, uplink.Deps{
-		Limits: e.rejected,
+		Limits: e.rejected, Probe: e.deps.Probe, Resolve: e.deps.Resolve,
 		Behind: func() bool { return e.clients.sockets.Behind() },
 		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
 	})
@@ -232,6 +238,7 @@ func (e *Edge) newParts() error {
 	e.node.AddFindings(e.looseFindings)
 	e.node.AddFindings(e.rejected.RenewalFindings)
 	e.node.AddFindings(e.conflictFindings)
+	e.node.AddFindings(e.uplink.Findings)
 	if only := e.deps.Solo; only != nil && only.Copies != nil {
 		e.node.AddFindings(only.Copies.Findings)
 	}

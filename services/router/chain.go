@@ -23,6 +23,8 @@ func (r *Router) newChain(publishes *publishStep) (callchain.Chain, error) {
 			meshcall.CheckAddressee(r.deps.Membership.Self().ID),
 			rpc.Audited(r.deps.Telemetry.Log, isAudited),
 			callchain.Unary(r.awaitFleet),
+			callchain.Unary(r.split.unary),
+			callchain.Stream(r.split.stream),
 		},
 	)...)
 }

@@ -85,6 +85,7 @@ type leaver interface {
 //
 // A router that finds no ready router cannot tell a first start from a restart. So it gives running
 // routers and edges the time to find it. If it is stranded, it also needs one of them to do so.
+// While all edges that call it serve other routers, it waits for those.
 // No timeout ends the wait for routers that gossip lists: they would keep the topics that it takes.
 func (r *Router) join(ctx context.Context, started func()) {
 	log, began := r.deps.Telemetry.Log, time.Now()
@@ -92,20 +93,20 @@ func (r *Router) join(ctx context.Context, started func()) {
 	stranded := func() bool { return seeks && s.Stranded() && len(r.exchange.Edges()) == 0 }
 	prepared := func() bool {
 		found := !seeks || r.exchange.View().GetHash() != 0 || time.Since(began) >= exchange.GatherTime && !s.Stranded()
-		return found && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
+		return found && !r.split.outside() && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
 	joined := r.await(ctx, JoinTime, prepared)
 	started()
 	mayServe := func() bool {
 		r.unknown.Store(r.unknownToPeers())
-		return !stranded() && !r.unknown.Load()
+		return !stranded() && !r.split.outside() && !r.unknown.Load()
 	}
 	for !joined && ctx.Err() == nil && !mayServe() {
 		unknown := r.unknown.Load()
 		if unknown {
 			log.WarnContext(ctx, "other routers have not connected to this one, owning no topics until they do; check grpc-advertise and the firewall",
 				"address", r.deps.Membership.Self().Address)
-		} else {
+		} else if stranded() {
 			log.WarnContext(ctx, "no seed responds, refusing publishes until a router or an edge connects; check the option join")
 		}
 		// The other processes may start only after this one, or find only ready routers. If they know

@@ -71,6 +71,7 @@ func access() apikey.Rules {
 		meshv1.HandlerLoadService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
 		meshv1.HandoverService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
 		meshv1.EdgeListService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
+		meshv1.ProbeService_ServiceDesc.ServiceName:       {Scope: apikey.Mesh},
 		handlerv1.EventService_ServiceDesc.ServiceName:    {Scope: apikey.Mesh},
 		handlerv1.ChannelHandler_ServiceDesc.ServiceName:  {Scope: apikey.Mesh},
 	}

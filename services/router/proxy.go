@@ -49,6 +49,9 @@ func (r *Router) registerProxy() {
 	handlerv1.RegisterEventServiceServer(server, r.handlers)
 	meshv1.RegisterHandlerLoadServiceServer(server, &handlerLoad{handlers: r.handlers, moving: map[string]time.Time{}})
 	meshv1.RegisterEdgeListServiceServer(server, edgeList{router: r})
+	if r.deps.Solo == nil {
+		meshv1.RegisterProbeServiceServer(server, r.split)
+	}
 }
 
 // trackStream lets the lifecycle end a stream. That of the calls of handlers ends by itself, after

@@ -79,6 +79,7 @@ type Router struct {
 	steps    *steps.Recent
 	exchange *exchange.Exchange
 	status   *ownership.Status
+	split    *splitGuard
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
 	callers  *callers
@@ -142,6 +143,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.mesh = m
 	r.edges = edges
 	r.sites = sites
+	r.guardSplit()
 	requests := intake.New(resources.MemoryLimit())
 	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
 	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
@@ -220,6 +222,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.AddFindings(r.limitFindings)
 	process.AddFindings(r.handlers.Findings)
 	process.AddFindings(r.isolationFindings)
+	process.AddFindings(r.split.findings)
 	process.AddFindings(r.unknownFindings)
 	process.AddFindings(r.absenceFindings)
 	process.AddFindings(r.standbyFindings)
@@ -298,6 +301,8 @@ func (r *Router) Run(ctx context.Context) error {
 	components = append(components, lifecycle.Func(r.logAbsences))
 	if r.inner != nil {
 		components = append(components, r.inner)
+	} else {
+		components = append(components, r.split)
 	}
 	if r.deps.Histories != nil {
 		components = append(components, lifecycle.Func(r.deps.Histories.Run))

@@ -25,6 +25,7 @@ func (c *fleet) startEdge(id, host string) *edgeNode {
 	address, agent := host+":4000", host+":4002"
 	e, err := edge.New(cfg, edge.Deps{
 		Clients: c.network.listen(address), Agent: c.network.listen(agent), Dial: c.network.dialer(host), Seeds: c.directory("5000"), Usage: noUsage, Telemetry: c.telemetry(id),
+		Probe: c.network.dialer(host), Resolve: c.size.resolve,
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -38,13 +38,16 @@ func eachSeed(t *testing.T, test func(t *testing.T, seed uint64)) {
 // only one second for an unreachable previous owner (docs/decisions/0002).
 func TestFaults(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		run(t, size{edges: 3, routers: 3, seed: seed}, func(c *fleet) {
+		run(t, size{edges: 3, routers: 3, seed: seed, tuneEdge: listSpare}, func(c *fleet) {
+			stray := c.addStray()
+			defer stray.stop()
 			f := &faults{fleet: c, random: rand.New(rand.NewPCG(seed, 2)), names: 3}
 			f.begin()
 			defer f.halt()
 			for range 3 {
 				f.one()
 				f.converge()
+				stray.refuses()
 			}
 			f.finish()
 		})

@@ -113,6 +113,8 @@ type size struct {
 	log      io.Writer          // receives the logs of all processes; may be nil
 	tuneEdge func(*edge.Config) // may be nil
 
+	resolve func(ctx context.Context, host string) ([]string, error) // for the probes of edges; may be nil
+
 	planning *balance.Settings // of presence instances; nil for the defaults
 	delay    time.Duration     // time from SIGTERM until an edge closes the first socket
 }

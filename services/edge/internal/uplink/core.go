@@ -36,6 +36,7 @@ type core struct {
 	attached      map[*routerStream]struct{} // streams whose router reported its view
 	inboxes       map[string]*inbox          // by router id
 	streams       map[string]*routerStream   // the attached streams without bootstrap streams, by router id
+	outside       map[ring.Member]bool       // routers that refuse backends, because the edges serve another group
 	adopted       view
 	earlier       []ring.Ring           // the views before it, until all announcements are complete
 	known         []member              // last known members of all reported views

@@ -11,7 +11,7 @@
 // when a join is confirmed, and where a publish goes and how long it may wait. It does no
 // I/O, starts no goroutine and receives the time for its timeouts as an argument. The type
 // link manages one connection: a goroutine for each router connects, runs the stream, and
-// reconnects after an error.
+// reconnects after an error. The type prober looks for routers that are outside the fleet.
 //
 // # Order
 //

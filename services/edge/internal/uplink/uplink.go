@@ -62,6 +62,11 @@ type Deps struct {
 	Calls  Calls       // handles the calls of routers; nil if there are none
 	Behind func() bool // reports that the edge cannot write deliveries as fast as they arrive; may be nil
 
+	// Probe is Dial for addresses that may belong to anybody; nil turns probes off.
+	Probe func(address string) (*grpc.ClientConn, error)
+	// Resolve returns the IP addresses of a host for probes; it may be nil.
+	Resolve func(ctx context.Context, host string) ([]string, error)
+
 	Limits *steps.Recent // receives the publishes that failed as overloaded; may be nil
 
 	// Watchdog watches the delivery of broadcasts to clients of all transports; it may be nil.
@@ -87,13 +92,15 @@ type Uplink struct {
 	cfg      Config
 	deps     Deps
 	core     *core
+	prober   *prober
 	counters counters
-	running  sync.WaitGroup // link goroutines
+	running  sync.WaitGroup // the goroutines of links and probes
 }
 
 // New returns an uplink. It connects in [Uplink.Run].
 func New(cfg Config, deps Deps) *Uplink {
 	u := &Uplink{cfg: cfg, deps: deps, core: newCore(cfg.QueueBytes, time.Now())}
+	u.prober = &prober{uplink: u, probes: map[string]*probe{}}
 	u.counters.measure(deps.Meter)
 	return u
 }
@@ -176,7 +183,7 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	defer tick.Stop()
 	var fx effects
 	for ctx.Err() == nil {
-		m.reconcile(runCtx)
+		m.reconcile(runCtx, u.prober.reconcile(ctx))
 		select {
 		case <-ctx.Done():
 		case <-u.core.changed:

@@ -2,6 +2,7 @@ package uplink
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/skein-mesh/skein/internal/wait"
@@ -131,7 +132,7 @@ func (c *core) elect(fx *effects) bool {
 		votes int
 	}
 	var candidates []candidate
-	for p := range c.attached {
+	for _, p := range c.voters() {
 		if p.seed && c.streams[p.id] != nil {
 			continue // count each router only once
 		}
@@ -161,6 +162,51 @@ func (c *core) elect(fx *effects) bool {
 	return true
 }
 
+// voters returns the attached streams whose views count. A router outside the fleet must not win an election while
+// the fleet restarts, and must get no calls, so it counts only if nothing else is left.
+func (c *core) voters() []*routerStream {
+	all := slices.Collect(maps.Keys(c.attached))
+	outside := func(p *routerStream) bool { return c.outside[ring.Member{ID: p.id, Incarnation: p.incarnation}] }
+	if inside := slices.DeleteFunc(slices.Clone(all), outside); len(inside) > 0 {
+		return inside
+	}
+	return all
+}
+
+// setOutside replaces the routers that are outside the fleet. The next view that a router reports starts an election.
+func (c *core) setOutside(routers map[ring.Member]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !maps.Equal(c.outside, routers) {
+		c.outside = routers
+		c.updateMembers()
+	}
+}
+
+// served returns the ready routers of the adopted view, or none unless the edge is ready and attached. own has the
+// addresses of all routers in that view, and others those in the other views.
+func (c *core) served() (routers []*meshv1.Member, own, others []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for p := range c.attached {
+		addresses := &others
+		if p.view.hash == c.adopted.hash {
+			addresses = &own
+		}
+		for _, m := range p.view.members {
+			if m.Role == cluster.RoleRouter && !slices.Contains(*addresses, m.Address) {
+				*addresses = append(*addresses, m.Address)
+			}
+		}
+	}
+	if c.reach.ready && len(own) > 0 {
+		for _, m := range c.adopted.ring.Members() {
+			routers = append(routers, &meshv1.Member{Id: m.ID, Incarnation: m.Incarnation})
+		}
+	}
+	return routers, own, others
+}
+
 // updateMembers updates the known members from all reported views. Without an attached
 // stream, the last known members remain.
 func (c *core) updateMembers() {
@@ -169,7 +215,7 @@ func (c *core) updateMembers() {
 		return
 	}
 	var known []member
-	for p := range c.attached {
+	for _, p := range c.voters() {
 		known = append(known, p.view.members...)
 	}
 	c.known = cluster.Latest(known)

@@ -18,6 +18,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,6 +27,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/queue"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 )
 
 // DefaultQueueBytes is the default limit for the queue to one edge.
@@ -34,6 +36,7 @@ const DefaultQueueBytes = 64 << 20
 var (
 	errReplaced = errors.New("a later stream of this edge has replaced this stream")
 	errOver     = errors.New("the stream has ended")
+	errOutside  = status.Error(codes.Unavailable, "the other edges serve routers that this one does not know; check its option join")
 )
 
 // Server serves the Attach method of MeshService.
@@ -43,6 +46,7 @@ type Server struct {
 	hello      *meshv1.Hello
 	queueBytes int
 	log        *slog.Logger
+	groups     Groups // may be nil
 
 	restriction atomic.Pointer[meshv1.Restriction]
 
@@ -59,6 +63,19 @@ type Server struct {
 func New(x *exchange.Exchange, hello *meshv1.Hello, queueBytes int, log *slog.Logger) *Server {
 	return &Server{exchange: x, hello: hello, queueBytes: queueBytes, log: log, streams: map[string]*edgeStream{}, opaque: map[string]*edgeStream{}}
 }
+
+// Groups follows which routers the edges serve.
+type Groups interface {
+	// Deters reports whether to reject a bootstrap stream.
+	Deters(edge string, now time.Time) bool
+	// Adopted receives the ready routers of each view that an edge adopts.
+	Adopted(edge string, routers []string, now time.Time)
+	// Detached follows the end of the edge's current stream.
+	Detached(edge string)
+}
+
+// ReportTo sets the receiver of these events. Call it before s serves.
+func (s *Server) ReportTo(groups Groups) { s.groups = groups }
 
 // SetRestriction replaces the rule that edges receive, see [meshv1.Restriction].
 func (s *Server) SetRestriction(rule string) { s.restriction.Store(&meshv1.Restriction{Rule: rule}) }
@@ -127,6 +144,9 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 		p.kept.confirm(m.GetReceived())
 	}
 	for n, i := range m.GetInterest() {
+		if fanout.Begins(i) {
+			p.adopted(i.GetRouters())
+		}
 		view := x.Interest(p.edge, i)
 		if n == len(m.GetInterest())-1 { // the last acknowledgement covers all
 			p.acknowledge(m.GetInterest(), &meshv1.InterestAck{Seq: i.GetSeq(), View: view})
@@ -145,9 +165,22 @@ func (p *edgeStream) handle(ctx context.Context, m *meshv1.AttachRequest) error 
 	return nil
 }
 
+// adopted reports the view of the edge, unless this stream has ended.
+func (p *edgeStream) adopted(routers []string) {
+	s := p.server
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.groups != nil && s.streams[p.edge.ID()] == p {
+		s.groups.Adopted(p.edge.ID(), routers, time.Now())
+	}
+}
+
 func (p *edgeStream) attach(ctx context.Context, hello *meshv1.Hello) error {
 	if hello.GetId() == "" {
 		return status.Error(codes.InvalidArgument, "the first message must be a hello with an id")
+	}
+	if groups := p.server.groups; groups != nil && hello.GetBootstrap() && groups.Deters(hello.GetId(), time.Now()) {
+		return errOutside
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -132,6 +132,9 @@ func (s *Server) exit(p *edgeStream) {
 	if s.streams[p.edge.ID()] == p {
 		delete(s.streams, p.edge.ID())
 		delete(s.opaque, cluster.OpaqueID(p.edge.ID()))
+		if s.groups != nil {
+			s.groups.Detached(p.edge.ID())
+		}
 	}
 }
 
