@@ -76,7 +76,7 @@ func diagnose(ctx context.Context, api *remote.Client, duration time.Duration) (
 		if err != nil {
 			return d, err
 		}
-		found := doctor.Examine(fleet)
+		found := append(splits(ctx, api, fleet), doctor.Examine(fleet)...)
 		if !first {
 			found = doctor.Lasting(uncertain, found)
 		}

@@ -48,6 +48,8 @@ type fleet struct {
 	Routers  []routerLine   `json:"routers"`
 	Presence []presenceLine `json:"presence"`
 	Edges    []edgeLine     `json:"edges"`
+
+	Separate [][]string `json:"separate,omitempty"` // groups of routers at the given addresses that know none of these
 }
 
 type routerLine struct {
@@ -107,7 +109,16 @@ func listFleet(ctx context.Context, api *remote.Client) (*fleet, error) {
 		return c.ListMembers(ctx, &adminv1.ListMembersRequest{})
 	})
 	f.gather(responses, errs)
+	f.Separate = api.OtherGroups(ctx, f.routers())
+	f.Agree = f.Agree && len(f.Separate) == 0
 	return f, nil
+}
+
+func (f *fleet) routers() (all []remote.Process) {
+	for _, r := range f.Routers {
+		all = append(all, remote.Process{ID: r.ID, Address: r.Address})
+	}
+	return all
 }
 
 // gather combines the responses of the routers, and the errors of those without one.
@@ -174,6 +185,9 @@ func (f *fleet) agreement() string {
 	}
 	if len(unresponsive) > 0 {
 		parts = append(parts, "No response from "+strings.Join(unresponsive, ", ")+".")
+	}
+	for _, other := range f.Separate {
+		parts = append(parts, "SPLIT: "+describeSplit(remote.IDs(f.routers()), other)+"; check the option join.")
 	}
 	return strings.Join(parts, " ")
 }
