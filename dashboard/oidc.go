@@ -48,6 +48,9 @@ func (p *provider) load(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 	secret := ""
 	if p.options.SecretFile != "" {
 		data, err := keyfile.Read(p.options.SecretFile)
+		if err == nil {
+			err = keyfile.CheckFile(p.options.SecretFile, data)
+		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("dashboard-oidc-secret-file: %w", err)
 		}

@@ -60,3 +60,15 @@ func TestFormsOfAKeyFile(t *testing.T) {
 		}
 	}
 }
+
+func TestExamplesOfOtherProductsAreKnown(t *testing.T) {
+	for _, text := range []string{
+		"JWT_SECRET=your-super-secret-jwt-token-with-at-least-32-characters-long",
+		"super-secret-jwt-token-with-at-least-32-characters-long", "a-string-secret-at-least-256-bits-long",
+		"whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=",
+	} {
+		if !keyfile.FileHasExample([]byte(text)) {
+			t.Errorf("%s is not recognized", text)
+		}
+	}
+}

@@ -1,11 +1,13 @@
 // Package keyfile reads the files that contain keys, certificates and secrets, in the
-// forms in which editors, shells and identity providers save them.
+// forms in which editors, shells and identity providers save them. It also decides whether a text
+// can be a secret at all, and whether everybody knows it.
 //
 // No error of this package contains a secret, not even if an option has the secret itself
 // instead of the name of its file.
 package keyfile
 
 import (
+	"cmp"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -72,9 +74,21 @@ func Read(path string) ([]byte, error) {
 	return data, err
 }
 
+// readChecked is [Read] with [CheckFile].
+func readChecked(path string) ([]byte, error) {
+	data, err := Read(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := CheckFile(path, data); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return data, nil
+}
+
 // Secret reads a file that contains one password or API key. See [Value].
 func Secret(path string) (string, error) {
-	data, err := Read(path)
+	data, err := readChecked(path)
 	if err != nil {
 		return "", err
 	}
@@ -107,7 +121,7 @@ func PEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	found, err := Find(data)
-	if err != nil && len(found.Blocks) == 0 {
+	if err = cmp.Or(err, CheckSecret(Value(data))); err != nil && len(found.Blocks) == 0 {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var text []byte

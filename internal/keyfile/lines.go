@@ -8,7 +8,7 @@ import (
 // Lines reads a file that contains one secret in each line. It skips empty lines and comments, and
 // returns the [Value] of the others. A file that [Secret] accepts has the same secret here.
 func Lines(path string) ([]string, error) {
-	data, err := Read(path)
+	data, err := readChecked(path)
 	if err != nil {
 		return nil, err
 	}
@@ -19,8 +19,12 @@ func Lines(path string) ([]string, error) {
 		return []string{one}, nil
 	}
 	var secrets []string
-	for line := range strings.Lines(comment.ReplaceAllString(Text(data), "")) {
-		if secret := Value([]byte(line)); secret != "" {
+	for i, line := range strings.Split(comment.ReplaceAllString(Text(data), ""), "\n") {
+		secret := Value([]byte(line))
+		if err := CheckSecret(secret); err != nil {
+			return nil, fmt.Errorf("%s: line %d %w", path, i+1, err)
+		}
+		if secret != "" {
 			secrets = append(secrets, secret)
 		}
 	}

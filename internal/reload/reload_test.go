@@ -435,3 +435,21 @@ func TestProcessReportsConnectOfItsFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARequestConfirmsChangedKeyFiles(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := start(t, "watch_config: true\nconnect: open\n")
+		confirmed := make(chan struct{}, 2)
+		p.node.AddFiles(func(context.Context) { confirmed <- struct{}{} })
+		go p.Run(t.Context(), nil)
+		write(t, p.path, "watch_config: true\nconnect: token\n")
+		time.Sleep(time.Minute) // virtual time
+		if got := p.options().Connect; got != "token" || len(confirmed) != 0 {
+			t.Errorf("after a change: got connect %s and %d confirmations, want token and 0", got, len(confirmed))
+		}
+		p.Reloader.Reload(t.Context(), "SIGHUP")
+		if len(confirmed) != 1 {
+			t.Errorf("after a request: got %d confirmations, want 1", len(confirmed))
+		}
+	})
+}

@@ -177,6 +177,7 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 	if o := named(opts, listenFlag); o != nil && !set[o] && !flagged(o) {
 		problems = append(problems, platformPort(o, src.Getenv("PORT"))...)
 	}
+	problems = append(problems, impossibleSecrets(opts)...)
 	warnings := append(src.unknownVariables(opts), src.ignoredOptions(opts, file.skipped)...)
 	if path != "" && len(file.given)+len(file.skipped) == 0 {
 		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})

@@ -18,10 +18,10 @@ func (w Warning) String() string { return w.Option + ": " + w.Text + ". " + w.Fi
 
 // Warnings returns the warnings of cfg, a pointer to a valid configuration. They come from
 // the method Warnings() []Warning of cfg and of each struct of options in it, except the
-// elements of tables. An option with a public example key has a warning, too, so Warnings
-// reads the files of secrets.
+// elements of tables. An option with a public example key or a doubtful secret has a warning, too,
+// so Warnings reads the files of secrets.
 func Warnings(cfg any) []Warning {
-	return appendWarnings(exampleKeys(options(cfg)), reflect.ValueOf(cfg).Elem())
+	return appendWarnings(guessableSecrets(options(cfg)), reflect.ValueOf(cfg).Elem())
 }
 
 func appendWarnings(all []Warning, v reflect.Value) []Warning {

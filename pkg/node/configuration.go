@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -76,10 +77,10 @@ func (n *Node) describeConfiguration(info *adminv1.NodeInfo) {
 }
 
 func findingOf(w conf.Warning) *adminv1.Finding {
-	if w.Text == keyfile.ExampleProblem {
+	if w.Text == keyfile.ExampleProblem || strings.HasPrefix(w.Text, keyfile.Doubtful) {
 		return &adminv1.Finding{
 			Check: keyfile.ExampleCheck, Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
-			Meaning: "The key protects nothing: whoever can reach Skein can use it as your own backend or servers do.",
+			Meaning: "A key that others know protects nothing: they can use it as your own backend or servers do.",
 		}
 	}
 	text := w.Option + ": " + w.Text // also the subject, because one option can have several warnings

@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -20,8 +18,17 @@ type file struct {
 	content
 
 	data      []byte
+	public    bool   // It has a public key, or had one before all its keys were withdrawn.
 	complaint string // why the file could not be read since; empty if it could
 }
+
+// cause says why a file is read.
+type cause int
+
+const (
+	unattended cause = iota
+	requested        // by an operator
+)
 
 // FileProblem is a fault of a key file.
 type FileProblem struct {
@@ -61,23 +68,24 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 
 // ReadFiles reads the key files at once; Run also does this after each change. If a file
 // cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
-// tries again. ReadFiles may be called concurrently.
+// tries again. Only ReadFiles lets a secret replace the public keys of a file, so call it for the
+// request of an operator. It may be called concurrently.
 func (v *Verifier) ReadFiles(ctx context.Context) {
-	v.followFiles(ctx)
+	v.followFiles(ctx, requested)
 	v.watcher.Forget()
 }
 
-func (v *Verifier) followFiles(ctx context.Context) {
-	if v.rereadFiles(ctx) {
+func (v *Verifier) followFiles(ctx context.Context, why cause) {
+	if v.rereadFiles(ctx, why) {
 		v.publish()
 	}
 }
 
-func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
+func (v *Verifier) rereadFiles(ctx context.Context, why cause) (changed bool) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
 	for path, before := range v.files {
-		f, err := readVerifying(path, before)
+		f, err := readChanged(path, before, why)
 		if err != nil {
 			v.counts.fileFailures.Add(1)
 			if before.complaint != err.Error() {
@@ -126,6 +134,21 @@ func (f *file) count() int {
 	return len(f.keys)
 }
 
+// readChanged is [readVerifying] for a running verifier. before is nil for a new file.
+func readChanged(path string, before *file, why cause) (*file, error) {
+	f, err := readVerifying(path, before)
+	if err != nil || before == nil {
+		return f, err
+	}
+	isNew := func(k *key) bool { return !before.has(k.secret()) }
+	if before.public && !f.public && slices.ContainsFunc(f.keys, isNew) {
+		if err := keyfile.CheckReplacement(f.data, why == requested); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return f, nil
+}
+
 // readVerifying is [readFile] for processes that only verify tokens. They should not have
 // private keys.
 func readVerifying(path string, before *file) (*file, error) {
@@ -138,8 +161,6 @@ func readVerifying(path string, before *file) (*file, error) {
 	}
 	return f, nil
 }
-
-var publicName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem|hex|b64|bin)\b`)
 
 // readFile reads the keys of a file, or returns before if the file has not changed. It compares
 // the content, because a new secret has the size of the old one, and a copy can keep its time.
@@ -154,18 +175,22 @@ func readFile(path string, before *file) (*file, error) {
 	f := &file{data: data}
 	if before != nil && before.withdrawnBy(data) {
 		f.doubt = errors.New("has all its keys in comments; add a key, or remove the file from token_keys")
+		f.public = before.public
 		return f, nil
+	}
+	if err := keyfile.CheckFile(path, data); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if f.content, err = readContent(data); err == nil && before != nil {
 		err = f.checkChange(before)
 	}
+	if err == nil && f.keys[0].verifies("HS256") {
+		err = keyfile.CheckSecretName(path)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	// Only the name distinguishes the 32 bytes of an Ed25519 key from a secret.
-	if f.keys[0].verifies("HS256") && publicName.MatchString(filepath.Base(path)) {
-		return nil, fmt.Errorf("%s: has the name of a public key, but no key as PEM or JWK; if it is a secret, rename the file", path)
-	}
+	f.public = slices.ContainsFunc(f.keys, func(k *key) bool { return k.secret() == nil })
 	return f, nil
 }
 

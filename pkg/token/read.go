@@ -51,6 +51,19 @@ func readKeys(data []byte) ([]*key, error) {
 // readContent reads a key file in any format: keys, certificates or secrets. Every key must
 // be usable.
 func readContent(data []byte) (content, error) {
+	c, err := readFormat(data)
+	if err != nil {
+		return content{}, err
+	}
+	for _, k := range c.keys { // A part of the file can be a key, and so can a text that it encodes.
+		if err := keyfile.CheckSecret(string(k.secret())); err != nil {
+			return content{}, err
+		}
+	}
+	return c, nil
+}
+
+func readFormat(data []byte) (content, error) {
 	found, err := keyfile.Find(data)
 	text := strings.TrimSpace(keyfile.Text(data))
 	switch {

@@ -136,7 +136,7 @@ func (v *Verifier) readAll(paths []string) (map[string]*file, error) {
 	var errs []error
 	for _, path := range paths {
 		var err error
-		if files[path], err = readVerifying(path, v.files[path]); err != nil {
+		if files[path], err = readChanged(path, v.files[path], unattended); err != nil {
 			errs = append(errs, fmt.Errorf("token-keys: %w", err))
 		}
 	}

@@ -211,7 +211,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
-	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(ctx) }) })
+	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(ctx, unattended) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}

@@ -55,6 +55,10 @@ strict: true`, dir))
 	doctorPrints("Note example-key: token-keys has", `Note example-key: api-keys "shop" has`)
 
 	write("api.keys", own)
+	write("token.keys", "change-me-before-this-goes-to-production")
+	logged(t, server, `"option":"token-keys","problem":"has a secret that others may guess`)
+	doctorPrints("^Nothing has failed, but others may", "Note example-key: token-keys has a secret")
+
 	write("token.keys", "# "+read("token.key")+"\n"+own)
 	doctorPrints("^Nothing is wrong")
 }

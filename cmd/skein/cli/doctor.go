@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,6 +106,9 @@ func isLoose(f doctor.Finding) bool { return f.Check == steps.LooseConsent }
 // purpose, and scripts wait until doctor succeeds there, so it is a note.
 func isExample(f doctor.Finding) bool { return f.Check == keyfile.ExampleCheck }
 
+// isDoubtful reports whether f is about a text that may be no secret. It has the check of example keys.
+func isDoubtful(f doctor.Finding) bool { return strings.Contains(f.Text, keyfile.Doubtful) }
+
 // isWeaker reports whether f is about an edge that was given weaker rules, perhaps on purpose. It is a note.
 func isWeaker(f doctor.Finding) bool { return f.Check == openness.Weaker }
 
@@ -134,6 +138,8 @@ func (d diagnosis) text() []any {
 		found = output.Counted(len(d.Findings), "finding")
 	case slices.ContainsFunc(d.Notes, isCopy):
 		found = "Nothing has failed here, but another copy of skein serve seems to share the clients"
+	case slices.ContainsFunc(d.Notes, isDoubtful):
+		found = "Nothing has failed, but others may be able to guess a secret"
 	case slices.ContainsFunc(d.Notes, isExample):
 		found = "Nothing has failed, but public example keys are in use, so this is not safe for production"
 	case slices.ContainsFunc(d.Notes, isWeaker):

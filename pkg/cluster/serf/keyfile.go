@@ -54,6 +54,9 @@ func parseKeys(text []byte) ([][]byte, error) {
 		if line = keyfile.Value([]byte(line)); line == "" || line[0] == '#' {
 			continue
 		}
+		if err := keyfile.CheckSecret(line); err != nil {
+			return nil, fmt.Errorf("line %d %w", number, err)
+		}
 		key, err := decodeKey(line)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: a key %w", number, err)

@@ -83,6 +83,9 @@ func tokenMake(out *output.Printer, order tokenRequest, claims map[string]any) e
 	if err != nil {
 		return fmt.Errorf("read the key: %w", err)
 	}
+	if err := keyfile.CheckFile(order.key, text); err != nil {
+		return fmt.Errorf("%s: %w", order.key, err)
+	}
 	signer, err := token.NewSigner(text, order.algorithm)
 	if err != nil {
 		return fmt.Errorf("%s: %w", order.key, err)

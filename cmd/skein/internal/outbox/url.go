@@ -86,6 +86,9 @@ func parseURL(text string) (endpoint, error) {
 		return endpoint{}, err
 	}
 	conn := config.ConnConfig
+	if err := keyfile.CheckSecret(conn.Password); err != nil { // It can also come from PGPASSWORD or a passfile.
+		return endpoint{}, fmt.Errorf("the password %w", err)
+	}
 	hosts := e.hosts()
 	// Errors of the network and of the server quote these values.
 	quoted := slices.Concat(hosts, []string{conn.User, conn.Database}, slices.Collect(maps.Values(conn.RuntimeParams)))

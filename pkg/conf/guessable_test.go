@@ -13,7 +13,11 @@ type withSecrets struct {
 	Keys  []string `conf:"gossip-keys" secret:"true"`
 	Store string   `conf:"history-store"`
 	Rows  []keyRow `conf:"api-keys"`
+
+	Headers []string `conf:"handler-headers" secret:"true"`
 }
+
+func (*withSecrets) Validate() error { return nil }
 
 type keyRow struct {
 	Name   string `conf:"name"`
@@ -40,6 +44,9 @@ func TestWarningsNameTheOptionsWithExampleKeys(t *testing.T) {
 		{withSecrets{Files: []string{examples + "backend.key"}}, []string{"token-keys"}},
 		{withSecrets{Keys: []string{strings.Repeat("A", 43) + "=", gossip}}, []string{"gossip-keys"}},
 		{withSecrets{Store: "redis://:skein-example-password-not-secret@valkey:6379/0"}, []string{"history-store"}},
+		{withSecrets{Store: "redis://valkey?password_file=" + examples + "token.key"}, []string{"history-store"}},
+		{withSecrets{Store: "redis://:changeme@valkey"}, []string{"history-store"}},
+		{withSecrets{Headers: []string{"Authorization: Bearer your-api-key"}}, []string{"handler-headers"}},
 		{
 			withSecrets{Rows: []keyRow{{"a", "", examples + "backend.key"}, {"b", "", own}, {"c", hash, ""}}},
 			[]string{`api-keys "a"`, `api-keys "c"`},
@@ -51,6 +58,27 @@ func TestWarningsNameTheOptionsWithExampleKeys(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%+v: got warnings about %q, want %q", c.cfg, got, c.want)
+		}
+	}
+}
+
+func TestAPlaceholderIsRejectedInEveryKindOfOption(t *testing.T) {
+	for arg, want := range map[string]bool{
+		"--gossip-keys=own,${UNFILLED}":                        true,
+		"--history-store=redis://:$(UNFILLED)@valkey":          true,
+		"--history-store=redis://:%24%7BUNFILLED%7D@valkey":    true,
+		"--history-store=https://a.example?token={{UNFILLED}}": true,
+		"--handler-headers=Authorization: Bearer ${UNFILLED}":  true,
+		"--handler-headers=X-Api-Key: {{ UNFILLED }}":          true,
+		"--handler-headers=X-Greeting: {{ name }}":             false,
+		"--history-store=redis://:$ecret{1}@valkey":            false,
+		"--api-keys=[{name: '${UNFILLED}'}]":                   false,
+	} {
+		err := Load(&withSecrets{}, Source{Args: []string{arg}, Getenv: func(string) string { return "" }})
+		if (err != nil) != want {
+			t.Errorf("%s: got %v, want an error: %t", arg, err, want)
+		} else if want && (!strings.Contains(err.Error(), "placeholder") || strings.Contains(err.Error(), "UNFILLED")) {
+			t.Errorf("%s: got %v, want the cause without the value", arg, err)
 		}
 	}
 }

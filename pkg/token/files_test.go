@@ -1,0 +1,64 @@
+package token
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/bubble"
+	"github.com/skein-mesh/skein/pkg/grant"
+)
+
+func TestNoReadingOfAFileIsAPlaceholder(t *testing.T) {
+	const placeholder = "${THE_TOKEN_SECRET_OF_THE_PRODUCTION_SYSTEM}"
+	for _, text := range []string{
+		"${SHORT}", placeholder, oldSecret + "\n" + placeholder, oldSecret + "," + placeholder, b64(placeholder + "\n"),
+		oldSecret + "\n${THE_PREVIOUS_SECRET}\n${THE_NEXT_SECRET}", `{"kty":"oct","k":"` + b64(placeholder) + `"}`,
+	} {
+		_, err := readFile(write(t, []byte(text)), nil)
+		if err == nil || !strings.Contains(err.Error(), "placeholder") {
+			t.Errorf("%q: got %v, want an error about a placeholder", text, err)
+		}
+	}
+}
+
+func TestOnlyAnOperatorReplacesPublicKeysWithASecret(t *testing.T) {
+	const page = "Hier gibt es leider nichts mehr zu sehen."
+	public := pairs()["ES256"]
+	withdrawn := "# " + strings.ReplaceAll(string(public.public), "\n", "\n# ")
+	for name, c := range map[string]struct {
+		changes        []string
+		secret         string
+		old, onRequest error // results for the public key before a request, and for the secret after it
+	}{
+		"secret":          {[]string{newSecret}, newSecret, nil, nil},
+		"JWK":             {[]string{`{"kty":"oct","k":"` + b64(newSecret) + `"}`}, newSecret, nil, nil},
+		"emptied first":   {[]string{"", newSecret}, newSecret, nil, nil},
+		"withdrawn first": {[]string{withdrawn, newSecret}, newSecret, grant.ErrInvalid, nil},
+		"failed download": {[]string{page}, page, nil, grant.ErrInvalid},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				path := write(t, public.public)
+				cfg := config(func(c *Config) { c.Keys = []string{path} })
+				v := start(t, cfg, nil)
+				synctest.Wait()
+				for _, text := range c.changes {
+					if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Minute) // virtual time
+				}
+				if _, err := v.Prepare(t.Context(), cfg); err == nil || len(v.FileProblems()) != 1 {
+					t.Errorf("got %v and %+v, want an error and one problem", err, v.FileProblems())
+				}
+				expect(t, verify(v, public.sign(t, "", nil)), c.old)
+				expect(t, verify(v, signedWith(c.secret)), grant.ErrInvalid)
+				v.ReadFiles(t.Context())
+				expect(t, verify(v, signedWith(c.secret)), c.onRequest)
+			})
+		})
+	}
+}
