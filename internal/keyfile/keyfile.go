@@ -39,11 +39,20 @@ func Name(path string) string {
 	return hidden
 }
 
-var longWord = regexp.MustCompile(`[\w+/=-]{16,}`)
+var (
+	longWord = regexp.MustCompile(`[\w+/=-]{16,}`)
+	fileName = regexp.MustCompile(wholly(
+		`[\w./~-]+\.(?i:ya?ml|json|toml|conf|env|pem|keys?|pub|crt)`, `[.~]*(?:/[a-z][a-z\d_.-]{0,14})+/?`,
+	))
+)
 
 // Misplaced returns the printable form of an unknown key or a stray argument. It hides a text with
 // a long word that has digits or mixed case, as generated secrets do and the names of options do not.
+// The name of a file is always shown.
 func Misplaced(text string) string {
+	if fileName.MatchString(text) {
+		return text
+	}
 	for _, word := range longWord.FindAllString(text, -1) {
 		if strings.ContainsAny(word, "0123456789") || word != strings.ToLower(word) && word != strings.ToUpper(word) {
 			return hidden

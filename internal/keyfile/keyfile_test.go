@@ -48,6 +48,8 @@ func TestSecretInsteadOfAFileNameIsNotShown(t *testing.T) {
 func TestMisplaced(t *testing.T) {
 	for text, shown := range map[string]bool{
 		"sha265": true, "room:12345": true, "max_fragmented_mesage_size": true, "SKEIN_HANDLER_SECRET": true,
+		"/etc/skein/prod-eu1.yaml": true, "Production-Europe1.yml": true, "/srv/skein/releases/v2": true,
+		"/x7Kq9fT2mW4zR8/vB1nC6yH3jL5": false, "correctHorseBatteryStaple": false, "0123456789abcdef a.yaml": false,
 		"0123456789abcdef": false, "Bearer skein_AbCdEfGhIjKlMnOp": false,
 	} {
 		if got := keyfile.Misplaced(text); (got == text) != shown {

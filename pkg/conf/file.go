@@ -131,7 +131,8 @@ func (r *fileReader) mapping(m *yaml.Node, prefix, shown string) {
 		case key.Tag == "!!merge":
 			r.problem(key, "merging with << is not supported; repeat the keys, or use an alias for a whole value")
 		case !known:
-			r.problem(key, "unknown key %q%s", shown+unknownKey(key.Value), suggest("", strings.ToLower(full), r.names))
+			suggestion := suggest("", strings.ToLower(full), r.names)
+			r.problem(key, "unknown key %q%s", shown+unknownKey(key.Value, suggestion != ""), suggestion)
 		case r.seen[o.key] != 0:
 			r.problem(key, "%q is given twice, first on line %d", name, r.seen[o.key])
 		default:

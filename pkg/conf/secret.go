@@ -63,11 +63,15 @@ func RedactText(message string) string {
 }
 
 // unknownKey returns the printable form of a key in a file. Without a space after its colon, it includes the value.
-func unknownKey(key string) string {
+func unknownKey(key string, resemblesOption bool) string {
+	rest := ""
 	if end := strings.IndexAny(key, ":="); end >= 0 {
-		return keyfile.Misplaced(key[:end]) + key[end:end+1] + "..."
+		key, rest = key[:end], key[end:end+1]+"..."
 	}
-	return keyfile.Misplaced(key)
+	if resemblesOption {
+		return key + rest
+	}
+	return keyfile.Misplaced(key) + rest
 }
 
 // redact returns the printable form of a value of this option.
