@@ -69,6 +69,9 @@ func TestTokenExplainsWhatNoEdgeTakes(t *testing.T) {
 		if got.code != 1 || !strings.Contains(got.stdout, "verified  no: token invalid: token signature is invalid: signing method none is invalid") {
 			t.Errorf("exit %d\n%s", got.code, got.stdout)
 		}
+		if strings.Contains(got.stdout, "is missing") || strings.Contains(got.stdout, "may join") {
+			t.Errorf("want no summary of claims that could not be read, got\n%s", got.stdout)
+		}
 		compare(t, "token-open.txt", skein(t, nil, "", "token", "explain", part(`{}`)+"."+part(`{}`)+".").stdout)
 	})
 }

@@ -109,6 +109,7 @@ type explanation struct {
 
 	now       time.Time
 	userClaim string
+	parsed    bool // Otherwise, a claim is invalid, and the user, the topics and the expiry are unknown.
 }
 
 func explain(c token.Contents, userClaim string, now time.Time) *explanation {
@@ -118,6 +119,7 @@ func explain(c token.Contents, userClaim string, now time.Time) *explanation {
 		e.Reason = err.Error()
 		return e
 	}
+	e.parsed = true
 	e.User, e.Expired = g.User, g.Expired(now)
 	e.MayJoin, e.MayPush = g.Patterns()
 	if !g.Expires.IsZero() {
@@ -138,7 +140,7 @@ func (e *explanation) check(err error) {
 
 func (e *explanation) text(c token.Contents) []any {
 	var summary [][2]string
-	if e.Verified != nil || e.Reason == "" {
+	if e.parsed {
 		summary = [][2]string{
 			{"user", cmp.Or(e.User, "none: the claim "+e.userClaim+" is missing")},
 			{"may join", patterns(e.MayJoin)}, {"may push", patterns(e.MayPush)}, {"expires", e.lifetime()},
