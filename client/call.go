@@ -56,7 +56,7 @@ func call[Req, Resp any](
 	attempts := hedging[Resp]{client: c, safe: s == idempotent, try: func(ctx context.Context, at uint64) outcome[Resp] {
 		a := &attempt{}
 		resp, err := method(c.router(at), context.WithValue(ctx, attemptKey{}, a), req)
-		return outcome[Resp]{resp, err, at, a.sent.Load() && uncertain(err)}
+		return outcome[Resp]{resp, err, at, a.sent.Load() != nil && uncertain(err)}
 	}}
 	defer attempts.end()
 	done := false // an attempt may have been executed
@@ -133,7 +133,9 @@ func pause(ctx context.Context, times int) bool {
 }
 
 // attempt is one call at one router.
-type attempt struct{ sent atomic.Bool }
+type attempt struct {
+	sent atomic.Pointer[time.Time] // nil while no router can have received it
+}
 
 type attemptKey struct{}
 
@@ -149,10 +151,10 @@ func (sentWatcher) HandleRPC(ctx context.Context, s stats.RPCStats) {
 	}
 	switch s := s.(type) {
 	case *stats.OutHeader:
-		a.sent.Store(true)
+		a.sent.Store(new(time.Now()))
 	case *stats.Begin:
 		if s.IsTransparentRetryAttempt { // the router has declined the call, as it does while it stops
-			a.sent.Store(false)
+			a.sent.Store(nil)
 		}
 	}
 }

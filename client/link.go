@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -13,19 +12,25 @@ import (
 	"google.golang.org/grpc/connectivity"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/wait"
 )
 
-// A network can forget a connection without telling either side, and a frozen process sends no pings. A publish
-// on such a connection would end with an unknown result, so a harmless call goes first. That costs a round trip,
-// so a distant router is checked less often, and has more time to respond.
 const (
+	// A check costs a round trip, so a distant router is checked less often.
 	quietTrips         = 30 // round trips without a call, after which the connection is checked
 	minQuiet, maxQuiet = time.Second, 5 * time.Second
-	checkTime          = 500 * time.Millisecond // for the response, or two round trips if that is longer
-	maxTrip            = 2 * time.Second        // a longer call has waited for more than the network
+
+	headStart = 250 * time.Millisecond // of a check before a second connection, beyond its round trip
+	maxTrip   = time.Second            // is also assumed until the first response
 )
 
 // link is the connection to one router. It implements [grpc.ClientConnInterface].
+//
+// A network can forget a connection without telling either side, and a frozen process sends no pings. A publish on
+// such a connection would end with an unknown result, so after a pause, a health check goes first. No timeout can
+// tell a dead connection from a slow one. So a late check only opens a second connection, and the first of the two
+// that responds carries the calls.
 type link struct {
 	// Static after construction.
 	dial   func() (*grpc.ClientConn, error)
@@ -33,10 +38,10 @@ type link struct {
 
 	mu      sync.Mutex // guards the fields below
 	current *grpc.ClientConn
-	users   map[*grpc.ClientConn]int // calls and streams of each open connection; one more for the current one
+	users   map[*grpc.ClientConn]int // calls, streams and checks of each open connection; one more for the current one
 	used    time.Time                // when the latest call began
-	trip    time.Duration            // of the fastest call on the current connection; 0 before the first
-	checked chan struct{}            // is closed at the end of the check; nil without one
+	trip    time.Duration            // a faster call lowers it, and a slower check raises it
+	checked chan struct{}            // is closed when calls can stop waiting for the check; nil without one
 	closed  bool
 }
 
@@ -45,7 +50,7 @@ func newLink(dial func() (*grpc.ClientConn, error)) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &link{dial: dial, current: conn, users: map[*grpc.ClientConn]int{conn: 1}}, nil
+	return &link{dial: dial, current: conn, users: map[*grpc.ClientConn]int{conn: 1}, trip: maxTrip}, nil
 }
 
 // Invoke implements [grpc.ClientConnInterface].
@@ -56,19 +61,24 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 		case <-ctx.Done(): // gRPC returns its status, and sends nothing
 		}
 	}
-	conn, began := l.acquire(), time.Now()
+	conn := l.acquire()
 	defer l.release(conn)
 	err := conn.Invoke(ctx, method, req, resp, options...)
-	if err == nil {
-		l.measured(time.Since(began))
+	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
+		l.measure(a.sent.Load(), err)
 	}
 	return err
 }
 
-func (l *link) measured(took time.Duration) {
+// measure takes the round trip from a call that has got a response.
+func (l *link) measure(sent *time.Time, err error) {
+	code := status.Code(err)
+	if sent == nil || code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable {
+		return
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.trip = min(took, cmp.Or(l.trip, maxTrip))
+	l.trip = min(l.trip, time.Since(*sent))
 }
 
 // NewStream implements [grpc.ClientConnInterface]. A stream needs no check, because it can be opened again.
@@ -80,63 +90,108 @@ func (l *link) NewStream(
 	stream, err := conn.NewStream(ctx, desc, method, append(options, grpc.OnFinish(func(error) { go release() }))...)
 	if err != nil {
 		release()
+		return nil, err
 	}
-	return stream, err
+	return &measuredStream{stream, l, new(time.Now())}, nil
 }
 
-// prepare begins a check after a pause, and returns the end of the check that a call has to wait for, or nil.
+// measuredStream lets a client that has only subscribed know the round trip at its first publish.
+type measuredStream struct {
+	grpc.ClientStream
+
+	link *link
+	sent *time.Time // nil after the first response
+}
+
+// RecvMsg implements [grpc.ClientStream].
+func (s *measuredStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	s.link.measure(s.sent, err)
+	s.sent = nil
+	return err
+}
+
+// prepare begins a check after a pause, and returns what a call has to wait for, or nil.
 // Responses do not end a pause, because they may have waited in the socket while the process was frozen.
 func (l *link) prepare(ctx context.Context) <-chan struct{} {
 	now := time.Now().Round(0) // The monotonic clock stands still while a machine is suspended.
+	left := DefaultTimeout
+	if deadline, set := ctx.Deadline(); set {
+		left = time.Until(deadline)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	patience := max(checkTime, 2*l.trip)
-	if deadline, set := ctx.Deadline(); set {
-		left := time.Until(deadline)
-		if left <= 3*l.trip { // A check would make the call fail on a living connection.
-			return nil
-		}
-		patience = min(patience, left/2)
-	}
 	paused := now.Sub(l.used).Abs() > min(max(quietTrips*l.trip, minQuiet), maxQuiet)
 	l.used = now
-	if conn := l.current; paused && l.checked == nil && !l.closed && conn.GetState() == connectivity.Ready {
-		l.checked = make(chan struct{})
-		l.checks.Go(func() { l.check(conn, patience) }) //nolint:contextcheck // other calls wait for it too
+	if paused && l.checked == nil && !l.closed && l.current.GetState() == connectivity.Ready {
+		checked, patience := make(chan struct{}), l.trip+min(headStart, left/4)
+		l.checked = checked
+		l.checks.Go(func() { l.check(patience, checked) }) //nolint:contextcheck // other calls wait for it too
+	}
+	if left <= 3*l.trip { // too short for the check, a second connection and the call
+		return nil
 	}
 	return l.checked
 }
 
-// check replaces a connection that does not respond. Any status of the other side will do, such as that of a
-// proxy without a route for health checks. gRPC itself replaces a connection that the check finds broken.
-func (l *link) check(conn *grpc.ClientConn, patience time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience) //nolint:forbidigo // it serves several calls
+// check lasts until one of the connections responds. Any status will do, such as that of a proxy without a route
+// for health checks. It also ends when gRPC finds the first connection broken, and replaces it by itself.
+func (l *link) check(patience time.Duration, checked chan<- struct{}) {
+	proceed := sync.OnceFunc(func() { close(checked) })
+	defer proceed()
+	first, began := l.acquire(), time.Now()
+	defer l.release(first)
+	silent, cancel := context.WithCancel(context.Background()) //nolint:forbidigo // it serves several calls
 	defer cancel()
-	_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
-	if status.Code(err) == codes.DeadlineExceeded {
-		l.replace(conn)
+	l.checks.Go(func() {
+		defer cancel()
+		_, _ = healthv1.NewHealthClient(first).Check(silent, &healthv1.HealthCheckRequest{})
+	})
+	replaced := wait.Sleep(silent, patience) && l.trySecond(silent, proceed)
+	var took time.Duration
+	if !replaced {
+		l.use(first)
+		took = min(time.Since(began), maxTrip)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	close(l.checked)
+	l.trip = max(l.trip, took)
 	l.checked = nil
 }
 
-// replace leaves the old connection open for its calls and streams, because it may only be slow.
-func (l *link) replace(old *grpc.ClientConn) {
-	conn, err := l.dial()
+// trySecond opens another connection, and reports whether it is ready before ctx ends. Calls also use it while it
+// fails, so that they get its error without being sent, and go to the next router.
+func (l *link) trySecond(ctx context.Context, proceed func()) bool {
+	second, err := l.dial()
 	if err != nil { // it only reads the options, which were valid before
-		return
+		return false
 	}
 	l.mu.Lock()
-	l.users[conn] = 1
-	if l.closed {
-		old = conn
-	} else {
-		l.current, l.trip = conn, 0
+	l.users[second]++
+	l.mu.Unlock()
+	defer l.release(second)
+	for {
+		second.Connect()
+		state := second.GetState()
+		if state == connectivity.Ready || state == connectivity.TransientFailure {
+			l.use(second)
+			proceed()
+		}
+		if state == connectivity.Ready || !second.WaitForStateChange(ctx, state) {
+			return state == connectivity.Ready
+		}
+	}
+}
+
+// use selects the connection for new calls. The previous one stays open for its calls and streams.
+func (l *link) use(conn *grpc.ClientConn) {
+	l.mu.Lock()
+	l.users[conn]++
+	if !l.closed {
+		l.current, conn = conn, l.current
 	}
 	l.mu.Unlock()
-	l.release(old)
+	l.release(conn)
 }
 
 func (l *link) acquire() *grpc.ClientConn {

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -34,7 +35,7 @@ func (c *forgettable) Write(p []byte) (int, error) {
 	case *fate == "dropped":
 		return len(p), nil
 	case *fate == "slow":
-		time.Sleep(700 * time.Millisecond) // virtual time
+		time.Sleep(1500 * time.Millisecond) // virtual time
 	}
 	return c.Conn.Write(p)
 }
@@ -73,7 +74,7 @@ func watch(t *testing.T, n *network, o client.Options) *watched {
 		if check {
 			w.checks.Add(1)
 		}
-		time.Sleep(w.delay) // virtual time
+		defer time.Sleep(w.delay) // virtual time
 		if check && w.checkError != nil {
 			return w.checkError
 		}
@@ -167,7 +168,7 @@ func TestALivingConnectionStays(t *testing.T) {
 		"far, and busy":          {delay: 1200 * ms},
 		"far, with short pauses": {delay: 300 * ms, pause: 2 * time.Second},
 		"far, with long pauses":  {delay: 700 * ms, pause: time.Minute, checks: 3},
-		"no time for a check":    {delay: 60 * ms, pause: time.Minute, timeout: 100 * ms},
+		"no time for a check":    {delay: 60 * ms, pause: time.Minute, timeout: 100 * ms, checks: 3},
 		"a proxy's 502":          {pause: time.Minute, checkError: status.Error(codes.Unavailable, ""), checks: 3},
 		"a proxy's page":         {pause: time.Minute, checkError: status.Error(codes.Unknown, ""), checks: 3},
 	} {
@@ -185,6 +186,29 @@ func TestALivingConnectionStays(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheCheckAdaptsToALongerRoundTrip(t *testing.T) {
+	var trip atomic.Int64
+	slow := func(
+		ctx context.Context, method string, req, resp any, c *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption,
+	) error {
+		err := call(ctx, method, req, resp, c, o...)
+		time.Sleep(time.Duration(trip.Load())) // virtual time
+		return cmp.Or(status.FromContextError(ctx.Err()).Err(), err)
+	}
+	withFakes(t, counting(new(atomic.Int64)), func(t *testing.T, n *network) {
+		dial := []grpc.DialOption{grpc.WithUnaryInterceptor(slow)}
+		c := n.client(t, client.Options{Timeout: 550 * time.Millisecond, Dial: dial}, "a")
+		defer c.Close()
+		for i, ms := range []int64{170, 300, 300, 300} {
+			trip.Store(ms * int64(time.Millisecond))
+			if _, err := c.Publish(t.Context(), "t", "e", nil); err != nil && i != 1 { // it cannot know yet
+				t.Errorf("publish %d: %v", i, err)
+			}
+			time.Sleep(time.Minute) // virtual time
+		}
+	})
 }
 
 func TestASlowConnectionKeepsItsSubscription(t *testing.T) {

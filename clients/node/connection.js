@@ -1,100 +1,245 @@
 // The connection to one router. It follows the same rules as in the Go client (client/link.go).
 
 import { performance } from "node:perf_hooks";
-import { setImmediate } from "node:timers";
+import { clearTimeout, setImmediate, setTimeout } from "node:timers";
+import grpc from "@grpc/grpc-js";
 
-// A network can forget a connection without telling either side, and a frozen process sends no pings. A publish on
-// such a connection would end with an unknown result, so a harmless call goes first. That costs a round trip, so a
-// distant router is checked less often, and has more time to respond. Times are in milliseconds.
+// Times are in milliseconds. A check costs a round trip, so a distant router is checked less often.
 const QUIET_TRIPS = 30; // round trips without a call, after which the connection is checked
 const MIN_QUIET = 1000;
 const MAX_QUIET = 5000;
-const CHECK_TIME = 500; // for the response, or two round trips if that is longer
-const MAX_TRIP = 2000; // a longer call has waited for more than the network
+
+const HEAD_START = 250; // of a check before a second connection, beyond its round trip
+const MAX_TRIP = 1000; // is also assumed until the first response
+
+/** After this time without a connection, a call goes to the next router. */
+export const CONNECT_TIMEOUT = 2000;
+
+const { READY, TRANSIENT_FAILURE } = grpc.connectivityState;
+const withoutResponse = [grpc.status.CANCELLED, grpc.status.DEADLINE_EXCEEDED, grpc.status.UNAVAILABLE];
 
 /**
- * The time of the fastest call to each address to which this process has connected; 0 before the first. It belongs to
- * the process, because gRPC can give a new client the connection of an earlier one.
+ * The round trip to each address to which this process has connected. A faster call lowers it, and a slower check
+ * raises it. It belongs to the process, because gRPC can give a new client the connection of an earlier one.
  * @type {Map<string, number>}
  */
 const trips = new Map();
 
-/** @typedef {{code: string, uncertain: boolean}} Failure */
-
 /**
- * Connection has a gRPC client, and replaces it if it does not respond after a pause.
- * @template {{close(): void}} T
+ * Connection selects the gRPC client for each call.
+ *
+ * A network can forget a connection without telling either side, and a frozen process sends no pings. A publish on
+ * such a connection would end with an unknown result, so after a pause, a health check goes first. No timeout can
+ * tell a dead connection from a slow one. So a late check only opens a second connection, and the first of the two
+ * that responds carries the calls.
  */
 export class Connection {
   #address;
   #open;
+  #metadata;
+  #current;
+  /** @type {Map<grpc.Client, number>} calls, streams and checks of each open client; one more for the current one */
+  #users = new Map();
   #used = 0;
   #closed = false;
-  /** @type {Promise<Failure | undefined> | undefined} */
-  #checked;
+  /** @type {(() => void) | undefined} is set during a check */
+  #endCheck;
+  /** @type {Set<() => void> | undefined} is set while calls have to wait for the check */
+  #waiting;
+  #overdue = false; // a call has given up on the check, and its next attempt must not bypass it
 
   /**
    * @param {string} address
-   * @param {(options: object) => T} open returns a client with further options for its channel
+   * @param {(options: object) => grpc.Client} open returns a client with further options for its channel
+   * @param {grpc.Metadata} metadata of every call
    */
-  constructor(address, open) {
+  constructor(address, open, metadata) {
     this.#address = address;
     this.#open = open;
-    this.client = open({});
+    this.#metadata = metadata;
+    this.#current = this.#acquire(open({}));
+  }
+
+  /** @returns {number} */
+  get #trip() {
+    return trips.get(this.#address) ?? MAX_TRIP;
   }
 
   /**
-   * sending is called when gRPC sends a call or opens a stream.
-   * @returns {() => void} reports a response
+   * start begins a call or a stream at once.
+   * @template {import("node:events").EventEmitter} Call
+   * @param {(client: grpc.Client, credentials: grpc.CallCredentials) => Call} begin
+   * @param {() => void} onSent
+   * @returns {Call}
    */
-  sending() {
-    const began = performance.now();
-    if (!trips.has(this.#address)) trips.set(this.#address, 0);
-    return () => trips.set(this.#address, Math.min(performance.now() - began, trips.get(this.#address) || MAX_TRIP));
+  start(begin, onSent) {
+    let sent = -Infinity;
+    const measure = () => trips.set(this.#address, Math.min(this.#trip, performance.now() - sent));
+    const call = begin(this.#current, this.#credentials(() => {
+      sent = performance.now();
+      trips.set(this.#address, this.#trip);
+      onSent();
+    }));
+    const client = this.#acquire(this.#current);
+    return call.once("metadata", measure).once("status", ({ code }) => {
+      if (!withoutResponse.includes(code)) measure(); // an error comes without metadata
+      this.#release(client);
+    });
   }
 
   /**
-   * prepare begins a check after a pause. Responses do not end a pause, because they may have waited in the socket
-   * while the process was frozen.
+   * gRPC requests the credentials of a call when it is about to send it over a connection. Before that, no router can
+   * have executed the call.
+   * @param {() => void} onSent
+   * @returns {grpc.CallCredentials}
+   */
+  #credentials(onSent) {
+    return grpc.credentials.createFromMetadataGenerator((_, done) => {
+      onSent();
+      done(null, this.#metadata);
+    });
+  }
+
+  /**
+   * afterCheck begins a check after a pause, and calls send when a call need not wait any more. Responses do not end a
+   * pause, because they may have waited in the socket while the process was frozen.
+   * @template T
    * @param {number} deadline of the call
-   * @param {(patience: number) => Promise<Failure | undefined>} check makes a harmless call, and never rejects
-   * @returns {Promise<Failure | undefined> | undefined} the check that a call has to wait for, with the error if the
-   *   router is unreachable
+   * @param {() => Promise<T> | T} send
+   * @param {(expired: boolean) => T} late is called instead, at the deadline or after CONNECT_TIMEOUT
+   * @returns {Promise<T> | T}
    */
-  prepare(deadline, check) {
+  afterCheck(deadline, send, late) {
     const now = Date.now(); // The monotonic clock stands still while a machine is suspended.
-    const trip = trips.get(this.#address) ?? 0;
-    if (deadline - now <= 3 * trip) return undefined; // A check would make the call fail on a living connection.
-    const paused = Math.abs(now - this.#used) > Math.min(Math.max(QUIET_TRIPS * trip, MIN_QUIET), MAX_QUIET);
+    const left = deadline - now;
+    const paused = Math.abs(now - this.#used) > Math.min(Math.max(QUIET_TRIPS * this.#trip, MIN_QUIET), MAX_QUIET);
     this.#used = now;
-    if (paused && trips.has(this.#address)) {
-      this.#checked ??= check(Math.max(CHECK_TIME, 2 * trip)).then((error) => this.#conclude(error));
-    }
-    return this.#checked;
+    if (paused && !this.#endCheck && trips.has(this.#address)) this.#check(this.#trip + Math.min(HEAD_START, left / 4));
+    const waiting = this.#waiting;
+    const hasty = left <= 3 * this.#trip; // too short for the check, a second connection and the call
+    if (!waiting || (hasty && !this.#overdue)) return send();
+    return new Promise((resolve) => {
+      const proceed = () => {
+        clearTimeout(timer);
+        resolve(send());
+      };
+      const timer = setTimeout(() => {
+        waiting.delete(proceed);
+        this.#overdue = true;
+        resolve(late(left <= CONNECT_TIMEOUT));
+        this.#finishClosing();
+      }, Math.min(left, CONNECT_TIMEOUT));
+      waiting.add(proceed);
+    });
   }
 
   /**
-   * @param {Failure | undefined} error
-   * @returns {Failure | undefined}
+   * #check lasts until one of the connections responds. Any response will do, such as the page of a proxy without a
+   * route for health checks. It also ends when gRPC finds the first connection broken, and replaces it by itself.
+   * @param {number} patience
+   * @returns {void}
    */
-  #conclude(error) {
-    this.#checked = undefined;
-    if (!error?.uncertain) return error?.code === "UNAVAILABLE" ? error : undefined;
-    if (!this.#closed) {
-      this.client.close(); // Its calls and streams continue, because it may only be slow.
-      this.client = this.#open({ "grpc.use_local_subchannel_pool": 1 });
-      trips.set(this.#address, 0);
-    }
-    return undefined;
+  #check(patience) {
+    const first = this.#acquire(this.#current);
+    const checking = new AbortController();
+    let sent = Infinity;
+    /** @type {NodeJS.Timeout | undefined} */
+    let timer;
+    const credentials = this.#credentials(() => {
+      sent = performance.now();
+      timer ??= setTimeout(() => this.#trySecond(checking.signal), patience);
+    });
+    const responded = () => {
+      if (checking.signal.aborted) return;
+      trips.set(this.#address, Math.min(Math.max(this.#trip, performance.now() - sent), MAX_TRIP));
+      this.#use(first);
+      this.#endCheck?.();
+    };
+    const empty = () => Buffer.alloc(0);
+    const call = first.makeUnaryRequest("/grpc.health.v1.Health/Check", empty, empty, {}, { credentials }, responded);
+    this.#waiting = new Set();
+    this.#overdue = false;
+    this.#endCheck = () => {
+      this.#endCheck = undefined;
+      checking.abort();
+      clearTimeout(timer);
+      call.cancel();
+      this.#release(first);
+    };
   }
 
   /**
-   * close lets the calls begin that wait for a check.
+   * #trySecond opens another connection, and ends the check when it is ready. Calls also use it while it fails, so
+   * that they get its error without being sent, and go to the next router.
+   * @param {AbortSignal} signal is aborted at the end of the check
+   * @returns {void}
+   */
+  #trySecond(signal) {
+    if (signal.aborted) return;
+    const second = this.#acquire(this.#open({ "grpc.use_local_subchannel_pool": 1 }));
+    // A client that is closed in the turn of the event loop in which it began to connect would stay connected for ever.
+    signal.addEventListener("abort", () => setImmediate(() => this.#release(second)));
+    const channel = second.getChannel();
+    const watch = () => {
+      if (signal.aborted) return;
+      const state = channel.getConnectivityState(true);
+      channel.watchConnectivityState(state, Infinity, () => process.nextTick(watch)); // outside of gRPC's own update
+      if (state === READY || state === TRANSIENT_FAILURE) this.#use(second);
+      if (state === READY) this.#endCheck?.();
+    };
+    watch();
+  }
+
+  /**
+   * #use selects the client for waiting and new calls.
+   * @param {grpc.Client} client
+   * @returns {void}
+   */
+  #use(client) {
+    this.#acquire(client);
+    this.#release(this.#current);
+    this.#current = client;
+    for (const proceed of this.#waiting ?? []) proceed();
+    this.#waiting = undefined;
+    this.#finishClosing();
+  }
+
+  /**
+   * @param {grpc.Client} client
+   * @returns {grpc.Client}
+   */
+  #acquire(client) {
+    this.#users.set(client, (this.#users.get(client) ?? 0) + 1);
+    return client;
+  }
+
+  /**
+   * #release closes a client after its last user. The streams of a closed client would break at its next ping.
+   * @param {grpc.Client} client
+   * @returns {void}
+   */
+  #release(client) {
+    const users = (this.#users.get(client) ?? 0) - 1;
+    this.#users.set(client, users);
+    if (users > 0) return;
+    this.#users.delete(client);
+    client.close();
+  }
+
+  /**
+   * close lets all calls finish, also those that wait for a check.
    * @returns {void}
    */
   close() {
+    if (this.#closed) return;
     this.#closed = true;
-    if (this.#checked) void this.#checked.then(() => setImmediate(() => this.client.close()));
-    else this.client.close();
+    this.#finishClosing();
+  }
+
+  /** @returns {void} */
+  #finishClosing() {
+    if (!this.#closed || this.#waiting?.size) return;
+    this.#endCheck?.();
+    this.#release(this.#current);
   }
 }

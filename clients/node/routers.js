@@ -4,7 +4,7 @@
 import { hostname, networkInterfaces } from "node:os";
 import grpc from "@grpc/grpc-js";
 import { fromJSON } from "@grpc/proto-loader";
-import { Connection } from "./connection.js";
+import { CONNECT_TIMEOUT, Connection } from "./connection.js";
 import descriptors from "./dist/descriptors.js";
 import { Hedging } from "./hedging.js";
 import { pause } from "./pause.js";
@@ -19,7 +19,6 @@ const Status = definition["skein.router.v1.PublishError"]; // has the fields of 
 const { ErrorInfo } = fromJSON({ nested: { ErrorInfo: { fields: { reason: { type: "string", id: 1 }, domain: { type: "string", id: 2 } } } } });
 
 const MAX_MESSAGE_SIZE = 16 * 2 ** 20; // bytes; routers have the same limit
-const CONNECT_TIMEOUT = 2000; // milliseconds
 // Proxies report a router that fails during a call with several codes that need not be temporary.
 // A call is repeated only this often after them.
 const MAX_BROKEN = 3;
@@ -76,6 +75,10 @@ export class SkeinError extends Error {
 }
 
 const closedError = () => new SkeinError("the client is closed", { code: "CANCELLED" });
+const connectError = ({ address, hint }) =>
+  new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`, { code: "UNAVAILABLE" });
+const deadlineError = ({ address, hint }) =>
+  new SkeinError(`no connection to ${address} before the timeout${hint}`, { code: "DEADLINE_EXCEEDED" });
 
 // After these errors, and some UNAVAILABLE ones, the router may have executed the call.
 const uncertainCodes = new Set(["CANCELLED", "DEADLINE_EXCEEDED", "UNKNOWN", "INTERNAL", "ABORTED", "DATA_LOSS"]);
@@ -98,7 +101,6 @@ function notPublished({ type_url: type, value }) {
 export class Routers {
   #routers;
   #current; // incremented by each failover
-  #metadata = new grpc.Metadata();
   #closing = new AbortController();
 
   constructor(addresses, { tls, apiKey, insecure }) {
@@ -107,7 +109,8 @@ export class Routers {
     if (apiKey && !tls && !insecure && remote) {
       throw new TypeError(`API key without TLS to the remote address ${remote}; set tls, or set insecure if you trust the network`);
     }
-    if (apiKey) this.#metadata.set("authorization", bearer(apiKey));
+    const metadata = new grpc.Metadata();
+    if (apiKey) metadata.set("authorization", bearer(apiKey));
     const { servername, ...context } = tls ?? {};
     const credentials = tls ? grpc.credentials.createFromSecureContext(secureContext(context)) : grpc.credentials.createInsecure();
     const options = { ...channelOptions, ...(servername && { "grpc.ssl_target_name_override": servername }) };
@@ -116,7 +119,7 @@ export class Routers {
       const own = { ...options, "grpc.enable_http_proxy": proxy ? 1 : 0 };
       const open = (more) => new RouterService(address, credentials, { ...own, ...more });
       const hint = proxy ? ` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})` : "";
-      return { address, connection: new Connection(address, open), hint };
+      return { address, connection: new Connection(address, open, metadata), hint };
     });
     this.#current = Math.floor(Math.random() * addresses.length); // spreads clients over routers
   }
@@ -186,18 +189,15 @@ export class Routers {
     if (this.closing.aborted) {
       return { outcome: Promise.resolve({ router, error: closedError() }), cancel() {}, failover: router.failover };
     }
-    const { connection } = router;
     let started;
     let cancelled = false;
     const send = () => {
-      started = this.#unary(router, deadline, (options, finish) => connection.client[method](request, options, finish));
+      if (cancelled) return { router };
+      started = this.#unary(router, method, request, deadline);
       return started.outcome;
     };
-    const checked = connection.prepare(deadline, (patience) => this.#check(router, deadline, patience));
-    const outcome = !checked ? send() : checked.then((error) => {
-      if (error) return { router, error: new SkeinError(error.message, error) }; // other calls have the same one
-      return cancelled ? { router } : send();
-    });
+    const late = (expired) => ({ router, error: expired ? deadlineError(router) : connectError(router) });
+    const outcome = router.connection.afterCheck(deadline, send, late);
     const cancel = () => {
       cancelled = true;
       started?.cancel();
@@ -205,36 +205,12 @@ export class Routers {
     return { outcome, cancel, failover: router.failover };
   }
 
-  /**
-   * #check makes a call without an effect, and returns its error. Any response will do, such as the page of a proxy
-   * without a route for health checks. It leaves half of the time until the deadline.
-   */
-  async #check(router, deadline, patience) {
-    const same = (bytes) => bytes;
-    const path = "/grpc.health.v1.Health/Check";
-    const { client } = router.connection;
-    let responded = false;
-    const begin = (options, finish) => client.makeUnaryRequest(path, same, same, Buffer.alloc(0), options, finish)
-      .on("metadata", () => (responded = true));
-    let timer;
-    const started = this.#unary(router, deadline, begin, () => {
-      timer ??= setTimeout(() => started.cancel(), Math.min(patience, (deadline - Date.now()) / 2));
-    });
-    const { error } = await started.outcome;
-    clearTimeout(timer);
-    return responded ? undefined : error;
-  }
-
   /** #unary does the same as #start for a call with one response. */
-  #unary(router, deadline, begin, onSent) {
+  #unary(router, method, request, deadline) {
     let started;
     const outcome = new Promise((resolve, reject) => {
-      const finish = (problem, response) => {
-        if (problem) return reject(problem);
-        started.responded();
-        return resolve({ router, response });
-      };
-      started = this.#start(router, deadline, (options) => begin(options, finish), onSent);
+      const finish = (problem, response) => (problem ? reject(problem) : resolve({ router, response }));
+      started = this.#start(router, deadline, (client, options) => client[method](request, options, finish));
     }).catch((problem) => ({ router, error: started ? started.fail(problem) : problem })); // or it has not begun
     return { outcome, cancel: () => started?.call.cancel() };
   }
@@ -242,7 +218,7 @@ export class Routers {
   /** receive yields the responses of a stream. The last value is { error }. */
   async *receive(router, method, request, signal) {
     if (this.closing.aborted) throw closedError();
-    const attempt = this.#start(router, Infinity, (options) => router.connection.client[method](request, options));
+    const attempt = this.#start(router, Infinity, (client, options) => client[method](request, options));
     const cancel = () => attempt.call.cancel();
     attempt.call.on("error", () => {}); // the loop throws it; after the loop, it is that of cancel
     signal.addEventListener("abort", cancel);
@@ -257,21 +233,13 @@ export class Routers {
     }
   }
 
-  /**
-   * #start starts a call at one router. gRPC requests the credentials of a call when it is
-   * about to send it over a connection. Before that, no router can have executed the call.
-   */
-  #start({ address, connection, hint }, deadline, begin, onSent) {
+  /** #start starts a call at one router. */
+  #start({ address, connection, hint }, deadline, begin) {
     let sent = false;
-    let responded;
-    const credentials = grpc.credentials.createFromMetadataGenerator((_, done) => {
+    const call = connection.start((client, credentials) => begin(client, { deadline, credentials }), () => {
       sent = true;
-      responded = connection.sending();
       clearTimeout(timer);
-      onSent?.();
-      done(null, this.#metadata);
     });
-    const call = begin({ deadline, credentials });
     let late = false;
     const timer = setTimeout(() => {
       late = true;
@@ -279,13 +247,13 @@ export class Routers {
     }, CONNECT_TIMEOUT);
     const fail = ({ code, details: message, metadata }) => {
       clearTimeout(timer);
-      if (late) return new SkeinError(`no connection to ${address} within ${CONNECT_TIMEOUT} ms${hint}`, { code: "UNAVAILABLE" });
+      if (late) return connectError({ address, hint });
       const [status] = metadata.get("grpc-status-details-bin");
       // gRPC repeats a call by itself only if the router has declined it, as it does while it stops.
       const declined = message.startsWith("No connection established");
       if (declined) message += hint;
       return statusError({ code, message, details: status ? Status.deserialize(status).details : [] }, sent && !declined);
     };
-    return { call, fail, responded: () => responded?.() };
+    return { call, fail };
   }
 }

@@ -20,4 +20,7 @@
 //	subscribed             the subscription has begun, or reports that messages may be lost
 //	message ID             the subscription has received a message
 //	ended STATUS TEXT      the subscription has given up
+//
+// For TestPauses, the Go and Node drivers read two more variables. With SKEIN_TIMEOUT, a publish has that many
+// milliseconds and no idempotency key. With SKEIN_ONLY_PUBLISH, they do not subscribe.
 package backends

@@ -33,8 +33,9 @@ var clients = []client{
 
 // driver is the process of one client, and what it has reported.
 type driver struct {
-	name  string
-	input io.Writer
+	name    string
+	input   io.Writer
+	process *os.Process
 
 	mu         sync.Mutex // guards the fields below
 	sent       int
@@ -47,21 +48,25 @@ type driver struct {
 
 // startDrivers starts one driver for each client.
 func (f *fleet) startDrivers() {
-	var routers, urls []string
-	for _, host := range f.hosts {
-		routers, urls = append(routers, host+":5000"), append(urls, "https://"+host+":5002")
-	}
-	for i, c := range clients {
-		f.drivers = append(f.drivers, f.startDriver(c.name, c.command,
-			"SKEIN_ROUTERS="+strings.Join(routers, ","), "SKEIN_URLS="+strings.Join(urls, ","),
-			"SKEIN_TARGET=dns:///"+f.name+":5000", "SKEIN_TLS_CA="+f.ca, "SKEIN_API_KEY="+f.key,
-			"SKEIN_HANDLER="+f.handler(i), "RELEASE="+*release,
-			"DRIVERS="+filepath.Join(process.Root(), "tests/backends/drivers"),
-			"NO_PROXY=.test", "no_proxy=.test", "grpc_proxy=", "https_proxy=", "http_proxy="))
+	for i := range clients {
+		f.drivers = append(f.drivers, f.startDriver(i, f.hosts))
 	}
 }
 
-func (f *fleet) startDriver(name, command string, env ...string) *driver {
+// startDriver starts the driver of one client, with further variables.
+func (f *fleet) startDriver(client int, hosts []string, env ...string) *driver {
+	var routers, urls []string
+	for _, host := range hosts {
+		routers, urls = append(routers, host+":5000"), append(urls, "https://"+host+":5002")
+	}
+	env = append([]string{
+		"SKEIN_ROUTERS=" + strings.Join(routers, ","), "SKEIN_URLS=" + strings.Join(urls, ","),
+		"SKEIN_TARGET=dns:///" + f.name + ":5000", "SKEIN_TLS_CA=" + f.ca, "SKEIN_API_KEY=" + f.key,
+		"SKEIN_HANDLER=" + f.handler(client), "RELEASE=" + *release,
+		"DRIVERS=" + filepath.Join(process.Root(), "tests/backends/drivers"),
+		"NO_PROXY=.test", "no_proxy=.test", "grpc_proxy=", "https_proxy=", "http_proxy=",
+	}, env...)
+	name, command := clients[client].name, clients[client].command
 	t, problems := f.t, &process.Output{}
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", command)
 	cmd.Dir, cmd.Env, cmd.Stderr, cmd.WaitDelay = built(), append(os.Environ(), env...), problems, time.Second
@@ -82,7 +87,9 @@ func (f *fleet) startDriver(name, command string, env ...string) *driver {
 			t.Logf("output of the driver %s:\n%s", name, problems.Tail(20))
 		}
 	})
-	d := &driver{name: name, input: input, outcomes: map[string]string{}, received: map[string]int{}}
+	d := &driver{
+		name: name, input: input, process: cmd.Process, outcomes: map[string]string{}, received: map[string]int{},
+	}
 	go func() {
 		for lines := bufio.NewScanner(output); lines.Scan(); {
 			d.record(lines.Text())

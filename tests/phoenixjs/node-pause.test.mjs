@@ -71,33 +71,36 @@ test("a busy client does not check its connection", async (t) => {
   assert.deepEqual(calls.mock.calls.map((call) => call.arguments[0]), []);
 });
 
-test("a distant router is checked only after a long pause, and if the call has time for it", async (t) => {
+test("a distant router is checked only after a long pause", async (t) => {
   const { address } = await network(t, "intact");
   const client = new Client([address], { timeout: 60_000 });
-  const hasty = new Client([address], { timeout: 5000 });
-  t.after(() => [client, hasty].forEach((each) => each.close()));
+  t.after(() => client.close());
   const calls = t.mock.method(grpc.Client.prototype, "makeUnaryRequest");
   t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
   let now = 0;
   t.mock.method(performance, "now", () => (now += 2000)); // each response takes that long
   const checks = [];
-  for (const [by, pause] of /** @type {const} */ ([[client, 0], [client, 4000], [client, 6000], [hasty, 6000]])) {
+  for (const pause of [0, 4000, 6000]) {
     t.mock.timers.tick(pause);
-    await by.publish("far", "e");
+    await client.publish("far", "e");
     checks.push(calls.mock.callCount());
   }
-  assert.deepEqual(checks, [0, 0, 1, 1]);
+  assert.deepEqual(checks, [0, 0, 1]);
 });
 
-test("close lets a publish finish that waits for the check", async (t) => {
-  const client = new Client([(await network(t, "intact")).address], { timeout: 60_000 });
-  await client.publish("closing", "0");
-  t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 30_000 });
-  const published = client.publish("closing", "1");
-  client.close();
-  await assert.rejects(client.publish("closing", "2"), /the client is closed/);
-  await assert.doesNotReject(published);
-});
+for (const fate of ["intact", "dropped"]) {
+  test(`close lets a publish finish that waits for the check, with the connection ${fate}`, async (t) => {
+    const { address, forget } = await network(t, fate);
+    const client = new Client([address], { timeout: 60_000 });
+    await client.publish("closing", "0");
+    forget();
+    t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 30_000 });
+    const published = client.publish("closing", "1");
+    client.close();
+    await assert.rejects(client.publish("closing", "2"), /the client is closed/);
+    await assert.doesNotReject(published);
+  });
+}
 
 test("no error contains a secret", () => {
   const address = [`${host}:1`];

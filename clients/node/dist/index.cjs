@@ -5,15 +5,31 @@ __getOwnPropDesc(from,key))||desc.enumerable})}return to};var __toESM=(mod,isNod
 value:mod,enumerable:true}):target,mod));var __toCommonJS=mod=>__copyProps(__defProp({},"__esModule",{value:true}),mod);var index_exports={};__export(index_exports,{Client:()=>Client,SkeinError:()=>SkeinError,handlerService:()=>handlerService});module.exports=__toCommonJS(index_exports);var import_node_module=require("node:module");var import_node_process=require("node:process");try{if(typeof require==="function")require("node:process")}catch{globalThis.
 require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_promises=require("node:timers/promises");var FIRST_PAUSE=50;var MAX_PAUSE=2e3;async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*
 2**times,MAX_PAUSE);const wait=longest/2*(1+Math.random());const left=deadline-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,
-{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_timers=require("node:timers");var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var CHECK_TIME=500;
-var MAX_TRIP=2e3;var trips=new Map;var Connection=class{#address;#open;#used=0;#closed=false;#checked;constructor(address,open){this.#address=address;this.#open=
-open;this.client=open({})}sending(){const began=import_node_perf_hooks.performance.now();if(!trips.has(this.#address))trips.set(this.#address,0);return()=>trips.
-set(this.#address,Math.min(import_node_perf_hooks.performance.now()-began,trips.get(this.#address)||MAX_TRIP))}prepare(deadline,check){const now=Date.now();const trip=trips.
-get(this.#address)??0;if(deadline-now<=3*trip)return void 0;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*trip,MIN_QUIET),MAX_QUIET);this.#used=
-now;if(paused&&trips.has(this.#address)){this.#checked??=check(Math.max(CHECK_TIME,2*trip)).then(error=>this.#conclude(error))}return this.#checked}#conclude(error){
-this.#checked=void 0;if(!error?.uncertain)return error?.code==="UNAVAILABLE"?error:void 0;if(!this.#closed){this.client.close();this.client=this.#open({"grpc.us\
-e_local_subchannel_pool":1});trips.set(this.#address,0)}return void 0}close(){this.#closed=true;if(this.#checked)void this.#checked.then(()=>(0,import_node_timers.setImmediate)(
-()=>this.client.close()));else this.client.close()}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
+{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var QUIET_TRIPS=30;
+var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.connectivityState;
+var withoutResponse=[import_grpc_js.default.status.CANCELLED,import_grpc_js.default.status.DEADLINE_EXCEEDED,import_grpc_js.default.status.UNAVAILABLE];var trips=new Map;
+var Connection=class{#address;#open;#metadata;#current;#users=new Map;#used=0;#closed=false;#endCheck;#waiting;#overdue=false;constructor(address,open,metadata){
+this.#address=address;this.#open=open;this.#metadata=metadata;this.#current=this.#acquire(open({}))}get#trip(){return trips.get(this.#address)??MAX_TRIP}start(begin,onSent){
+let sent=-Infinity;const measure=()=>trips.set(this.#address,Math.min(this.#trip,import_node_perf_hooks.performance.now()-sent));const call=begin(this.#current,
+this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();trips.set(this.#address,this.#trip);onSent()}));const client=this.#acquire(this.#current);return call.
+once("metadata",measure).once("status",({code})=>{if(!withoutResponse.includes(code))measure();this.#release(client)})}#credentials(onSent){return import_grpc_js.default.
+credentials.createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.now();const left=deadline-
+now;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&trips.has(this.#address))
+this.#check(this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)return send();
+return new Promise(resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(()=>{waiting.
+delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){
+const first=this.#acquire(this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.
+now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(
+this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const empty=()=>Buffer.
+alloc(0);const call=first.makeUnaryRequest("/grpc.health.v1.Health/Check",empty,empty,{},{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=
+()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)
+return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));signal.addEventListener("abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(
+second)));const channel=second.getChannel();const watch=()=>{if(signal.aborted)return;const state=channel.getConnectivityState(true);channel.watchConnectivityState(
+state,Infinity,()=>process.nextTick(watch));if(state===READY||state===TRANSIENT_FAILURE)this.#use(second);if(state===READY)this.#endCheck?.()};watch()}#use(client){
+this.#acquire(client);this.#release(this.#current);this.#current=client;for(const proceed of this.#waiting??[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){
+this.#users.set(client,(this.#users.get(client)??0)+1);return client}#release(client){const users=(this.#users.get(client)??0)-1;this.#users.set(client,users);if(users>
+0)return;this.#users.delete(client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){if(!this.#closed||this.#waiting?.
+size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
 History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"Disconnect":{"requestType":"DisconnectRequest","responseType":"DisconnectResponse"},
@@ -92,55 +108,51 @@ void attempt.outcome.then(()=>{(0,import_node_timers2.clearTimeout)(timer);resol
 "apiKey has a character that is not printable ASCII")}function secureContext(options){let reason;try{return(0,import_node_tls.createSecureContext)(options)}catch(error){
 const{code,message}=error;if(!code?.startsWith("ERR_INVALID_ARG_"))throw error;reason={code,message:message.replace(/\. Received .*/s,"")}}throw Object.assign(new TypeError(
 `tls: ${reason.message}`),{code:reason.code})}var definition=(0,import_proto_loader.fromJSON)(descriptors_default,{defaults:true,longs:Number});var handlerService=definition["skein.handler.v1.ChannelHandler"];
-var RouterService=import_grpc_js.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.PresenceS\
-ervice"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"st\
-ring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var CONNECT_TIMEOUT=2e3;var MAX_BROKEN=3;var channelOptions={"grpc.max_receive_messag\
-e_length":MAX_MESSAGE_SIZE,"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.keepalive_timeout_ms":2e3,"grpc.dns_min_time_betwe\
-en_resolutions_ms":1e3,"grpc.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy",
-"https_proxy","http_proxy"].find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,
+var RouterService=import_grpc_js2.default.makeGenericClientConstructor({...definition["skein.router.v1.RouterService"],...definition["skein.presence.v1.Presence\
+Service"]},"");var Status=definition["skein.router.v1.PublishError"];var{ErrorInfo}=(0,import_proto_loader.fromJSON)({nested:{ErrorInfo:{fields:{reason:{type:"s\
+tring",id:1},domain:{type:"string",id:2}}}}});var MAX_MESSAGE_SIZE=16*2**20;var MAX_BROKEN=3;var channelOptions={"grpc.max_receive_message_length":MAX_MESSAGE_SIZE,
+"grpc.max_send_message_length":MAX_MESSAGE_SIZE,"grpc.keepalive_time_ms":1e4,"grpc.keepalive_timeout_ms":2e3,"grpc.dns_min_time_between_resolutions_ms":1e3,"grp\
+c.initial_reconnect_backoff_ms":100,"grpc.max_reconnect_backoff_ms":1e3};function proxyVariable(target){const variable=["grpc_proxy","https_proxy","http_proxy"].
+find(name=>process.env[name]);if(!variable||variable==="grpc_proxy")return variable;const host=target.toLowerCase().replace(/^(dns|ipv[46]):(.*\/)?(?!\d+$)|:\d+$|[[\]]/g,
 "");if(/^((.+\.)?localhost|127\.[\d.]+|0\.0\.0\.0|::1?|unix:.*)$/.test(host))return void 0;return ownNames().includes(host)?void 0:variable}function ownNames(){
 try{return[(0,import_node_os.hostname)().toLowerCase(),...Object.values((0,import_node_os.networkInterfaces)()).flat().map(({address})=>address)]}catch{return[]}}
 var SkeinError=class _SkeinError extends Error{name="SkeinError";constructor(message,{code,uncertain=false,results}){super(message);Object.assign(this,{code,uncertain},
 results&&{results})}during(operation){const hint=this.uncertain?" (a router may have executed the call)":"";return new _SkeinError(`${operation}: ${this.message}${hint}`,
-this)}};var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INT\
-ERNAL","ABORTED","DATA_LOSS"]);function statusError({code,message,details},sent=true){const name=import_grpc_js.default.status[code]??"UNKNOWN";const uncertain=sent&&
-(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.has(name));return new SkeinError(message,{code:name,uncertain})}function notPublished({type_url:type,
-value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISH\
-ED"}var Routers=class{#routers;#current;#metadata=new import_grpc_js.default.Metadata;#closing=new AbortController;constructor(addresses,{tls,apiKey,insecure}){
-if(!Array.isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.find(
-address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote addr\
-ess ${remote}; set tls, or set insecure if you trust the network`)}if(apiKey)this.#metadata.set("authorization",bearer(apiKey));const{servername,...context}=tls??
-{};const credentials=tls?import_grpc_js.default.credentials.createFromSecureContext(secureContext(context)):import_grpc_js.default.credentials.createInsecure();
-const options={...channelOptions,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=addresses.map(address=>{const proxy=proxyVariable(address);
-const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,credentials,{...own,...more});const hint=proxy?` (the proxy\
- in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(address,open),hint}});this.#current=Math.floor(
-Math.random()*addresses.length)}get count(){return this.#routers.length}get closing(){return this.#closing.signal}close(){this.#closing.abort();for(const{connection}of this.#routers)
-connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{
-deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(()=>this.#attempt(method,request,deadline),hedge);let failure;let uncertain=false;let broken=0;
-try{for(let tries=1;;tries++){const{response,error,router}=await attempts.next();if(!error)return response;uncertain||=error.uncertain||attempts.waiting;if(!failure||
-error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;const temporary=error.code==="UNAVAILABLE"||repeat&&error.uncertain&&++broken<=MAX_BROKEN;const again=await this.#again(
-error,router,tries,{deadline,repeat,waits,temporary});if(!again)throw Object.assign(failure,{uncertain})}}finally{attempts.end()}}async#again(error,router,tries,{
-deadline,repeat,waits,temporary}){if(error.code==="RESOURCE_EXHAUSTED")return waits&&pause(tries,deadline);if(!temporary||Date.now()>=deadline)return false;router.
-failover();if(error.uncertain&&!repeat)return false;return tries%this.count!==0||pause(tries/this.count,deadline)}#attempt(method,request,deadline){const router=this.
-current();if(this.closing.aborted){return{outcome:Promise.resolve({router,error:closedError()}),cancel(){},failover:router.failover}}const{connection}=router;let started;
-let cancelled=false;const send=()=>{started=this.#unary(router,deadline,(options,finish)=>connection.client[method](request,options,finish));return started.outcome};
-const checked=connection.prepare(deadline,patience=>this.#check(router,deadline,patience));const outcome=!checked?send():checked.then(error=>{if(error)return{router,
-error:new SkeinError(error.message,error)};return cancelled?{router}:send()});const cancel=()=>{cancelled=true;started?.cancel()};return{outcome,cancel,failover:router.
-failover}}async#check(router,deadline,patience){const same=bytes=>bytes;const path="/grpc.health.v1.Health/Check";const{client}=router.connection;let responded=false;
-const begin=(options,finish)=>client.makeUnaryRequest(path,same,same,Buffer.alloc(0),options,finish).on("metadata",()=>responded=true);let timer;const started=this.#unary(
-router,deadline,begin,()=>{timer??=setTimeout(()=>started.cancel(),Math.min(patience,(deadline-Date.now())/2))});const{error}=await started.outcome;clearTimeout(
-timer);return responded?void 0:error}#unary(router,deadline,begin,onSent){let started;const outcome=new Promise((resolve,reject)=>{const finish=(problem,response)=>{
-if(problem)return reject(problem);started.responded();return resolve({router,response})};started=this.#start(router,deadline,options=>begin(options,finish),onSent)}).
-catch(problem=>({router,error:started?started.fail(problem):problem}));return{outcome,cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){
-if(this.closing.aborted)throw closedError();const attempt=this.#start(router,Infinity,options=>router.connection.client[method](request,options));const cancel=()=>attempt.
-call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);try{for await(const response of attempt.call)yield response;yield{error:new SkeinError(
-"the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({
-address,connection,hint},deadline,begin,onSent){let sent=false;let responded;const credentials=import_grpc_js.default.credentials.createFromMetadataGenerator((_,done)=>{
-sent=true;responded=connection.sending();clearTimeout(timer);onSent?.();done(null,this.#metadata)});const call=begin({deadline,credentials});let late=false;const timer=setTimeout(
-()=>{late=true;call.cancel()},CONNECT_TIMEOUT);const fail=({code,details:message,metadata})=>{clearTimeout(timer);if(late)return new SkeinError(`no connection t\
-o ${address} within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});const[status]=metadata.get("grpc-status-details-bin");const declined=message.startsWith(
-"No connection established");if(declined)message+=hint;return statusError({code,message,details:status?Status.deserialize(status).details:[]},sent&&!declined)};
-return{call,fail,responded:()=>responded?.()}}};var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
+this)}};var closedError=()=>new SkeinError("the client is closed",{code:"CANCELLED"});var connectError=({address,hint})=>new SkeinError(`no connection to ${address}\
+ within ${CONNECT_TIMEOUT} ms${hint}`,{code:"UNAVAILABLE"});var deadlineError=({address,hint})=>new SkeinError(`no connection to ${address} before the timeout${hint}`,
+{code:"DEADLINE_EXCEEDED"});var uncertainCodes=new Set(["CANCELLED","DEADLINE_EXCEEDED","UNKNOWN","INTERNAL","ABORTED","DATA_LOSS"]);function statusError({code,
+message,details},sent=true){const name=import_grpc_js2.default.status[code]??"UNKNOWN";const uncertain=sent&&(name==="UNAVAILABLE"?!details.some(notPublished):uncertainCodes.
+has(name));return new SkeinError(message,{code:name,uncertain})}function notPublished({type_url:type,value}){if(!type.endsWith("/google.rpc.ErrorInfo"))return false;
+const{domain,reason}=ErrorInfo.deserialize(value);return domain==="skein"&&reason==="NOT_PUBLISHED"}var Routers=class{#routers;#current;#closing=new AbortController;constructor(addresses,{
+tls,apiKey,insecure}){if(!Array.isArray(addresses)||addresses.length===0)throw new TypeError('no router address; give a list such as ["r1:5000", "r2:5000"]');const remote=addresses.
+find(address=>!/^(localhost|127\.[\d.]+|\[::1\]):\d+$/.test(address));if(apiKey&&!tls&&!insecure&&remote){throw new TypeError(`API key without TLS to the remote\
+ address ${remote}; set tls, or set insecure if you trust the network`)}const metadata=new import_grpc_js2.default.Metadata;if(apiKey)metadata.set("authorizatio\
+n",bearer(apiKey));const{servername,...context}=tls??{};const credentials=tls?import_grpc_js2.default.credentials.createFromSecureContext(secureContext(context)):
+import_grpc_js2.default.credentials.createInsecure();const options={...channelOptions,...servername&&{"grpc.ssl_target_name_override":servername}};this.#routers=
+addresses.map(address=>{const proxy=proxyVariable(address);const own={...options,"grpc.enable_http_proxy":proxy?1:0};const open=more=>new RouterService(address,
+credentials,{...own,...more});const hint=proxy?` (the proxy in ${proxy} applies, unless no_proxy lists the host of ${address})`:"";return{address,connection:new Connection(
+address,open,metadata),hint}});this.#current=Math.floor(Math.random()*addresses.length)}get count(){return this.#routers.length}get closing(){return this.#closing.
+signal}close(){this.#closing.abort();for(const{connection}of this.#routers)connection.close()}current(){const from=this.#current;const failover=()=>{if(this.#current===
+from)this.#current++};return{...this.#routers[from%this.count],failover}}async call(method,request,{deadline,repeat=false,hedge=false,waits=false}){const attempts=new Hedging(
+()=>this.#attempt(method,request,deadline),hedge);let failure;let uncertain=false;let broken=0;try{for(let tries=1;;tries++){const{response,error,router}=await attempts.
+next();if(!error)return response;uncertain||=error.uncertain||attempts.waiting;if(!failure||error.code!=="DEADLINE_EXCEEDED"||error.uncertain)failure=error;const temporary=error.
+code==="UNAVAILABLE"||repeat&&error.uncertain&&++broken<=MAX_BROKEN;const again=await this.#again(error,router,tries,{deadline,repeat,waits,temporary});if(!again)
+throw Object.assign(failure,{uncertain})}}finally{attempts.end()}}async#again(error,router,tries,{deadline,repeat,waits,temporary}){if(error.code==="RESOURCE_EX\
+HAUSTED")return waits&&pause(tries,deadline);if(!temporary||Date.now()>=deadline)return false;router.failover();if(error.uncertain&&!repeat)return false;return tries%
+this.count!==0||pause(tries/this.count,deadline)}#attempt(method,request,deadline){const router=this.current();if(this.closing.aborted){return{outcome:Promise.resolve(
+{router,error:closedError()}),cancel(){},failover:router.failover}}let started;let cancelled=false;const send=()=>{if(cancelled)return{router};started=this.#unary(
+router,method,request,deadline);return started.outcome};const late=expired=>({router,error:expired?deadlineError(router):connectError(router)});const outcome=router.
+connection.afterCheck(deadline,send,late);const cancel=()=>{cancelled=true;started?.cancel()};return{outcome,cancel,failover:router.failover}}#unary(router,method,request,deadline){
+let started;const outcome=new Promise((resolve,reject)=>{const finish=(problem,response)=>problem?reject(problem):resolve({router,response});started=this.#start(
+router,deadline,(client,options)=>client[method](request,options,finish))}).catch(problem=>({router,error:started?started.fail(problem):problem}));return{outcome,
+cancel:()=>started?.call.cancel()}}async*receive(router,method,request,signal){if(this.closing.aborted)throw closedError();const attempt=this.#start(router,Infinity,
+(client,options)=>client[method](request,options));const cancel=()=>attempt.call.cancel();attempt.call.on("error",()=>{});signal.addEventListener("abort",cancel);
+try{for await(const response of attempt.call)yield response;yield{error:new SkeinError("the router ended the stream",{code:"UNAVAILABLE"})}}catch(problem){yield{
+error:attempt.fail(problem)}}finally{signal.removeEventListener("abort",cancel);cancel()}}#start({address,connection,hint},deadline,begin){let sent=false;const call=connection.
+start((client,credentials)=>begin(client,{deadline,credentials}),()=>{sent=true;clearTimeout(timer)});let late=false;const timer=setTimeout(()=>{late=true;call.
+cancel()},CONNECT_TIMEOUT);const fail=({code,details:message,metadata})=>{clearTimeout(timer);if(late)return connectError({address,hint});const[status]=metadata.
+get("grpc-status-details-bin");const declined=message.startsWith("No connection established");if(declined)message+=hint;return statusError({code,message,details:status?
+Status.deserialize(status).details:[]},sent&&!declined)};return{call,fail}}};var finalCodes=new Set(["INVALID_ARGUMENT","UNAUTHENTICATED","PERMISSION_DENIED","UNIMPLEMENTED"]);var lossCodes=new Set(["RESOURCE_EXHAUSTED","ABORTED"]);var MOVE_PATIENCE=1e4;
 var SILENCE=15;var MAX_SILENCE=240;function watched(routers){let limit=SILENCE;return{count:routers.count,closing:routers.closing,current:()=>routers.current(),
 async*receive(router,method,request,signal){const silent=new AbortController;let seconds=0;let due=true;const ticks=setInterval(()=>due&&++seconds>limit&&silent.
 abort(),1e3).unref();const end=()=>silent.abort();signal.addEventListener("abort",end);try{for await(const response of routers.receive(router,method,request,silent.

@@ -6,10 +6,11 @@ import { createInterface } from "node:readline";
 
 const { Client, handlerService } = await import(`${process.argv[2]}/index.js`);
 const grpc = createRequire(`${process.argv[2]}/`)("@grpc/grpc-js");
-const { SKEIN_ROUTERS, SKEIN_TLS_CA, SKEIN_API_KEY, SKEIN_HANDLER } = process.env;
+const { SKEIN_ROUTERS, SKEIN_TLS_CA, SKEIN_API_KEY, SKEIN_HANDLER, SKEIN_TIMEOUT } = process.env;
 
 const tls = { ca: readFileSync(SKEIN_TLS_CA), servername: "skein.internal" };
-const skein = new Client(SKEIN_ROUTERS.split(","), { tls, apiKey: SKEIN_API_KEY });
+const timeout = SKEIN_TIMEOUT ? Number(SKEIN_TIMEOUT) : undefined;
+const skein = new Client(SKEIN_ROUTERS.split(","), { tls, apiKey: SKEIN_API_KEY, timeout });
 const describe = ({ code, message }) => `${code} ${JSON.stringify(message)}`;
 
 const server = new grpc.Server();
@@ -20,7 +21,7 @@ server.bindAsync(SKEIN_HANDLER, grpc.ServerCredentials.createInsecure(), (error)
 
 createInterface({ input: process.stdin }).on("line", (line) => {
   const [id, bytes, topic] = line.split(" ");
-  skein.publish(topic, "e", { id, pad: "x".repeat(bytes) }, { idempotencyKey: id }).then(
+  skein.publish(topic, "e", { id, pad: "x".repeat(bytes) }, timeout ? {} : { idempotencyKey: id }).then(
     () => console.log("ok", id),
     (error) => console.log("failed", id, describe(error)),
   );
@@ -36,7 +37,8 @@ try {
       stale = false;
     },
   };
-  for await (const { payload } of skein.subscribe(orders)) console.log("message", payload.id);
+  const messages = process.env.SKEIN_ONLY_PUBLISH ? [] : skein.subscribe(orders);
+  for await (const { payload } of messages) console.log("message", payload.id);
 } catch (error) {
   console.log("ended", describe(error));
 }

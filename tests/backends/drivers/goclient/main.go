@@ -3,6 +3,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc"
@@ -33,23 +35,28 @@ func main() {
 	secure := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "skein.internal", MinVersion: tls.VersionTLS12}
 	secure.RootCAs.AppendCertsFromPEM(ca)
 	options := client.Options{TLS: secure, APIKey: os.Getenv("SKEIN_API_KEY")}
+	options.Timeout, err = time.ParseDuration(cmp.Or(os.Getenv("SKEIN_TIMEOUT"), "0") + "ms")
+	must(err)
 	c, err := client.New(strings.Split(os.Getenv("SKEIN_ROUTERS"), ","), options)
 	must(err)
 	go serveHandler(ctx)
-	go subscribe(ctx, c)
+	if os.Getenv("SKEIN_ONLY_PUBLISH") == "" {
+		go subscribe(ctx, c)
+	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		go publish(ctx, c, strings.Fields(lines.Text()))
+		go publish(ctx, c, strings.Fields(lines.Text()), options.Timeout == 0)
 	}
 }
 
-func publish(ctx context.Context, c *client.Client, fields []string) {
+func publish(ctx context.Context, c *client.Client, fields []string, withKey bool) {
 	id := fields[0]
 	bytes, err := strconv.Atoi(fields[1])
 	must(err)
-	_, err = c.PublishMessage(ctx, client.Message{
-		Topic: fields[2], Event: "e", Payload: payload{id, strings.Repeat("x", bytes)}, IdempotencyKey: id,
-	})
-	if err != nil {
+	m := client.Message{Topic: fields[2], Event: "e", Payload: payload{id, strings.Repeat("x", bytes)}}
+	if withKey {
+		m.IdempotencyKey = id
+	}
+	if _, err := c.PublishMessage(ctx, m); err != nil {
 		report("failed", id, describe(err))
 	} else {
 		report("ok", id)
