@@ -77,9 +77,12 @@ type item struct {
 
 func (it item) bytes() int { return overhead + len(it.encoded) }
 
-func (it item) response() (*routerv1.SubscribeResponse, error) {
+// response returns a message that is only good for sending: its getters find nothing. Protobuf copies unknown fields
+// as they are, so the receiver gets the original, and this router neither decodes it nor encodes it again.
+func (it item) response() *routerv1.SubscribeResponse {
 	r := &routerv1.SubscribeResponse{}
-	return r, proto.Unmarshal(it.encoded, r)
+	r.ProtoReflect().SetUnknown(it.encoded)
+	return r
 }
 
 // newBacklog returns a backlog that counts towards m until it is released.
@@ -124,6 +127,7 @@ func (b *backlog) update(change func()) {
 
 // add appends a response. It waits while the reader is behind.
 func (b *backlog) add(r *routerv1.SubscribeResponse) error {
+	r.ResumeToken = nil // After a move it has one, and sending adds another.
 	encoded, err := proto.Marshal(r)
 	if err != nil {
 		return status.Errorf(codes.Internal, "encode a response: %v", err)
@@ -215,7 +219,7 @@ func (b *backlog) take(reader int, keep retention) (*routerv1.SubscribeResponse,
 	b.unsent -= it.bytes()
 	b.forget(retention{bytes: keep.bytes}) // a reader that is behind may have full buffers, for any time
 	b.changed.Broadcast()
-	return it.response()
+	return it.response(), nil
 }
 
 // forget drops the oldest responses that were sent. The caller holds mu.

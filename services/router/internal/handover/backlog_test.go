@@ -42,7 +42,7 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 				}
 				seen++
 				furthest = max(furthest, seen)
-				if r.GetMessage().GetEvent() != strconv.FormatUint(seen, 10) {
+				if r := transmitted(t, r); r.GetMessage().GetEvent() != strconv.FormatUint(seen, 10) {
 					t.Fatalf("got %v, want response %d", r, seen)
 				}
 				if b.kept > keep*mostBytes {
@@ -63,8 +63,7 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 				copied := b.contents()
 				b = newBacklog(newMemory(0))
 				for _, it := range copied.items {
-					r, err := it.response()
-					if err := errors.Join(err, b.add(r)); err != nil {
+					if err := b.add(transmitted(t, it.response())); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -79,6 +78,21 @@ func TestBacklogContinuesAfterATokenOrRejectsIt(t *testing.T) {
 			t.Fatalf("position %d is accepted after %d responses", added+1, added)
 		}
 	})
+}
+
+func TestBacklogDoesNotDecodeWhatItSends(t *testing.T) {
+	b := newBacklog(newMemory(0))
+	message := &routerv1.Message{Topic: "room:1", Event: "said", Cursor: "s:1f8k:42"}
+	r := &routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Message{Message: message}}
+	got := testing.AllocsPerRun(1000, func() {
+		added := b.add(r)
+		if _, err := b.take(0, retention{bytes: keptBytes}); added != nil || err != nil {
+			t.Fatal(errors.Join(added, err))
+		}
+	})
+	if got > 2 {
+		t.Errorf("got %v allocations, want one for the encoding and one for the response", got)
+	}
 }
 
 func FuzzToken(f *testing.F) {

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
@@ -369,6 +371,7 @@ func (b *backend) Send(r *routerv1.SubscribeResponse) error {
 	if b.broken {
 		return errBroken
 	}
+	r = transmitted(b.t, r)
 	text := r.GetMessage().GetEvent()
 	switch s := r.GetSubscribed(); {
 	case s.GetContinued():
@@ -384,6 +387,19 @@ func (b *backend) Send(r *routerv1.SubscribeResponse) error {
 	defer b.mu.Unlock()
 	b.got, b.token = append(b.got, text), r.GetResumeToken()
 	return nil
+}
+
+// transmitted returns a response as the other side of a stream gets it.
+func transmitted(t interface{ Error(args ...any) }, r *routerv1.SubscribeResponse) *routerv1.SubscribeResponse {
+	got := &routerv1.SubscribeResponse{}
+	encoded, err := proto.Marshal(r)
+	if err := errors.Join(err, proto.Unmarshal(encoded, got)); err != nil {
+		t.Error(err)
+	}
+	if want := proto.Size(got); len(encoded) != want {
+		t.Error("a field is sent twice: got", len(encoded), "bytes, want", want)
+	}
+	return got
 }
 
 func (b *backend) hangUp() {

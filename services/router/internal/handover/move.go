@@ -281,10 +281,7 @@ func (s *Sessions) give(se *session, closed <-chan struct{}, stream meshv1.Hando
 func sendItems(stream meshv1.HandoverService_TakeServer, items []item, at *position) error {
 	part := &meshv1.TakeResponse{}
 	for _, it := range items {
-		r, err := it.response()
-		if err != nil {
-			return err
-		}
+		r := it.response()
 		at.seen++
 		r.ResumeToken = at.token()
 		part.Responses = append(part.Responses, r)
