@@ -8,6 +8,7 @@ import (
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 // edges returns the message in which a peer reports its attached edges.
@@ -79,6 +80,28 @@ func TestRouterThatReturnsOwnsNothingBeforeItHasEveryEdge(t *testing.T) {
 				t.Errorf("the view has %v, want %v", got, c.want)
 			}
 		})
+	}
+}
+
+// Such a router may still miss messages, so a stopping one has to choose another successor.
+func TestRouterThatWasCutOffAdoptsNoSubscriptionBeforeItHasEveryEdge(t *testing.T) {
+	for state, listed := range map[ownership.State]meshv1.State{
+		ownership.StateReady: ready, ownership.StateStandby: joining,
+	} {
+		b, status := joiningBench(t)
+		status.Enter(state)
+		b.SetMembers([]*meshv1.Member{member("self", listed), member("peer", ready)})
+		link := &wire{}
+		b.LinkUp("peer", link)
+		before := status.Settled()
+		b.LinkDown("peer", link)
+		b.LinkUp("peer", link)
+		b.HandlePeerState(b.accept("peer", &relay{}), edges("a"))
+		returning := status.Settled()
+		b.attach("a")
+		if got, want := [...]bool{before, returning, status.Settled()}, [...]bool{true, false, true}; got != want {
+			t.Errorf("state %d: it adopts before the cut, without the edge and with it: got %t, want %t", state, got, want)
+		}
 	}
 }
 
