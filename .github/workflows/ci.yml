@@ -43,5 +43,5 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/prepare
         with:
-          cache: gate
+          save-cache: ${{ github.event_name == 'push' }}
       - run: .ci/run

@@ -43,14 +43,14 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
+      volumes:
+        - temporary:/tmp # for the engine's data, because an overlay file system cannot lie on another one
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the checks of compatibility build the releases
           persist-credentials: false
       - uses: ./.github/actions/prepare
-        with:
-          cache: ${{ matrix.part }}
       # With cgroup v2, only a group without processes can give memory limits to the groups below it.
       - if: matrix.part == 'compose' || matrix.part == 'release'
         working-directory: /sys/fs/cgroup

@@ -2,9 +2,9 @@ name: Prepare
 description: Adds Node, micromamba and the caches to a container of golang:1.26-bookworm, after the checkout.
 
 inputs:
-  cache:
-    description: The name of this job's cache.
-    required: true
+  save-cache:
+    description: Whether this job writes the cache that all jobs read. A repository has only 10 GB for its caches.
+    default: "false"
 
 runs:
   using: composite
@@ -21,10 +21,20 @@ runs:
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
-    - uses: actions/cache@v5
+    - if: inputs.save-cache != 'true'
+      uses: actions/cache/restore@v5
+      with: # the same as below, because the paths are part of a cache's identity
+        path: |
+          ~/.cache/skein-build
+          ~/.cache/go-build
+          /go/pkg/mod
+        key: gate-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
+        restore-keys: gate-
+    - if: inputs.save-cache == 'true'
+      uses: actions/cache@v5
       with:
         path: |
           ~/.cache/skein-build
           ~/.cache/go-build
           /go/pkg/mod
-        key: ${{ inputs.cache }}-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
+        key: gate-${{ hashFiles('go.sum', '.ci/lib.sh', '.ci/tool', '.ci/pinned/**/*.sum') }}
