@@ -64,8 +64,6 @@ func (o *opening) end(err error) {
 		o.span.SetAttributes(semconv.RPCResponseStatusCode(name))
 		if tracing.IsServerFault(s.Code()) {
 			tracing.Fail(o.span, name, s.Message())
-		} else if err != nil { // The conventions leave the status alone after a mistake of the caller.
-			o.span.SetAttributes(tracing.ErrorType.String(name))
 		}
 		o.span.End()
 	})

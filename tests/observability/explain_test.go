@@ -274,7 +274,7 @@ func apiKeys(t *testing.T, j jaeger) {
 	}
 	j.await(t, path, routerCall+"Publish", named, "span.kind=server")
 	j.await(t, path, routerCall+"Subscribe", named, "rpc.response.status_code=OK")
-	j.await(t, path, routerCall+"Subscribe", "skein.api_key.name=", "error.type=UNAUTHENTICATED")
+	j.await(t, path, routerCall+"Subscribe", "skein.api_key.name=", "rpc.response.status_code=UNAUTHENTICATED")
 	j.await(t, search("keys", "skein.api_key.name:shipping", "skein.topic:room:2"), "router publish")
 	if all := fmt.Sprint(j.spans(t, search("keys"))); strings.Contains(all, key) {
 		t.Errorf("the key itself is in %s", all)
