@@ -22,17 +22,15 @@ func vanished(members []cluster.Vanished) []*adminv1.Finding {
 func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
 	f := &adminv1.Finding{
 		Check: "vanished-" + role, Subject: id,
-		Text: fmt.Sprintf("%s %s at %s stopped responding at %s", role, id, address, at.UTC().Format("15:04:05 MST")),
-		Advice: "If it crashed, its last log lines and the kernel's log (out of memory) show why. Start it again, or ignore this finding if " +
-			"another process replaced it: it disappears after 5 minutes.",
+		Text:   fmt.Sprintf("%s %s at %s stopped responding at %s", role, id, address, at.UTC().Format("15:04:05 MST")),
+		Advice: "If it crashed, check its log and the kernel's, and start it again. This finding disappears after 5 minutes.",
 	}
 	switch role {
 	case "edge":
 		f.Meaning = "Its clients reconnect to the remaining edges. If it has only lost its network, some may still be connected to it."
 	case "router":
 		f.Meaning = "The remaining routers took over its topics. If it has only lost its network, it may still acknowledge publishes."
-		f.Advice = "Find out whether it still runs. If it does, repair its network before you restart or replace it, because histories " +
-			"in memory end with it. " + f.GetAdvice()
+		f.Advice = "If it still runs, repair its network first: a restart loses the histories in its memory. " + f.GetAdvice()
 	case "presence":
 		f.Meaning = "The remaining presence instances took over its topics; without any, presence lists miss the joins and leaves at other edges."
 	}
