@@ -53,7 +53,7 @@ func TestInspect(t *testing.T) {
 	name := found.Connections[0].Connection
 	contains(t, name, "edge-b/")
 	contains(t, f.skein(t, "conns", name), name, "websocket", "/socket", "127.0.0.1", "room:look", "room:other")
-	contains(t, f.skein(t, "conns", "--limit", "1"), "2 connections on 2 edges; shown: 1")
+	contains(t, f.skein(t, "conns", "--limit", "1"), "2 connections (2 edges searched); shown: 1")
 	contains(t, f.skein(t, "conns", "--slow"), "0 connections on 2 edges")
 	contains(t, f.skein(t, "topic", "room:look"), f.owner(t, "room:look").ID, "reach 2 channels", "edge-a", "edge-b", "interest")
 

@@ -165,8 +165,25 @@ func newConn(c *adminv1.ConnectionInfo) conn {
 	}
 }
 
+// summary counts the matching connections and their edges. A shortened list may not show all of these edges.
+func (l conns) summary() string {
+	listed := map[string]bool{}
+	for _, c := range l.Connections {
+		edge, _, _ := strings.Cut(c.Connection, "/")
+		listed[edge] = true
+	}
+	matched, searched := output.Counted(l.Matched, "connection"), output.Counted(l.Edges, "edge")
+	switch {
+	case l.Matched == 0 || len(listed) == int(l.Edges):
+		return matched + " on " + searched
+	case l.Matched == uint64(len(l.Connections)):
+		return matched + " on " + output.Counted(len(listed), "edge")
+	}
+	return matched + " (" + searched + " searched)"
+}
+
 func (l conns) text() []any {
-	sum := output.Counted(l.Matched, "connection") + " on " + output.Counted(l.Edges, "edge")
+	sum := l.summary()
 	if shown := uint64(len(l.Connections)); l.Matched > shown {
 		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, remote.MaxConns)
 	}

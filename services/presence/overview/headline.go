@@ -22,10 +22,11 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 	if h := moving(o, events); h != nil {
 		return h
 	}
-	var serving, clients uint64
+	var serving, used, clients uint64
 	for _, e := range o.GetEdges() {
 		if e.GetGone() == nil {
 			serving++
+			used += uint64(min(e.GetConnections(), 1))
 			clients += uint64(e.GetConnections())
 		}
 	}
@@ -35,14 +36,18 @@ func headline(o *fleetv1.Overview, events []*fleetv1.Event) *fleetv1.Headline {
 			Detail: "Start one with skein-edge --routers HOST:PORT. It appears here within a second.",
 		}
 	}
-	servers := counted(serving, "edge", "edges")
-	if len(o.GetEdges()) == 1 && len(o.GetRouters()) == 1 { // as in one server, whose operator knows no edges
-		servers = "Skein"
+	detail := counted(clients, "client is", "clients are") + " connected to "
+	switch {
+	case clients == 0:
+		detail = "No clients are connected"
+	case len(o.GetEdges()) == 1 && len(o.GetRouters()) == 1: // as in one server, whose operator knows no edges
+		detail += "Skein"
+	case used < serving:
+		detail += fmt.Sprintf("%d of %d edges", used, serving)
+	default:
+		detail += counted(serving, "edge", "edges")
 	}
-	return &fleetv1.Headline{
-		Level: fleetv1.Level_LEVEL_WELL, Title: "All is well",
-		Detail: fmt.Sprintf("%s connected to %s.", counted(clients, "client is", "clients are"), servers),
-	}
+	return &fleetv1.Headline{Level: fleetv1.Level_LEVEL_WELL, Title: "All is well", Detail: detail + "."}
 }
 
 // trouble names the most severe problems. It names two, because a third one rarely changes

@@ -46,6 +46,14 @@ func TestHeadline(t *testing.T) {
 			func(o *fleetv1.Overview) { o.Edges = o.GetEdges()[:1]; o.Edges[0].Connections = 1 }, nil,
 			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_WELL, Title: "All is well", Detail: "1 client is connected to 1 edge."},
 		},
+		"an edge without clients": {
+			func(o *fleetv1.Overview) { o.Edges[0].Connections = 0 }, nil,
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_WELL, Title: "All is well", Detail: "26,740 clients are connected to 2 of 3 edges."},
+		},
+		"no clients": {
+			func(o *fleetv1.Overview) { o.Edges = []*fleetv1.EdgeOverview{{Id: "e1"}, {Id: "e2"}} }, nil,
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_WELL, Title: "All is well", Detail: "No clients are connected."},
+		},
 		"empty": {
 			func(o *fleetv1.Overview) { o.Edges = nil }, nil,
 			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: "No edge has reported yet", Detail: "Start one with skein-edge --routers HOST:PORT. It appears here within a second."},
