@@ -33,6 +33,8 @@ const (
 	lineConnections = "connections"
 	lineP50         = "p50"
 	lineP99         = "p99"
+	linePublished   = "published"
+	lineDelivered   = "delivered"
 	lineOpened      = "opened"
 	lineClosed      = "closed"
 	lineRejected    = "rejected"
@@ -135,9 +137,24 @@ func (h *history) edges(all []doctor.Edge) {
 	}
 }
 
+// routers records the publishes of a sample. It records nothing unless all routers report them,
+// because a part of the sum would look like a drop in traffic.
+func (h *history) routers(all []doctor.Member) {
+	var sum float64
+	for _, r := range all {
+		if r.Activity == nil || r.Activity.PublishRate == nil {
+			return
+		}
+		sum += r.Activity.GetPublishRate()
+	}
+	if len(all) > 0 {
+		h.set(lineName{linePublished, ""}, sum)
+	}
+}
+
 // series returns the last 60 minutes and the last 10 minutes.
 func (h *history) series() (hour, recent *fleetv1.Series) {
-	lastTen := (h.now+1)/ratio - 1 // the last complete ten seconds
+	lastTen := h.now/ratio - 1 // the last ten seconds that advance has combined
 	hour = &fleetv1.Series{End: timestamppb.New(time.Unix(lastTen*ratio+ratio-1, 0)), IntervalMs: ratio * 1000}
 	recent = &fleetv1.Series{End: timestamppb.New(time.Unix(h.now, 0)), IntervalMs: 1000}
 	h.fill(hour, func(l *line) []float32 { return ordered(l.hour[:], lastTen) })
@@ -148,7 +165,7 @@ func (h *history) series() (hour, recent *fleetv1.Series) {
 // latest returns the rates of the current second. Overviews contain the values of edges.
 func (h *history) latest() *fleetv1.Series {
 	s := &fleetv1.Series{}
-	h.fill(s, func(l *line) []float32 { return l.recent[h.now%seconds:][:1] })
+	h.fill(s, func(l *line) []float32 { return []float32{l.recent[h.now%seconds]} })
 	s.Edges = nil
 	return s
 }
@@ -172,6 +189,10 @@ func (h *history) fill(s *fleetv1.Series, values func(*line) []float32) {
 				e.DeliveryP99Ms = values(delays)
 			}
 			s.Edges = append(s.Edges, e)
+		case linePublished:
+			s.Published = values(l)
+		case lineDelivered:
+			s.Delivered = values(l)
 		case lineOpened:
 			s.Opened = values(l)
 		case lineClosed:
@@ -215,6 +236,8 @@ func (h *history) merge(s *fleetv1.Series, interval int64, ring func(*line) []fl
 		add(lineP50, e.GetEdge(), e.GetDeliveryP50Ms())
 		add(lineP99, e.GetEdge(), e.GetDeliveryP99Ms())
 	}
+	add(linePublished, "", s.GetPublished())
+	add(lineDelivered, "", s.GetDelivered())
 	add(lineOpened, "", s.GetOpened())
 	for _, c := range s.GetClosed() {
 		add(lineClosed, c.GetReason(), c.GetRates())

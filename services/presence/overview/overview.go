@@ -78,6 +78,7 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	r.events.step(s, o.GetProblems(), vanished)
 	r.history.advance(s.At)
 	r.history.edges(s.Fleet.Edges)
+	r.history.routers(s.Fleet.Routers)
 	o.Handlers = r.rates.step(s.At, s.Fleet.Edges, &r.history)
 	o.Latest, o.LatestEvents = r.history.latest(), r.events.since(s.At.Add(-latestTime))
 	o.Headline = headline(o, r.events.list)

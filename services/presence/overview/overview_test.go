@@ -21,6 +21,7 @@ type world struct {
 	recorder *Recorder
 	members  []cluster.Member
 	edges    []*fleetv1.Edge
+	routers  map[string]*fleetv1.RouterActivity // by id
 	reports  []doctor.Report
 	status   *fleetv1.Status
 	last     *fleetv1.Overview
@@ -60,6 +61,7 @@ func (w *world) tick(seconds int) *fleetv1.Overview {
 		for _, m := range w.members {
 			member := doctor.Member{ID: m.ID, Address: m.Address, Version: m.Version, Ready: true, Attached: attached, Elected: "p1"}
 			if m.Role == cluster.RoleRouter {
+				member.Activity = w.routers[m.ID]
 				f.Routers = append(f.Routers, member)
 			} else {
 				f.Presence = append(f.Presence, member)

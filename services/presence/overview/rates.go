@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -123,8 +124,8 @@ func (r *rates) failures(namespace string) uint32 {
 // sample, its rates have not changed.
 func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	known := r.edges[now.GetId()]
-	if known == nil {
-		return &counters{report: now}
+	if known == nil { // A rate needs two reports, and the sum of the fleet is unknown without it.
+		return &counters{report: now, rates: map[lineName]float64{{lineDelivered, ""}: math.NaN()}}
 	}
 	before := known.report
 	if before.GetIncarnation() != now.GetIncarnation() {
@@ -135,6 +136,7 @@ func (r *rates) counters(at time.Time, now *fleetv1.Edge) *counters {
 	passed := float64(now.GetUptimeMs()-before.GetUptimeMs()) / 1000
 	c := &counters{report: now, rates: map[lineName]float64{}, calls: map[string]float64{}}
 	c.rates[lineName{lineOpened, ""}] = increase(before.GetOpened(), now.GetOpened()) / passed
+	c.rates[lineName{lineDelivered, ""}] = increase(before.GetDeliveries(), now.GetDeliveries()) / passed
 	for name, n := range r.reasons(at, before.GetActivity(), now.GetActivity()) {
 		c.rates[name] = n / passed
 	}

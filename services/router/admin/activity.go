@@ -12,7 +12,7 @@ const maxListed = 20
 
 // activity returns what this router did.
 func (s *Server) activity() *fleetv1.RouterActivity {
-	a := &fleetv1.RouterActivity{Topics: uint64(max(s.exchange.OwnTopics(), 0))}
+	a := &fleetv1.RouterActivity{Topics: uint64(max(s.exchange.OwnTopics(), 0)), PublishRate: new(s.exchange.PublishRate())}
 	for _, queued := range []map[string]int{s.edges.Queued(), s.peers.Queued()} {
 		for receiver, bytes := range queued {
 			if bytes > 0 {

@@ -189,6 +189,9 @@ func (x *Exchange) OwnTopics() (topics int) {
 	return topics
 }
 
+// PublishRate returns the number of messages that this router ordered in the last second.
+func (x *Exchange) PublishRate() float64 { return x.traffic.Rate() }
+
 // TopicTraffic is the estimated traffic of a topic, per second.
 type TopicTraffic struct {
 	Topic      string

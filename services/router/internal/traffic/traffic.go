@@ -67,6 +67,17 @@ func (s *Sampler) Advance(now time.Time) {
 	s.current = period{from: now}
 }
 
+// Rate returns the broadcasts per second in the last complete period. It counts all of them, not only the sample.
+func (s *Sampler) Rate() float64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.last) == 0 {
+		return 0
+	}
+	p := s.last[len(s.last)-1]
+	return float64(p.broadcasts) / p.to.Sub(p.from).Seconds()
+}
+
 // Topic is the estimated traffic of a topic, per second.
 type Topic struct {
 	Topic      string

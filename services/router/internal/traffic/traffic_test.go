@@ -20,3 +20,22 @@ func TestEstimateCoversTenSecondsWithLateTicks(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRateCountsEveryBroadcastOfTheLastPeriod(t *testing.T) {
+	var s Sampler
+	now := time.Unix(1e9, 0)
+	for _, c := range []struct {
+		broadcasts int
+		passed     time.Duration
+		want       float64
+	}{{0, 0, 0}, {5000, time.Second, 5000}, {30, time.Second / 2, 5000}, {0, time.Second, 20}, {0, time.Second, 0}} {
+		for range c.broadcasts {
+			s.Add("t", 3)
+		}
+		now = now.Add(c.passed)
+		s.Advance(now)
+		if got := s.Rate(); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}

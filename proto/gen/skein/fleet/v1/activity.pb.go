@@ -401,7 +401,10 @@ type RouterActivity struct {
 	// 20.
 	BusiestTopics []*BusyTopic `protobuf:"bytes,3,rep,name=busiest_topics,json=busiestTopics,proto3" json:"busiest_topics,omitempty"`
 	// Handlers are the configured handlers, sorted by target. Routers before 0.4.0 report none.
-	Handlers      []*HandlerState `protobuf:"bytes,4,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	Handlers []*HandlerState `protobuf:"bytes,4,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	// PublishRate is the number of messages that the router accepted for its own topics in the last
+	// second. Routers before 0.9.0 leave it unset.
+	PublishRate   *float64 `protobuf:"fixed64,5,opt,name=publish_rate,json=publishRate,proto3,oneof" json:"publish_rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +465,13 @@ func (x *RouterActivity) GetHandlers() []*HandlerState {
 		return x.Handlers
 	}
 	return nil
+}
+
+func (x *RouterActivity) GetPublishRate() float64 {
+	if x != nil && x.PublishRate != nil {
+		return *x.PublishRate
+	}
+	return 0
 }
 
 // HandlerState describes the calls of one router to one handler. Add the numbers of all routers
@@ -876,12 +886,14 @@ const file_skein_fleet_v1_activity_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05calls\x18\x02 \x01(\x04R\x05calls\x12\x16\n" +
 	"\x06failed\x18\x03 \x01(\x04R\x06failed\x12\x15\n" +
-	"\x06p99_ms\x18\x04 \x01(\x01R\x05p99Ms\"\xdb\x01\n" +
+	"\x06p99_ms\x18\x04 \x01(\x01R\x05p99Ms\"\x94\x02\n" +
 	"\x0eRouterActivity\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\x04R\x06topics\x125\n" +
 	"\x06queues\x18\x02 \x03(\v2\x1d.skein.fleet.v1.ReceiverQueueR\x06queues\x12@\n" +
 	"\x0ebusiest_topics\x18\x03 \x03(\v2\x19.skein.fleet.v1.BusyTopicR\rbusiestTopics\x128\n" +
-	"\bhandlers\x18\x04 \x03(\v2\x1c.skein.fleet.v1.HandlerStateR\bhandlers\"\xec\x04\n" +
+	"\bhandlers\x18\x04 \x03(\v2\x1c.skein.fleet.v1.HandlerStateR\bhandlers\x12&\n" +
+	"\fpublish_rate\x18\x05 \x01(\x01H\x00R\vpublishRate\x88\x01\x01B\x0f\n" +
+	"\r_publish_rate\"\xec\x04\n" +
 	"\fHandlerState\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x12\n" +
 	"\x04uses\x18\x02 \x03(\tR\x04uses\x12>\n" +
@@ -973,6 +985,7 @@ func file_skein_fleet_v1_activity_proto_init() {
 	if File_skein_fleet_v1_activity_proto != nil {
 		return
 	}
+	file_skein_fleet_v1_activity_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

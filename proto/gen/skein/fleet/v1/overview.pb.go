@@ -278,8 +278,8 @@ type Overview struct {
 	SlowClients []*SlowClient `protobuf:"bytes,12,rep,name=slow_clients,json=slowClients,proto3" json:"slow_clients,omitempty"`
 	// Handlers of all edges, with calls and failures per second instead of totals.
 	Handlers []*HandlerRate `protobuf:"bytes,13,rep,name=handlers,proto3" json:"handlers,omitempty"`
-	// Latest has the rates of the last second: opened, closed and rejected_joins. With them and
-	// the edges, a page continues the timeline that it loaded.
+	// Latest has the rates of the last second. With them and the edges, a page continues the
+	// timeline that it loaded.
 	Latest *Series `protobuf:"bytes,14,opt,name=latest,proto3" json:"latest,omitempty"`
 	// LatestEvents are the events of the last 10 seconds, the earliest first.
 	LatestEvents []*Event `protobuf:"bytes,15,rep,name=latest_events,json=latestEvents,proto3" json:"latest_events,omitempty"`
@@ -1159,8 +1159,13 @@ type Series struct {
 	RejectedJoins []*ReasonSeries `protobuf:"bytes,6,rep,name=rejected_joins,json=rejectedJoins,proto3" json:"rejected_joins,omitempty"`
 	// RejectedSockets per second, by reason.
 	RejectedSockets []*ReasonSeries `protobuf:"bytes,7,rep,name=rejected_sockets,json=rejectedSockets,proto3" json:"rejected_sockets,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Published messages per second, of clients and backends. A value is missing unless every
+	// router has reported its rate.
+	Published []float32 `protobuf:"fixed32,8,rep,packed,name=published,proto3" json:"published,omitempty"`
+	// Delivered messages per second, counted once for each client that receives them.
+	Delivered     []float32 `protobuf:"fixed32,9,rep,packed,name=delivered,proto3" json:"delivered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Series) Reset() {
@@ -1238,6 +1243,20 @@ func (x *Series) GetRejectedJoins() []*ReasonSeries {
 func (x *Series) GetRejectedSockets() []*ReasonSeries {
 	if x != nil {
 		return x.RejectedSockets
+	}
+	return nil
+}
+
+func (x *Series) GetPublished() []float32 {
+	if x != nil {
+		return x.Published
+	}
+	return nil
+}
+
+func (x *Series) GetDelivered() []float32 {
+	if x != nil {
+		return x.Delivered
 	}
 	return nil
 }
@@ -1542,7 +1561,7 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\bTimeline\x12*\n" +
 	"\x04hour\x18\x01 \x01(\v2\x16.skein.fleet.v1.SeriesR\x04hour\x12.\n" +
 	"\x06recent\x18\x02 \x01(\v2\x16.skein.fleet.v1.SeriesR\x06recent\x12-\n" +
-	"\x06events\x18\x03 \x03(\v2\x15.skein.fleet.v1.EventR\x06events\"\xe5\x02\n" +
+	"\x06events\x18\x03 \x03(\v2\x15.skein.fleet.v1.EventR\x06events\"\xa1\x03\n" +
 	"\x06Series\x12,\n" +
 	"\x03end\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x1f\n" +
 	"\vinterval_ms\x18\x02 \x01(\rR\n" +
@@ -1551,7 +1570,9 @@ const file_skein_fleet_v1_overview_proto_rawDesc = "" +
 	"\x06opened\x18\x04 \x03(\x02R\x06opened\x124\n" +
 	"\x06closed\x18\x05 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x06closed\x12C\n" +
 	"\x0erejected_joins\x18\x06 \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\rrejectedJoins\x12G\n" +
-	"\x10rejected_sockets\x18\a \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x0frejectedSockets\"\x92\x01\n" +
+	"\x10rejected_sockets\x18\a \x03(\v2\x1c.skein.fleet.v1.ReasonSeriesR\x0frejectedSockets\x12\x1c\n" +
+	"\tpublished\x18\b \x03(\x02R\tpublished\x12\x1c\n" +
+	"\tdelivered\x18\t \x03(\x02R\tdelivered\"\x92\x01\n" +
 	"\n" +
 	"EdgeSeries\x12\x12\n" +
 	"\x04edge\x18\x01 \x01(\tR\x04edge\x12 \n" +
