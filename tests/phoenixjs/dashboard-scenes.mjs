@@ -21,6 +21,7 @@ function series(end, intervalMs, length, { edges, clients, opened = 25, moved = 
       edge, connections: list((age) => clients(edge, age)),
       deliveryP50Ms: list(jitter(() => 3, n, 0.15)), deliveryP99Ms: list(jitter((age) => p99(edge, age), n + 9, 0.12)),
     })),
+    published: list(jitter(() => 30, 5, 0.1)), delivered: list(jitter(() => 54_000, 5, 0.15)),
     opened: list((age, i) => opened * (1 + 0.25 * noise(3, i)) + moved(age)),
     closed: [["client", () => 0.8 * opened], ["network", () => 0.18 * opened], ["moved", moved]].map(([reason, value], n) => ({ reason, rates: list(jitter(value, 20 + n, 0.3)) })),
     rejectedJoins: [["handler", () => 0.03], ["unavailable", unavailable]].map(([reason, value], n) => ({ reason, rates: list(jitter(value, 30 + n, 0.9)) })),
@@ -161,8 +162,8 @@ export function large(end = Date.now()) {
 }
 
 /** small has 6 clients on one edge. clients returns their number at an age in seconds; sampled is false for a skipped second. */
-export function small({ clients = () => 6, sampled = () => true }, end = Date.now()) {
-  const list = (value) => Array.from({ length: 170 }, (_, i) => (sampled(169 - i) ? value(169 - i) : "NaN"));
+export function small({ clients = () => 6, sampled = () => true, seconds = 180 }, end = Date.now()) {
+  const list = (value) => Array.from({ length: seconds + 1 }, (_, i) => (sampled(seconds - i) ? value(seconds - i) : "NaN"));
   const recent = { end: at(end, 0), intervalMs: second, edges: [{ edge: "e1", connections: list(clients) }], opened: list(() => 0) };
   const { time, instance, planner, version, rebalancing } = base(end);
   const headline = { level: "LEVEL_WELL", title: "All is well", detail: "6 clients are connected." };

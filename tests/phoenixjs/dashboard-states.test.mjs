@@ -94,6 +94,29 @@ test("empty charts leave the first screen to the fleet, and appear with their fi
   assert.ok(await page.locator(".plot.rejections").isHidden());
 });
 
+test("the chart of messages tells no messages from unknown rates", async () => {
+  const shown = async (rates) => {
+    const scene = scenes.small({});
+    Object.assign(scene.timeline.recent, rates);
+    const page = await open(scene);
+    return [await page.locator(".key.messages li").allTextContents(), await page.getByText("no messages,").count()];
+  };
+  assert.deepEqual(await shown({ published: [10], delivered: [3000] }), [["delivered to clients 3,000", "published 10"], 0]);
+  assert.deepEqual(await shown({ published: [0], delivered: [0] }), [[], 1]);
+  assert.deepEqual(await shown({ delivered: [3000] }), [["delivered to clients 3,000"], 0], "routers before 0.9.0");
+  assert.deepEqual(await shown({}), [[], 0], "a presence instance before 0.9.0");
+});
+
+test("the data of a young fleet fills the charts in every range", async () => {
+  const page = await open(scenes.small({ seconds: 25 }));
+  for (const name of ["60 min", "10 min", "3 min"]) {
+    await page.getByRole("button", { name }).click();
+    assert.match(await page.locator("#charts-title").textContent(), /^Since \d\d:\d\d$/);
+    const { width } = await page.getByRole("slider").boundingBox();
+    assert.ok(await page.locator(".plane.clients .band").evaluate((band) => band.getBBox().width) > width - 2, name);
+  }
+});
+
 // Even a phone must have labels that begin as in shown.
 for (const { name, events, shown } of [
   {
@@ -114,6 +137,16 @@ for (const { name, events, shown } of [
     events: [[130, "vanished", "Router r3 vanished"], [60, "plan", "10,014 clients moved to e3"]],
     shown: ["Router r3 vanished", "10,014 clients moved to e3"],
   },
+  {
+    name: "a rebalance and a crash",
+    events: [
+      [60, "drain", "Edge e1 accepts clients again"],
+      [45, "plan", "Rebalancing started: e1 is 151 below its target"],
+      [20, "plan", "Rebalancing ended: 151 clients moved"],
+      [5, "vanished", "Router r3 vanished"],
+    ],
+    shown: ["Edge e1 accepts", "Rebalancing started", "Rebalancing ended", "Router r3 vanished"],
+  },
   { name: "a long name in the middle", events: [[90, "vanished", "Edge edge-7d9f8c6b5-x2x4q vanished"]], shown: ["Edge edge-7d9f8c6b5-x2x4q vanished"] },
 ]) {
   test(`each label of an event is joined to its own sign, and covers nothing: ${name}`, async () => {
@@ -126,7 +159,7 @@ for (const { name, events, shown } of [
         const signs = [...svg.querySelectorAll(".sign")];
         const describe = (text) => {
           const { x, y, width: length } = text.getBBox();
-          const sign = signs.find(({ textContent }) => textContent.includes(` ${text.textContent.replace("…", "")}`));
+          const sign = signs.find(({ textContent }) => textContent.startsWith(text.textContent.replace("…", ""), "00:00:00 ".length));
           const stem = text.previousElementSibling.getPointAtLength(0).x;
           return { text: text.textContent, y, from: x, to: x + length, stem, sign: sign.transform.baseVal.getItem(0).matrix.e };
         };
@@ -172,8 +205,13 @@ test("the chart of a rebalance keeps its own times, target and names, until some
   };
   await namesFit();
 
-  // The chart covers a minute, of which 41 s have passed.
-  const end = await page.evaluate((time) => new Date(time).toTimeString().slice(0, 8), Date.parse(scene.overview.time) + 19_000);
+  const strokes = await page.locator(".plane.clients .line").evaluateAll((all) => all.map((line) => getComputedStyle(line).stroke));
+  assert.equal(new Set(strokes).size, 5);
+  assert.deepEqual(await page.locator(".key.clients rect").evaluateAll((all) => all.map((key) => getComputedStyle(key).fill)), strokes);
+
+  // The chart ends 10 s after the rebalance. The targets rise in this time, because the last clients reconnect.
+  const end = await page.evaluate((time) => new Date(time).toTimeString().slice(0, 8), Date.parse(scene.overview.time) + 11_000);
+  advance(11, { rebalancing: { phase: "PHASE_BALANCED" }, edges: scene.overview.edges.map((edge, i) => ({ ...edge, target: 8001 + (i % 2) })) });
   const edges = scene.overview.edges.map((edge) => ({ ...edge, target: 9000 }));
   advance(30, { rebalancing: { phase: "PHASE_BALANCED" }, edges });
   advance(10, { rebalancing: { phase: "PHASE_BALANCED" }, edges: [...edges, { ...edges[0], id: "later", connections: 0 }] });
@@ -181,7 +219,7 @@ test("the chart of a rebalance keeps its own times, target and names, until some
     Number(await page.getByRole("slider").getAttribute("aria-valuemax")) === Math.round(Date.parse(scene.overview.time) / 1000));
   assert.equal(await page.locator("#charts-title").textContent(), "Last rebalance");
   assert.equal(await page.locator(".plane.axis .now").textContent(), end);
-  assert.deepEqual(await page.locator(".plane.clients .tick").allTextContents(), ["8,000"]);
+  assert.deepEqual(await page.locator(".plane.clients .tick").allTextContents(), ["target: 8,001 or 8,002"]);
   assert.equal(await page.locator(".plane.clients .name", { hasText: "later" }).count(), 0);
   await namesFit();
 
@@ -319,7 +357,7 @@ test("the arrow keys move through the charts", async () => {
   await page.keyboard.press("Shift+ArrowLeft");
   const end = Date.parse(scene.timeline.hour.end) / 1000;
   assert.equal(Number(await cursor.getAttribute("aria-valuenow")), Math.round(end - 300));
-  assert.match(await cursor.getAttribute("aria-valuetext"), /Clients 40,\d{3}\. Connects and disconnects per second: connected \d+/);
+  assert.match(await cursor.getAttribute("aria-valuetext"), /Clients 40,\d{3}\. Messages per second: delivered to clients [\d,]+, published \d+\. Connects and disconnects per second: connected \d+/);
 });
 
 test("rows keep their places while the list has the focus", async () => {

@@ -97,6 +97,15 @@ test("a healthy fleet is well, and the page counts all clients", async () => {
   assert.deepEqual(browser.complaints.filter((text) => !/401/.test(text)), []); // before the login
 });
 
+test("the chart of messages shows 40 deliveries for each publish", async () => {
+  const page = await open();
+  await eventually("the rates are those of the clients", async () => {
+    const texts = await page.locator(".key.messages li b").allTextContents();
+    const [delivered, published] = texts.map((text) => Number(text.replace(",", "")));
+    return published <= 21 && Math.abs(delivered / published - 40) < 3; // a slow machine publishes less than 20
+  });
+});
+
 test("the search finds a topic, and its page shows the owner and new messages", async () => {
   const page = await open();
   await page.keyboard.press("/");
@@ -198,6 +207,7 @@ test("a drain shows its effect first, and is written to the audit log", async ()
   await page.keyboard.press("Escape");
   await eventually("the drain is in the audit log", async () => /"dashboard\/drain","by":"mira at/.test(await readFile(fleet.presence[0].log, "utf8")));
   await eventually("the edge has no clients", async () => (await edge(page, "edge-b").locator("td").nth(1).textContent()) === "0");
+  await edge(page, "edge-b").getByText("drained").waitFor();
   await edge(page, "edge-b").locator("button", { hasText: "Undo…" }).click();
   await page.locator("dialog button[type=submit]").click();
   await page.locator("dialog", { hasText: "edge-b accepts clients again." }).waitFor();

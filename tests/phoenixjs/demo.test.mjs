@@ -34,6 +34,27 @@ test("two tabs on two edges chat", async () => {
   assert.deepEqual([...browser.hosts].sort(), fleet.edges.map(({ url }) => new URL(url).host).sort(), "the page must not use other hosts");
 });
 
+test("the page names the edge of a message only if there are several", async () => {
+  const [alice, bob] = [await open(0, "edges"), await open(0, "edges")];
+  await eventually("the sender knows its edge", async () => (await bob.text("#edge")) === "edge-a");
+  await bob.say("hello");
+  await alice.hears("hello");
+  const origin = alice.page.getByText("sent from edge-a");
+  assert.ok(await origin.isHidden());
+  await open(1, "edges");
+  await origin.waitFor();
+});
+
+test("the page links the dashboard only if its port has one", async () => {
+  const { page } = await open(0, "link");
+  const link = page.getByRole("link", { name: "Dashboard" });
+  await page.locator("#edge", { hasText: "edge-a" }).waitFor();
+  assert.ok(await link.isHidden());
+  await page.route("**/demo.json", (route) => route.fulfill({ json: { edge: "dev-edge", dashboard: true } }));
+  await page.reload();
+  assert.equal(await link.getAttribute("href"), "/dashboard/");
+});
+
 test("the other page shows names, typing and reactions", async () => {
   const [alice, bob] = [await open(0, "signs"), await open(1, "signs")];
   await alice.page.fill("#name", "Ada Weaver");
@@ -116,6 +137,8 @@ test("the page fits the screen of a phone", async () => {
   const phone = await open(0, "phone", { viewport: { width: 320, height: 640 }, hasTouch: true, isMobile: true });
   await phone.say("a rather long message, which needs several lines on a screen as narrow as that of a phone");
   await phone.hears("a rather long message");
+  const { x, width } = await phone.page.locator("#people .badge").boundingBox();
+  assert.ok(x + width <= 320, "the online users are out of sight");
   for (const view of ["mesh", "chat"]) {
     await phone.page.click(`#views button[data-view="${view}"]`);
     const overflow = await phone.page.evaluate(() => document.documentElement.scrollWidth - innerWidth);

@@ -57,10 +57,13 @@ async function picture(scheme, actors) {
   for (const [actor, start, emoji] of [[grace, "All three", "🎉"], [jun, "All three", "🎉"], [linus, "Neat", "👍"]]) {
     await actor.push("reaction", { message: said(start), emoji });
   }
+  // The header shows the latest heartbeat, whose reply may have waited while the page was drawing.
+  await ada.page.locator(".frame.heartbeat.in:first-child").waitFor();
   await jun.push("typing");
   await ada.page.locator("#typing", { hasText: "Jun Heddle is typing" }).waitFor();
   await ada.page.locator("#text").blur();
   await ada.page.screenshot({ path: path.join(folder, `demo-${scheme}.png`) });
+  console.log(`demo-${scheme}.png shows ${await ada.text("#latency")}; ${await ada.text("#trip-summary")}`);
   await browser.closeTabs();
 }
 

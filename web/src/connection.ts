@@ -11,6 +11,7 @@ export type State = "connecting" | "open" | "lost";
 export interface Edge {
   edge: string;
   version: string;
+  dashboard: boolean; // its port also serves the dashboard
 }
 
 /** Listener receives the changes of the connection. */
@@ -20,6 +21,7 @@ export interface Listener {
 }
 
 const pingEvery = 5000;
+const firstPing = 500; // an earlier reply would wait until the page has drawn the room
 
 /** Connection keeps one Phoenix socket to the edge that served the page. */
 export class Connection {
@@ -42,7 +44,7 @@ export class Connection {
   private open(): void {
     this.opened = true;
     this.listener.state("open");
-    this.ping();
+    setTimeout(() => this.ping(), firstPing);
     void this.learnEdge();
   }
 
@@ -54,7 +56,7 @@ export class Connection {
   // After a reconnect, another edge may serve this tab.
   private async learnEdge(): Promise<void> {
     const info = await loadInfo();
-    if (info) this.listener.edge({ edge: label(info.edge), version: label(info.version) });
+    if (info) this.listener.edge({ edge: label(info.edge), version: label(info.version), dashboard: info.dashboard === true });
   }
 }
 

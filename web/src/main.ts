@@ -23,6 +23,7 @@ class Page {
   private room: Room | null = null;
   private people: Person[] = [this.person];
   private readonly own = new Map<string, Message>();
+  private readonly edges = new Set<string>(); // of the users that this tab has seen
   private missed = 0;
   private setting = ""; // that keeps this page out of its room
   private readonly wireView = new WireView();
@@ -171,6 +172,8 @@ class Page {
   private showMesh(room: string): void {
     showPeople(must("#people"), must("#people-count"), this.people);
     this.map.show(room, this.people);
+    for (const { edge } of this.people) if (edge !== "") this.edges.add(edge);
+    document.body.classList.toggle("fleet", this.edges.size > 1);
   }
 
   private showRooms(current: string): void {
@@ -185,7 +188,8 @@ class Page {
     if (state !== "open") must("#latency").textContent = "";
   }
 
-  private showEdge({ edge, version }: Edge): void {
+  private showEdge({ edge, version, dashboard }: Edge): void {
+    must<HTMLElement>("#dashboard").hidden = !dashboard;
     must("#edge").textContent = edge || "unknown edge";
     must("#version").textContent = version;
     if (edge !== this.person.edge) this.become({ ...this.person, edge });

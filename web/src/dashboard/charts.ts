@@ -116,6 +116,11 @@ export function label(x: number, y: number, text: string, kind = "", anchor = "s
   return svg("text", { x: round(x), y: round(y), class: kind, "text-anchor": anchor }, text);
 }
 
+/** textsLast orders the parts of a chart so that no line covers a text. */
+export function textsLast(parts: SVGElement[]): SVGElement[] {
+  return [...parts].sort((a, b) => Number(a.tagName === "text") - Number(b.tagName === "text"));
+}
+
 const fontSize = 12; // of .plane text
 const ruler = document.createElement("canvas").getContext("2d");
 let fontFamily: string | undefined;

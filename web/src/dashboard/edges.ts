@@ -4,6 +4,7 @@
 import { el, svg, type Child } from "../dom";
 import { count, difference, latency, minute, percent } from "./format";
 import type { Edge, Overview } from "./proto";
+import { colour, commonTarget } from "./shares";
 import { act, show } from "./show";
 
 const foldAbove = 12; // edges; above this number, only edges that differ are listed
@@ -43,9 +44,7 @@ export class Edges {
     const folded = edges.length > foldAbove ? edges.length - differs.length : 0;
     const shown = !folded ? edges : this.open ? [...differs, ...edges.filter((edge) => !differs.includes(edge))] : differs;
     const top = headroom * Math.max(1, ...edges.flatMap(({ connections = 0, target = 0 }) => [connections, target]));
-    const targets = new Set(edges.filter(({ gone, state }) => !gone && state !== "EDGE_STATE_DRAINING").map(({ target = 0 }) => target));
-    const same = Math.max(...targets) - Math.min(...targets) <= 1;
-    const explanation = same && targets.size ? `Clients that each edge should have: ${[...targets].sort((a, b) => a - b).map(count).join(" or ")}` : "Clients that each edge should have";
+    const explanation = ["Clients that each edge should have", commonTarget(edges)].filter(Boolean).join(": ");
     const moving = ["PHASE_MOVING", "PHASE_DRAINING", "PHASE_WEIGHTING"].includes(overview.rebalancing?.phase ?? "");
     show(this.box,
       el("table", {},
@@ -72,8 +71,9 @@ export class Edges {
       const reach = Math.min(right, Math.max(a.x, b.x) + 46 + 7 * i);
       return [a, { x: reach, y: a.y }, { x: reach, y: end.y }, end] as const;
     });
-    show(this.threads, ...curves.map(([a, b, c, d], i) => svg("path", { d: `M${a.x} ${a.y}C${b.x} ${b.y} ${c.x} ${c.y} ${d.x} ${d.y}`, class: `thread t${i % 4}` })));
-    const beads = this.still.matches ? [] : curves.flatMap((curve, i) => Array.from({ length: beadsPerThread }, () => ({ curve, kind: `bead t${i % 4}` })));
+    const colours = flows.map(({ from }) => colour(this.overview?.edges ?? [], from));
+    show(this.threads, ...curves.map(([a, b, c, d], i) => svg("path", { d: `M${a.x} ${a.y}C${b.x} ${b.y} ${c.x} ${c.y} ${d.x} ${d.y}`, class: `thread ${colours[i]}` })));
+    const beads = this.still.matches ? [] : curves.flatMap((curve, i) => Array.from({ length: beadsPerThread }, () => ({ curve, kind: `bead ${colours[i]}` })));
     show(this.beads, ...beads.map(({ kind }) => el("i", { class: kind })));
     beads.forEach(({ curve }, i) => run(this.beads.children[i], curve, i));
   }
@@ -122,7 +122,8 @@ function needsAttention({ late, gone, state, connections = 0, target = 0 }: Edge
 function row(edge: Edge, top: number, { drained, moving, single }: { drained: boolean; moving: boolean; single: boolean }): HTMLElement {
   const { id, connections = 0, target = 0, state } = edge;
   const draining = drained || state === "EDGE_STATE_DRAINING";
-  const note = edge.gone ? `no reports since ${minute(edge.gone)}` : edge.late ? "late" : draining ? "draining" : state === "EDGE_STATE_STARTING" ? "starting" : "";
+  const drain = connections > 0 ? "draining" : "drained";
+  const note = edge.gone ? `no reports since ${minute(edge.gone)}` : edge.late ? "late" : draining ? drain : state === "EDGE_STATE_STARTING" ? "starting" : "";
   const number = (kind: string, ...content: Child[]) => el("td", { class: `number ${kind}` }, ...content);
   const action = edge.gone ? null : drained ? act("Undo…", { action: "undrain", edge: id }) : !draining && !single ? act("Drain…", { action: "drain", edge: id }) : null;
   return el("tr", { "data-key": id, class: edge.gone ? "gone" : "" },

@@ -18,8 +18,8 @@ const signs: Record<string, string> = {
 const arrows = "M-3.6-1.6H3.4L1.4-3.4M3.6 1.6H-3.4L-1.4 3.4";
 const bad = new Set(["vanished", "problem"]);
 
-export const eventsHeight = 54;
-const lineY = 45;
+const rowHeight = 18;
+const mostRows = 4;
 const near = 13;
 const shortest = 80; // pixels of room that a text needs
 const longest = 300;
@@ -30,18 +30,22 @@ interface Mark {
   events: FleetEvent[];
 }
 
-// Marks get their labels from right to left. These are the right ends of the free space in the two rows.
-interface Free {
-  lower: number;
-  upper: number;
+// Callout is the place of a text. Row 0 is the lowest one.
+interface Callout {
+  mark: Mark;
+  text: string;
+  row: number;
+  start: number;
+  width: number;
 }
 
-/** marks groups events that are too close to each other. */
-export function marks(scale: Scale, events: FleetEvent[]): Mark[] {
+/** marks groups events that are too close to each other. The latest ones can be up to an interval after the last sample. */
+export function marks(scale: Scale, events: FleetEvent[], interval: number): Mark[] {
   const result: Mark[] = [];
   for (const event of events) {
-    const x = scale.x(Date.parse(event.time));
-    if (!(x >= 0 && x <= scale.width)) continue;
+    const time = Date.parse(event.time);
+    if (!(time >= scale.from && time <= scale.to + interval)) continue;
+    const x = Math.min(scale.width, scale.x(time));
     const last = result.at(-1);
     if (last && x - last.x < near) last.events.push(event);
     else result.push({ x, events: [event] });
@@ -54,40 +58,60 @@ export function isBad(mark: Mark): boolean {
   return mark.events.some(({ kind }) => bad.has(kind));
 }
 
-/** drawEvents draws the line, and as many texts as there is space for. The latest event is the most important one. */
-export function drawEvents(scale: Scale, all: Mark[]): SVGElement[] {
-  const free = { lower: scale.width, upper: scale.width };
-  const drawn = [...all].reverse().flatMap((mark) => [...callout(mark, free), sign(mark)]);
-  return [path(`M0 ${lineY}H${scale.width}`, "rail"), ...drawn];
+/** drawEvents draws the line and its texts. It adds rows as long as they make room for more texts. */
+export function drawEvents(scale: Scale, all: Mark[]): { height: number; content: SVGElement[] } {
+  let rows = 2;
+  let callouts = place(all, scale.width, rows);
+  for (let more = rows + 1; more <= mostRows && callouts.length < all.length; more++) {
+    const other = place(all, scale.width, more);
+    if (other.length > callouts.length) [rows, callouts] = [more, other];
+  }
+  const lineY = rows * rowHeight + 9;
+  const texts = callouts.flatMap(({ mark, text, row, start, width }) => {
+    const y = lineY - 12 - row * rowHeight;
+    const look = isBad(mark) ? "bad" : "";
+    const stem = `M${mark.x.toFixed(1)} ${lineY}V${y}M${start.toFixed(1)} ${y}h${width.toFixed(1)}`;
+    return [path(stem, `stem ${look}`), label(start, y - 4, text, look)];
+  });
+  return { height: lineY + 9, content: [path(`M0 ${lineY}H${scale.width}`, "rail"), ...texts, ...all.map((mark) => sign(mark, lineY))] };
 }
 
-function sign(mark: Mark): SVGElement {
+function sign(mark: Mark, lineY: number): SVGElement {
   const kind = principal(mark.events)?.kind ?? "";
   return svg("g", { class: isBad(mark) ? "sign bad" : "sign", transform: `translate(${mark.x.toFixed(1)} ${lineY})` },
     svg("title", {}, mark.events.map((event) => `${clock(event.time)} ${event.text}`).join("\n")),
     svg("circle", { r: 7 }), path(signs[kind] ?? arrows, "glyph"));
 }
 
-// callout draws a text on a line, with a stem to its sign, and takes their space from free. Without room, it draws nothing.
-function callout(mark: Mark, free: Free): SVGElement[] {
-  const { x, events } = mark;
-  const room = Math.max(free.lower, free.upper);
-  if (x > free.lower || room < shortest) return [];
-  const text = shorten(events, Math.min(longest, room));
-  const width = measure(text);
-  // In the lower row, a text that extends to the left would block the stems of earlier events.
-  const row = x + width > free.lower && Math.max(x, width) <= free.upper ? "upper" : "lower";
-  const start = x + width <= free[row] ? x : Math.max(0, x - width);
-  free.lower = x - apart;
-  free[row] = start - apart;
-  const y = row === "upper" ? 15 : 33;
-  const look = isBad(mark) ? "bad" : "";
-  return [path(`M${x.toFixed(1)} ${lineY}V${y}M${start.toFixed(1)} ${y}h${width.toFixed(1)}`, `stem ${look}`), label(start, y - 4, text, look)];
+// place gives as many marks a text as there is room for. It begins with the latest, which is the most important one.
+function place(all: Mark[], pixels: number, rows: number): Callout[] {
+  const free = new Array<number>(rows).fill(pixels); // the right end of the free space in each row
+  return [...all].reverse().flatMap((mark) => {
+    const { x, events } = mark;
+    const reachable = free.filter((_, row) => x <= Math.min(...free.slice(0, row + 1))); // a stem crosses no text
+    const room = Math.max(0, ...reachable);
+    if (room < shortest) return [];
+    const brief = pixels < 2 * longest; // two long texts would fill a row
+    const text = shorten(brief ? events.map((event) => ({ ...event, text: gist(event.text) })) : events, Math.min(longest, room));
+    const width = measure(text);
+    // A text that extends to the left takes the highest row, so that earlier events have room below it.
+    const rightward = reachable.findIndex((end) => x + width <= end);
+    const row = rightward >= 0 ? rightward : reachable.findLastIndex((end) => width <= end);
+    const start = rightward >= 0 ? x : Math.max(0, x - width);
+    free.fill(x - apart, 0, row);
+    free[row] = start - apart;
+    return [{ mark, text, row, start, width }];
+  });
 }
 
 // principal returns the event that gives a mark its sign, and its label if not all texts fit.
 function principal(events: FleetEvent[]): FleetEvent | undefined {
   return events.find(({ kind }) => bad.has(kind)) ?? events[0];
+}
+
+// gist omits the details, which follow a colon.
+function gist(text: string): string {
+  return text.split(": ")[0] ?? text;
 }
 
 function shorten(events: FleetEvent[], pixels: number): string {
@@ -101,6 +125,7 @@ function shorten(events: FleetEvent[], pixels: number): string {
     text = whole.replace(subject, () => `${subject.slice(0, kept)}…${subject.slice(-5)}`);
   }
   if (measure(text + more) <= pixels) return text + more;
+  if (measure(gist(text) + more) <= pixels) return gist(text) + more;
   let start = "";
   for (const letter of text) {
     if (measure(`${start}${letter}…${more}`) > pixels) break;

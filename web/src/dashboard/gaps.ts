@@ -12,7 +12,7 @@ export interface Gap {
 }
 
 /**
- * bridged fills the short gaps in the clients of an edge. It takes the lower of the two values around a gap,
+ * bridged fills the short gaps in a list. It takes the lower of the two values around a gap,
  * so that an edge which has lost its clients in this time still shows the drop.
  */
 export function bridged(list: number[], interval: number): number[] {

@@ -110,10 +110,16 @@ export function problemTable({ problems = [], headline }: Overview): Child {
     el("caption", { class: "hidden" }, "Problems, the most severe first"),
     el("thead", {}, el("tr", {}, ...columns.map((name) => el("th", { scope: "col" }, name)))),
     el("tbody", {}, ...problems.map((problem) => el("tr", { "data-key": `${problem.check} ${problem.subject}`, class: problem.level },
-      el("td", { class: "what" }, el("b", {}, together(problem.text))),
+      el("td", { class: "what" }, ...problemText(problem.text)),
       el("td", { class: "since" }, clock(problem.since)),
       !explained && el("td", {}, together(problem.meaning)),
       el("td", {}, problem.advice, " ", problem.runbook && el("a", { href: `${runbook}#${problem.runbook}`, target: "_blank", rel: "noopener" }, "Runbook"))))));
+}
+
+// problemText does not stress the list of the processes that report a problem.
+function problemText(text = ""): Child[] {
+  const [what, ...reporters] = text.split(/(?= \(reported by )/);
+  return [el("b", {}, together(what)), el("span", { class: "soft" }, ...reporters)];
 }
 
 // together keeps numbers and their units on one line.

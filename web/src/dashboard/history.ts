@@ -124,6 +124,8 @@ function track(series: Series | undefined, interval: number, length: number, now
     add(`p50 ${edge}`, deliveryP50Ms);
     add(`p99 ${edge}`, deliveryP99Ms);
   }
+  add("published", series?.published);
+  add("delivered", series?.delivered);
   add("opened", series?.opened);
   for (const { reason, rates } of series?.closed ?? []) add(`closed ${reason}`, rates);
   for (const { reason, rates } of series?.rejectedJoins ?? []) add(`rejections ${reason}`, rates);

@@ -60,7 +60,7 @@ export function routersPart({ routers = [], presence = [], planner: elected }: O
     return el("tr", { "data-key": name, class: gone ? "gone" : "" },
       el("th", { scope: "row" }, el("button", { type: "button", class: "id", "data-process": name }, name)),
       el("td", { class: "bars" }, note ? el("span", { class: gone ? "bad" : "soft" }, note)
-        : svg("svg", { class: "bar-plane", "aria-hidden": "true" }, svg("rect", { class: "fill router", y: 12, height: 8, width: `${(100 * topics) / top}%` }))),
+        : svg("svg", { class: "bar-plane", "aria-hidden": "true" }, svg("rect", { class: "fill", y: 12, height: 8, width: `${(100 * topics) / top}%` }))),
       el("td", { class: "number" }, gone ? missing : count(topics)),
       el("td", { class: queueBytes > 1024 * 1024 ? "number bad" : "number" }, gone ? missing : bytes(queueBytes)));
   });

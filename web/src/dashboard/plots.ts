@@ -1,10 +1,12 @@
-// The charts: clients, connects and disconnects, rejected sockets and joins, and delivery.
+// The charts: clients, messages, connects and disconnects, rejected sockets and joins, and delivery.
 
 import { svg } from "../dom";
 import { area, bars, below, bins, label, line, measure, path, type Points, type Scale } from "./charts";
 import { count, latency, missing, rate } from "./format";
 import { bridged, sampled } from "./gaps";
 import { select, sum, type Track } from "./history";
+import type { Edge } from "./proto";
+import { colour, colours, commonTarget, targets } from "./shares";
 
 /** Key is a line of the legend. */
 export interface Key {
@@ -21,7 +23,7 @@ export interface Plot {
   unit: string;
   total?: number[];
   keys: Key[];
-  omitted?: string; // what did not occur, if the chart has nothing to show
+  omitted?: string; // what did not occur, if the chart has nothing to show; "" if nothing is known
   height: number;
   draw: (scale: Scale) => SVGElement[];
 }
@@ -30,7 +32,7 @@ export interface Plot {
 export interface View {
   track: Track;
   times: number[]; // of all values of the track
-  plan: { target: number; until: number } | null; // for the chart of a rebalance
+  plan: { edges: Edge[]; until: number } | null; // for the chart of a rebalance
   late: Set<string>; // ids of edges
   narrow: boolean;
 }
@@ -43,12 +45,15 @@ export function plots(view: View, scale: Scale): Plot[] {
   const occurs = (prefix: string) =>
     select(view.track, prefix).some(([, list]) => visible(scale, view.times, list).values.some((value) => value > 0));
   const optional = (plot: Plot, omitted: string, ...prefixes: string[]) => (prefixes.some(occurs) ? plot : { ...plot, omitted });
+  // Presence instances before 0.9.0 count no messages.
+  const silent = view.track.lists.has("delivered") && !occurs("delivered") && !occurs("published");
   return [
     clients(view),
+    optional(messages(view), silent ? "messages" : "", "delivered", "published"),
     optional(connects(view), "connects or disconnects", "opened", "closed "),
     optional(rejections(view, "sockets", "Rejected sockets", socketReasons, ["origin"]), "rejected sockets", "sockets "),
     optional(rejections(view, "rejections", "Rejected joins", joinReasons, ["handler", "unavailable"]), "rejected joins", "rejections "),
-    optional(delivery(view), "deliveries to clients", "p99 "),
+    optional(delivery(view), silent ? "" : "deliveries to clients", "p99 "),
   ];
 }
 
@@ -73,7 +78,11 @@ function clients(view: View): Plot {
   const total = sum(view.track.length, [zeros, ...edges.map(([, list]) => list)]);
   const height = view.plan ? 136 : 100;
   const draw = (scale: Scale) => (view.plan ? lines(view, edges, scale, height) : stack(view, edges, total, scale, height));
-  return { id: "clients", title: "Clients", unit: "", total, keys: [], height, draw };
+  const planned = view.plan?.edges ?? [];
+  const keys = planned.length > colours ? [] : edges
+    .map(([name, list]) => ({ name, kind: colour(planned, name), list, format: count }))
+    .filter(({ kind }) => kind);
+  return { id: "clients", title: "Clients", unit: "", total, keys, height, draw };
 }
 
 function stack(view: View, edges: [string, number[]][], total: number[], scale: Scale, height: number): SVGElement[] {
@@ -97,40 +106,73 @@ function stack(view: View, edges: [string, number[]][], total: number[], scale: 
 }
 
 function lines(view: View, edges: [string, number[]][], scale: Scale, height: number): SVGElement[] {
-  const { target, until } = view.plan ?? { target: 0, until: 0 };
+  const { edges: planned = [], until = 0 } = view.plan ?? {};
+  const target = targets(planned).at(-1) ?? 0;
+  const common = commonTarget(planned);
   const shown = edges.map(([edge, list]) => ({ edge, ...visible(scale, view.times, list) }))
     .filter(({ values }) => values.some((value) => !Number.isNaN(value)));
   const top = Math.max(1, target, ...shown.flatMap(({ values }) => values.filter((value) => !Number.isNaN(value)))) * 1.04;
   const y = (value: number) => height - 4 - (value / top) * (height - 14);
   const now = view.track.end;
-  const ends = shown.map(({ edge, values }) => ({ names: [edge], value: values.findLast((value) => !Number.isNaN(value)) ?? 0 })).sort((a, b) => a.value - b.value);
-  const groups: typeof ends = [];
-  for (const end of ends) {
+  const ends = shown
+    .map(({ edge, values }) => ({ edge, value: values.findLast((value) => !Number.isNaN(value)) ?? 0 }))
+    .sort((a, b) => b.value - a.value);
+  const groups: { names: string[]; value: number }[] = [];
+  for (const { edge, value } of ends) {
     const last = groups.at(-1);
-    if (last && y(last.value) - y(end.value) < 13) last.names.push(...end.names);
-    else groups.push({ ...end });
+    if (last && y(value) - y(last.value) < 13) last.names.push(edge);
+    else groups.push({ names: [edge], value });
   }
-  const growing = (values: number[]) => (values.findLast((value) => !Number.isNaN(value)) ?? 0) < target * 0.98;
-  // Names are where the lines are not: these lead from both sides to the target.
   const x = Math.min(scale.x(now), scale.width);
   const texts = groups.map(({ names }) => groupName(names, Math.min(longestName, Math.max(x, scale.width - x) - 6)));
-  const right = texts.every((text) => x + 6 + measure(text, "bold") <= scale.width);
-  const name = (value: number) => y(value) + (value > target === right ? -7 : 15);
-  const forecast = until > now && ends.map(({ value }) => `M${scale.x(now).toFixed(1)} ${y(value).toFixed(1)}L${scale.x(until).toFixed(1)} ${y(target).toFixed(1)}`).join("");
+  const right = texts.every((parts) => x + 6 + measure(parts.join(""), "bold") <= scale.width);
+  let level = 0; // of the name above
+  const names = groups.map(({ value }, i) => {
+    // Names are where the lines are not: these lead from both sides to the target.
+    const above = value > target === right;
+    level = Math.max(level + 13, y(value) + (above || y(value) > height - 18 ? -7 : 15));
+    const text = label(right ? x + 6 : x - 6, level, "", "name halo", right ? "start" : "end");
+    text.append(...(texts[i] ?? []).map((part) => svg("tspan", { class: colour(planned, part) }, part)));
+    return text;
+  });
+  const forecasts = until <= now ? [] : ends.map(({ edge, value }) => {
+    const own = planned.find(({ id }) => id === edge)?.target ?? 0;
+    return path(line(scale, { times: [now, until], values: [value, own] }, y), `forecast ${colour(planned, edge)}`);
+  });
   return [
-    ...grid(view, scale, y(target), count(target), "target"),
-    path(forecast || "", "forecast"),
-    ...shown.map((points) => path(line(scale, points, y), growing(points.values) ? "line moving" : "line soft")),
-    ...groups.map(({ value }, i) => label(right ? x + 6 : x - 6, name(value), texts[i] ?? "", "name halo", right ? "start" : "end")),
+    ...(common ? [target] : targets(planned)).map((value) => path(`M0 ${y(value).toFixed(1)}H${scale.width}`, "target")),
+    ...forecasts,
+    ...shown.map((points) => path(line(scale, points, y), `line edge ${colour(planned, points.edge)}`)),
+    label(0, y(target) + 15, common ? `target: ${common}` : `highest target: ${count(target)}`, "tick halo"),
+    ...names,
   ];
 }
 
-// groupName names the edges whose lines end at one place, within a width.
-function groupName(names: string[], pixels: number): string {
-  const [first = "", ...others] = names.sort();
-  const text = others.length > 2 ? `${first} to ${others.at(-1)}` : names.join(", ");
-  if (measure(text, "bold") <= pixels) return text;
-  return others.length > 0 ? `${names.length} edges` : `…${first.slice(-12)}`;
+// groupName names the edges whose lines end at one place, within a width. Each name is a part of its own.
+function groupName(names: string[], pixels: number): string[] {
+  const parts = names.sort().flatMap((name) => [", ", name]).slice(1);
+  if (names.length <= 3 && measure(parts.join(""), "bold") <= pixels) return parts;
+  return [names.length > 1 ? `${names.length} edges` : `…${parts.join("").slice(-12)}`];
+}
+
+const laneHeight = 44;
+
+// One publish can cause thousands of deliveries, so each of the two rates has a lane with its own scale.
+function messages(view: View): Plot {
+  const keys = ([["delivered", "delivered to clients"], ["published", "published"]] as const)
+    .map(([kind, name]) => ({ name, kind, list: bridged(view.track.lists.get(kind) ?? [], view.track.interval), format: rate }))
+    .filter(({ list }) => list.some((value) => value >= 0));
+  const draw = (scale: Scale) => keys.flatMap(({ kind, list }, lane) => {
+    const points = visible(scale, view.times, list);
+    const most = Math.max(1, ...points.values.filter((value) => value > 0));
+    const y = (value: number) => (lane + 1) * laneHeight - (value / most) * (laneHeight - 15);
+    return [
+      path(area(scale, points.times, [], points.values, y), `volume ${kind}`),
+      ...grid(view, scale, y(below(most)), count(below(most))),
+      path(line(scale, points, y), `line ${kind}`),
+    ];
+  });
+  return { id: "messages", title: "Messages", unit: "/s", keys, height: keys.length * laneHeight + 1, draw };
 }
 
 const closeReasons = [["client", "closed by the client", "gray light"], ["network", "connection lost", "gray"], ["moved", "moved by Skein", "hatch"], ["slow", "too slow", "gold"], ["other", "other", "violet"]] as const;

@@ -113,6 +113,8 @@ export interface Series {
   end?: string;
   intervalMs?: number;
   edges?: { edge: string; connections?: Value[]; deliveryP50Ms?: Value[]; deliveryP99Ms?: Value[] }[];
+  published?: Value[];
+  delivered?: Value[];
   opened?: Value[];
   closed?: ReasonSeries[];
   rejectedJoins?: ReasonSeries[];

@@ -1,20 +1,21 @@
 // The charts of the last 60 minutes, the last 10 minutes, or a rebalance.
 
 import { el, svg } from "../dom";
-import { label, path, Scale, ticks } from "./charts";
-import { drawEvents, eventsHeight, isBad, marks } from "./events";
+import { label, path, Scale, textsLast, ticks } from "./charts";
+import { drawEvents, isBad, marks } from "./events";
 import { clock, count, minute } from "./format";
 import { sampled, unknown } from "./gaps";
 import type { History, Track } from "./history";
 import { legendValue, plots, swatch, type Plot, type View } from "./plots";
-import type { Overview } from "./proto";
+import type { Edge, Overview } from "./proto";
 import { show } from "./show";
 
 type Zoom = "hour" | "recent" | "plan";
 
 const second = 1000;
 const spoken: Record<string, string> = { "/s": " per second", "/min": " per minute" }; // units for screen readers
-const lateStartMs = 30_000;
+const shortestRange = 10 * second;
+const settling = 10 * second; // after the last move, until its client has reconnected and counts again
 const noDataPixels = 56; // that the text in a gap needs
 const narrowPixels = 480;
 const afterPlan = 60 * second; // how long a completed rebalance stays visible
@@ -30,7 +31,7 @@ export class Charts {
   private readonly cursor = el("div", { class: "cursor", role: "slider", tabindex: 0, "aria-label": "Time in the charts" });
   private zoom: Zoom = "hour";
   private selected = false; // the user selected the range
-  private plan: { from: number; to: number; target: number } | null = null;
+  private plan: { from: number; to: number; ended: boolean; edges: Edge[] } | null = null;
   private overview: Overview | null = null;
   private at: number | null = null; // the time under the pointer, or that the keyboard selected
   private drawn = "";
@@ -39,7 +40,7 @@ export class Charts {
 
   constructor(private readonly history: History) {
     const grid = el("div", { class: "charts" });
-    for (const part of ["events", "clients", "connects", "sockets", "rejections", "delivery", "axis"]) {
+    for (const part of ["events", "clients", "messages", "connects", "sockets", "rejections", "delivery", "axis"]) {
       const key = el("div", { class: `key ${part}` }, part === "events" && "Events");
       const plane = svg("svg", { class: `plane ${part}`, "aria-hidden": "true" }, svg("g"), svg("path", { class: "cross" }));
       this.keys.push(key);
@@ -68,12 +69,13 @@ export class Charts {
   private followPlan(overview: Overview): void {
     const now = Date.parse(overview.time);
     const { began, secondsLeft = 0 } = overview.rebalancing ?? {};
+    const edges = overview.edges ?? [];
     if (began) {
-      const from = Date.parse(began) - 15 * second;
-      const target = Math.max(0, ...(overview.edges ?? []).map((edge) => edge.target ?? 0));
-      this.plan = { from: Math.max(from, now - 600 * second), to: Math.max(now + secondsLeft * 1.2 * second, from + 60 * second), target };
+      const from = Math.max(Date.parse(began) - 15 * second, now - 600 * second);
+      this.plan = { from, to: now + secondsLeft * 1.2 * second, ended: false, edges };
     } else if (this.plan) {
-      this.plan.to = Math.min(this.plan.to, Math.max(now, this.plan.from + 60 * second));
+      if (!this.plan.ended) this.plan = { ...this.plan, to: now + settling, ended: true };
+      if (now <= this.plan.to) this.plan.edges = edges;
       if (now - this.plan.from > 600 * second) this.plan = null;
     }
     if (this.selected && (this.plan || this.zoom !== "plan")) return;
@@ -90,17 +92,32 @@ export class Charts {
     this.draw();
   }
 
-  private range(now: number): { from: number; to: number } {
-    if (this.zoom === "plan") return this.plan ?? { from: now - 180 * second, to: now };
-    return { from: now - (this.zoom === "hour" ? 3600 : 600) * second, to: now };
+  // A range does not begin before the first sample, and has room for the future only while clients move.
+  private range(track: Track): { from: number; to: number; title: string } {
+    const first = sampled(track).findIndex((value) => !Number.isNaN(value));
+    const start = track.end - Math.max(shortestRange, first < 0 ? 0 : (track.length - 1 - first) * track.interval);
+    if (this.zoom === "plan" && this.plan) {
+      const { from, to, ended } = this.plan;
+      const sample = (time: number) => track.end + Math.round((time - track.end) / track.interval) * track.interval;
+      const last = sample(ended ? Math.min(to, track.end) : to);
+      return { from: sample(start < last ? Math.max(from, start) : from), to: last, title: this.names().plan };
+    }
+    const minutes = { hour: 60, recent: 10, plan: 3 }[this.zoom];
+    const from = track.end - minutes * 60 * second;
+    if (start > from + track.interval) return { from: start, to: track.end, title: `Since ${minute(start)}` };
+    return { from, to: track.end, title: `Last ${minutes} minutes` };
+  }
+
+  private names(): Record<Zoom, string> {
+    return { hour: "60 min", recent: "10 min", plan: !this.plan ? "3 min" : this.plan.ended ? "Last rebalance" : "This rebalance" };
   }
 
   private draw(): void {
     const { overview, history } = this;
     const width = this.planes.at(-1)?.parentElement?.clientWidth ?? 0;
     if (!overview || width === 0) return;
-    const track = this.zoom === "hour" ? history.hour : history.recent;
-    const { from, to } = this.range(track.end);
+    const track = this.zoom === "hour" && history.age > 600 * second ? history.hour : history.recent;
+    const { from, to, title } = this.range(track);
     const moving = Boolean(overview.rebalancing?.began);
     const edges = overview.edges ?? [];
     const late = edges.filter((edge) => edge.late).map(({ id }) => id);
@@ -110,19 +127,19 @@ export class Charts {
       this.drawn = state;
       this.scale = new Scale(from, to, width);
       const plan = this.zoom === "plan" && this.plan
-        ? { target: this.plan.target, until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
+        ? { edges: this.plan.edges, until: moving ? track.end + (overview.rebalancing?.secondsLeft ?? 0) * second : 0 }
         : null;
       const times = Array.from({ length: track.length }, (_, i) => track.end - (track.length - 1 - i) * track.interval);
       const narrow = (this.element.clientWidth || width) - width < narrowPixels / 4;
       this.drawPlanes({ track, times, plan, late: new Set(late), narrow }, level === "LEVEL_TROUBLE" && since ? Date.parse(since) : null);
-      this.drawHead(moving);
+      this.drawHead(title);
     }
     this.drawKeys();
   }
 
   private drawPlanes(view: View, trouble: number | null): void {
     const { scale } = this;
-    const events = marks(scale, this.history.since(scale.from));
+    const events = marks(scale, this.history.since(scale.from), view.track.interval);
     const all = plots(view, scale);
     this.shown = { track: view.track, plots: all };
     const inside = (x: number) => Math.min(scale.width, Math.max(0, x));
@@ -132,31 +149,28 @@ export class Charts {
     const gaps = unknown(view.track)
       .map(({ before, after }) => [before, after].map((i) => inside(scale.x(view.times[i] ?? 0))))
       .flatMap(([left = 0, right = 0]) => (right > left ? [{ x: left, width: right - left }] : []));
-    const start = view.times[sampled(view.track).findIndex((value) => !Number.isNaN(value))] ?? scale.from;
-    const since = start > scale.from + lateStartMs ? `Since ${minute(start)}` : "";
-    const covered = gaps.length > 0 ? "Where there is data" : since;
-    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)], covered);
+    this.omit([events.length === 0 ? "events" : undefined, ...all.map(({ omitted }) => omitted)], gaps.length > 0);
     const noData = (height: number, named: boolean) => gaps.flatMap(({ x, width }) => [
       svg("rect", { class: "no-data", x: x.toFixed(1), width: width.toFixed(1), height }),
       named && width >= noDataPixels ? label(x + width / 2, height / 2 + 4, "no data", "tick halo", "middle") : null,
     ]);
-    this.plane(0, eventsHeight, drawEvents(scale, events));
-    all.forEach((plot, i) => this.plane(i + 1, plot.height, [wash(plot.height) || null, ...noData(plot.height, i === 0), ...plot.draw(scale), guides(plot.height)]));
+    const rail = drawEvents(scale, events);
+    this.plane(0, rail.height, rail.content);
+    all.forEach((plot, i) => this.plane(i + 1, plot.height, [wash(plot.height) || null, ...noData(plot.height, i === 0), ...textsLast([...plot.draw(scale), guides(plot.height)])]));
     const now = clock(Math.min(view.track.end, scale.to));
     const labels = ticks(scale, 96)
       .filter((time) => Math.abs(scale.x(time) - end) > 84 && scale.x(time) > 28 && scale.x(time) < scale.width - 28)
-      .map((time) => label(scale.x(time), 15, this.zoom === "hour" ? minute(time) : clock(time), "tick", "middle"));
+      .map((time) => label(scale.x(time), 15, scale.to - scale.from > 1800 * second ? minute(time) : clock(time), "tick", "middle"));
     this.plane(all.length + 1, 20, [...labels, label(Math.max(end, 52), 15, now, "tick now", "end")]);
   }
 
-  // Empty charts would push the fleet off the screen, so one sentence replaces them. covered names the time
-  // that it speaks of, unless the page has data for the whole range.
-  private omit(rows: (string | undefined)[], covered: string): void {
+  // Empty charts would push the fleet off the screen, so one sentence replaces them.
+  private omit(rows: (string | undefined)[], gaps: boolean): void {
     rows.forEach((omitted, i) => {
-      for (const part of [this.keys[i], this.planes[i]?.parentElement]) part?.toggleAttribute("hidden", Boolean(omitted));
+      for (const part of [this.keys[i], this.planes[i]?.parentElement]) part?.toggleAttribute("hidden", omitted !== undefined);
     });
     const absent = rows.filter(Boolean);
-    show(this.note, absent.length > 0 && `${covered ? `${covered}: no` : "No"} ${absent.join(", no ")}.`);
+    show(this.note, absent.length > 0 && `${gaps ? "Where there is data: no" : "No"} ${absent.join(", no ")}.`);
   }
 
   private plane(index: number, height: number, content: (SVGElement | null)[]): void {
@@ -167,11 +181,9 @@ export class Charts {
     show(plane.firstElementChild, ...content);
   }
 
-  private drawHead(moving: boolean): void {
-    const plan = moving ? "This rebalance" : this.plan ? "Last rebalance" : "3 min";
-    const names: Record<Zoom, string> = { hour: "60 min", recent: "10 min", plan };
-    const titles: Record<Zoom, string> = { hour: "Last 60 minutes", recent: "Last 10 minutes", plan: this.plan ? plan : "Last 3 minutes" };
-    show(this.title, titles[this.zoom]);
+  private drawHead(title: string): void {
+    const names = this.names();
+    show(this.title, title);
     show(this.tools, ...(Object.keys(names) as Zoom[]).map((zoom) => el("button", { type: "button", "data-zoom": zoom, "aria-pressed": String(zoom === this.zoom) }, names[zoom])));
   }
 
@@ -182,7 +194,7 @@ export class Charts {
     const latest = track.length - 1;
     const at = this.at === null ? latest : Math.min(latest, Math.max(0, latest - Math.round((track.end - this.at) / track.interval)));
     const texts = all.flatMap((plot, i) => {
-      if (plot.omitted) return [];
+      if (plot.omitted !== undefined) return [];
       const total = plot.total && legendValue(plot.total, at, count);
       const keys = plot.keys.map(({ name, kind, list, format }) => ({ name, kind, value: legendValue(list, at, format) }));
       const key = this.keys[i + 1];

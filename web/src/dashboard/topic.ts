@@ -15,10 +15,10 @@ const rowHeight = 44; // two lines of text
 const maxLabel = 12; // longer names of routers would cover the lines; the headline has them, too
 
 const reasons: Record<string, string> = {
-  TRACE_REASON_INTEREST: "has clients in this topic",
-  TRACE_REASON_FLOOD: "receives all messages until the router knows its topics",
-  TRACE_REASON_SUBSCRIPTION: "has a backend that subscribes to this topic",
-  TRACE_REASON_MISSED: "misses the message, because the router does not know its clients in this topic yet",
+  TRACE_REASON_INTEREST: "This edge has clients in the topic.",
+  TRACE_REASON_FLOOD: "This edge receives all messages until the router knows its topics.",
+  TRACE_REASON_SUBSCRIPTION: "A backend subscribes to the topic at this router.",
+  TRACE_REASON_MISSED: "This edge misses the message, because the router does not know of its clients yet.",
 };
 
 /** TopicPage shows one topic until it is closed. */

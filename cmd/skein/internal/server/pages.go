@@ -22,7 +22,8 @@ const demoTopic = "room:lobby"
 type demoInfo struct {
 	web.Info
 
-	Problem string `json:"problem,omitempty"`
+	Problem   string `json:"problem,omitempty"`
+	Dashboard bool   `json:"dashboard,omitempty"` // this port also serves /dashboard/
 }
 
 // pages returns the handler for the pages on the public port.
@@ -37,7 +38,8 @@ func (s *server) pages() *http.ServeMux {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set(web.HeaderEdge, info.Edge)
-		_ = json.NewEncoder(w).Encode(demoInfo{info, s.current().demoProblem()}) // fails only if the browser has gone
+		current := demoInfo{info, s.current().demoProblem(), s.dashboardSharesPort()}
+		_ = json.NewEncoder(w).Encode(current) // fails only if the browser has gone
 	})
 	return pages
 }
@@ -70,8 +72,11 @@ func (p *plan) dashboardAddress() string {
 	return ""
 }
 
-// addDashboard adds the dashboard, if it is on. skein dev serves it on a public port that only this
-// machine can reach. skein serve never does that, because a proxy in front of it would publish it.
+// dashboardSharesPort reports whether the public port serves the dashboard. skein dev does that if only this
+// machine can reach the port. skein serve never does, because a proxy in front of it would publish the dashboard.
+func (s *server) dashboardSharesPort() bool { return !s.plan.production && s.network.local() }
+
+// addDashboard adds the dashboard, if it is on.
 func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) error {
 	p, n := s.plan, s.network
 	deps := dashboard.Deps{Fleet: dashboard.FleetOf(members, n.dial), Name: p.command(), Hosts: p.AllowedHosts, Log: s.tel.Log}
@@ -79,7 +84,7 @@ func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) 
 	switch {
 	case n.dashboard != nil:
 		options, deps.Listener, deps.Security = p.presence.Dashboard, n.dashboard, s.security
-	case !p.production && n.local():
+	case s.dashboardSharesPort():
 		memory := rpc.ListenMemory()
 		proxy := dashboard.Proxy(memory)
 		for _, path := range []string{"/dashboard", "/dashboard/", "/assets/"} {

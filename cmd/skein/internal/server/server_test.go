@@ -101,7 +101,8 @@ func TestMessagesCrossOneProcess(t *testing.T) {
 		if report.Failed() != "" || report.Target.Fanout.Delivered != 90 {
 			t.Errorf("%s: %s: %+v", name, report.Failed(), report.Target.Fanout)
 		}
-		if _, page := get(t, "http://"+clients+"/demo.json"); !strings.Contains(page, `"edge":"dev-edge"`) {
+		if _, page := get(t, "http://"+clients+"/demo.json"); !strings.Contains(page, `"edge":"dev-edge"`) ||
+			!strings.Contains(page, `"dashboard":true`) {
 			t.Errorf("%s: the demo says %s", name, page)
 		}
 		output, err := f.stop()

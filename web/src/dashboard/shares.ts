@@ -1,0 +1,25 @@
+// The colours and the targets of edges, on which the chart of a rebalance and the table of edges must agree.
+
+import { count } from "./format";
+import type { Edge } from "./proto";
+
+/** colours is the number of colours for edges. None is red or amber, which are for problems. */
+export const colours = 6;
+
+/** colour returns the class with the colour of an edge; "" if the list does not have the edge. */
+export function colour(edges: Edge[], id: string): string {
+  const index = edges.findIndex((edge) => edge.id === id);
+  return index < 0 ? "" : `t${index % colours}`;
+}
+
+/** targets returns the different targets of the edges that accept clients, the lowest first. */
+export function targets(edges: Edge[]): number[] {
+  const accepting = edges.filter(({ gone, state }) => !gone && state !== "EDGE_STATE_DRAINING");
+  return [...new Set(accepting.map(({ target = 0 }) => target))].sort((a, b) => a - b);
+}
+
+/** commonTarget returns the target of equal edges, such as "150 or 151"; "" if their shares differ. */
+export function commonTarget(edges: Edge[]): string {
+  const all = targets(edges);
+  return Math.max(...all) - Math.min(...all) <= 1 ? all.map(count).join(" or ") : "";
+}
