@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/skein-mesh/skein/tests/process"
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
@@ -35,9 +36,10 @@ func startedFleet(r *reader) {
 	r.until(third, "bin/skein doctor", "Nothing is wrong", "3 routers, 1 presence instance and 2 edges")
 	r.until(third, "bin/skein presence presence:garden", "ada") // the page has reconnected
 	r.browse("http://127.0.0.1:4000")
-	r.until(third, "bin/skein conns --topic room:lobby", "1 connection on 2 edges")
+	r.until(third, "bin/skein conns --topic room:lobby", "1 connection on 1 edge")
 	r.next(third)
 	r.drain(third)
+	r.rebalance(third)
 	r.next(third) // other pages use this fleet, too
 	third.paste(r.t, `skein publish room:1 message '{"text": "once more"}'`)
 	r.expect("skein tail", "once more")
@@ -48,6 +50,7 @@ func startedFleet(r *reader) {
 	r.next(first)
 	r.until(third, "bin/skein members", "2 routers agree")
 	r.until(third, "bin/skein presence presence:garden", "ada")
+	r.interrupt("bin/skein verify")
 	r.next(first)
 	first.paste(r.t, "wait\n")
 }
@@ -80,7 +83,17 @@ func (r *reader) drain(c *terminal) {
 	if _, _, err := stays.Read(); err != nil {
 		r.t.Errorf("the client of the other edge: %v", err)
 	}
+}
+
+// rebalance connects 300 clients, undoes the drain, and waits until about half of them are on each edge.
+func (r *reader) rebalance(c *terminal) {
+	r.t.Helper()
 	r.next(c)
+	r.next(c)
+	process.Eventually(r.t, timeout, "each edge has about half of the clients", func() bool {
+		list := c.paste(r.t, "bin/skein conns --limit 1000\n")
+		return min(strings.Count(list, "\ne1/"), strings.Count(list, "\ne2/")) >= 140
+	})
 }
 
 // clientOf opens connections through HAProxy until one reaches the given edge, and

@@ -20,7 +20,8 @@ const readme = "README.md"
 var stories = []story{
 	{"getting started", slices.Concat(
 		blocksOf("docs/getting-started.md", "skein dev", "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish"),
-		blocksOf("docs/try-a-fleet.md", "make build", "bin/skein members", "edge=$(bin/skein conns", `bin/skein drain "$edge" --undo`),
+		blocksOf("docs/try-a-fleet.md", "make build", "bin/skein members", "edge=$(bin/skein conns",
+			"bin/skein verify", `bin/skein drain "$edge" --undo`),
 		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/traces.md", "skein trace room:lobby"}},
 		blocksOf("docs/try-a-fleet.md", "kill -9 %3", "kill %1"),
 	), startedFleet},

@@ -88,6 +88,7 @@ func (r *reader) process(name, program string, args ...string) *process.Process 
 var endless = []struct{ command, sign string }{
 	{"skein tail ", "Listening"},
 	{"bin/skein top ", "elected"},
+	{"bin/skein verify ", "All clients have joined"},
 	{"skein dev ", "is up"},
 	{"flask run ", "Running on"},
 	{"npx vite ", "8080"},
