@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/pump"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -74,7 +74,7 @@ func (s *clientStream) run(ctx context.Context, conn *grpc.ClientConn) {
 		Pack:      s.pack,
 		Heartbeat: func() *meshv1.CallHandlersRequest { return &meshv1.CallHandlersRequest{} },
 		Handle:    s.handle,
-	}.Client(meshcall.Patient(ctx), func(ctx context.Context, opts ...grpc.CallOption) (meshv1.HandlerCallService_CallHandlersClient, error) {
+	}.Client(grpccall.Patient(ctx), func(ctx context.Context, opts ...grpc.CallOption) (meshv1.HandlerCallService_CallHandlersClient, error) {
 		stream, err := meshv1.NewHandlerCallServiceClient(conn).CallHandlers(ctx, opts...)
 		if err != nil {
 			return nil, err

@@ -18,9 +18,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/bounds"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
-	"github.com/skein-mesh/skein/internal/meshcall"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/pump"
@@ -76,7 +75,7 @@ func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServe
 		Pack:      e.pack,
 		Heartbeat: empty,
 		Handle:    func(m *meshv1.CallHandlersRequest) error { e.handle(ctx, m); return nil },
-	}.Server(meshcall.Patient(ctx), stream)
+	}.Server(grpccall.Patient(ctx), stream)
 	return status.Errorf(codes.Unavailable, "stream of calls: %v", err)
 }
 
@@ -185,7 +184,7 @@ func timeoutOf(m *meshv1.HandlerCall) time.Duration {
 // decode applies the limits of unary requests.
 func decode(content []byte, request proto.Message) error {
 	if len(content) > 2*limits.Elements { // an element takes two bytes or more
-		if err := bounds.Check(mem.BufferSlice{mem.SliceBuffer(content)}, request.ProtoReflect().Descriptor()); err != nil {
+		if err := grpccall.CheckBounds(mem.BufferSlice{mem.SliceBuffer(content)}, request.ProtoReflect().Descriptor()); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
-	"github.com/skein-mesh/skein/internal/intake"
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
@@ -99,14 +98,14 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	if key, ok := bearer(ctx); ok && g.keys.Keys().Has(key) {
 		return ctx, nil
 	}
-	ctx, cancel := context.WithTimeout(intake.FromStranger(ctx), unknownTime)
+	ctx, cancel := context.WithTimeout(grpccall.FromStranger(ctx), unknownTime)
 	context.AfterFunc(ctx, cancel) // ctx ends with the call
 	return ctx, nil
 }
 
 // open reports whether callers need neither a certificate nor a key for a call.
 func (g *Gate) open(ctx context.Context, rule Rule) bool {
-	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh && !meshcall.FromBackend(ctx))
+	return !g.tls && (g.keys.Keys().Len() == 0 || rule.Scope == Mesh && !grpccall.FromBackend(ctx))
 }
 
 // Unary is a [grpc.UnaryServerInterceptor].
@@ -201,7 +200,7 @@ func (g *Gate) refuse(ctx context.Context, reason refusal.Reason, p pass, code c
 // certificate returns the name in the verified certificate of the caller. A service of the same
 // process is trusted like one with a certificate.
 func certificate(ctx context.Context) (name string, ok bool) {
-	if meshcall.FromOwn(ctx) {
+	if grpccall.FromOwn(ctx) {
 		return "of this process", true
 	}
 	from, ok := peer.FromContext(ctx)

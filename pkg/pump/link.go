@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/wait"
 )
 
@@ -89,7 +89,7 @@ func (l *Link) open(ctx context.Context, accepted Accepted) error {
 	defer conn.Close() //nolint:errcheck // the stream has ended
 	l.conn.Store(conn)
 	defer l.conn.Store(nil)
-	return l.Stream(meshcall.To(ctx, l.Peer), conn, accepted)
+	return l.Stream(grpccall.To(ctx, l.Peer), conn, accepted)
 }
 
 // Reconnect ends the current stream, or the pause before the next one, and

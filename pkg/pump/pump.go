@@ -11,7 +11,7 @@
 // Both ends send a heartbeat every [HeartbeatInterval]. If nothing
 // was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
 // Only whole messages count, so a stream with large ones can leave this to the keepalive of gRPC,
-// see [meshcall.Patient].
+// see [grpccall.Patient].
 package pump
 
 import (
@@ -25,7 +25,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
 
@@ -79,7 +79,7 @@ func (s Stream[Item, Out, In]) Client(
 	received := receive(stream.Recv, s.Handle)
 	// Flow control may block the sender, so a timer detects an unresponsive peer.
 	silence := newSilenceTimer(received, func() {
-		if !meshcall.IsPatient(ctx) || received.messages.Load() == 0 {
+		if !grpccall.IsPatient(ctx) || received.messages.Load() == 0 {
 			cancel(ErrUnresponsive)
 		}
 	})
@@ -101,7 +101,7 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 	received := receive(stream.Recv, s.Handle)
 	ended := make(chan error, 2)
 	silence := newSilenceTimer(received, func() {
-		if !meshcall.IsPatient(ctx) {
+		if !grpccall.IsPatient(ctx) {
 			cancel(ErrUnresponsive)
 			ended <- context.Cause(ctx)
 		}

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/callchain"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/pkg/apikey"
 )
@@ -31,7 +31,7 @@ const maxUser = 100
 // Use it for calls that change a fleet or return data about its users. If a caller repeats
 // a call that only reads, such as `skein conns --watch`, it is logged once a minute.
 func Audited(log *slog.Logger, which func(method string) bool) grpc.ServerOption {
-	return callchain.Unary(audit(log, which))
+	return grpccall.Unary(audit(log, which))
 }
 
 func audit(log *slog.Logger, which func(method string) bool) grpc.UnaryServerInterceptor {

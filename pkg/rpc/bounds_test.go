@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/bounds"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -87,9 +87,9 @@ func FuzzBounds(f *testing.F) {
 	f.Add([]byte("\x0a\x0a\x0a\x01a\x1a\x05\x0a\x03{ }\x78\xff\x01\x7d1234\x7912345678"), uint8(2))
 	f.Fuzz(func(t *testing.T, data []byte, size uint8) {
 		var m routerv1.PublishBatchRequest
-		err := bounds.Check(pieces(data, int(size)+1), m.ProtoReflect().Descriptor())
+		err := grpccall.CheckBounds(pieces(data, int(size)+1), m.ProtoReflect().Descriptor())
 		mayHaveGroup := bytes.ContainsFunc(data, func(r rune) bool { return r >= 0x80 || r&7 == 3 })
-		if err != nil && len(data) <= 2*limits.List && proto.Unmarshal(data, &m) == nil && (!mayHaveGroup || !errors.Is(err, bounds.ErrWire)) {
+		if err != nil && len(data) <= 2*limits.List && proto.Unmarshal(data, &m) == nil && (!mayHaveGroup || !errors.Is(err, grpccall.ErrWire)) {
 			t.Errorf("%q: %v", data, err)
 		}
 	})

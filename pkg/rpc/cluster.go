@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/callchain"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -57,13 +57,13 @@ func (c clusterCheck) server() []grpc.ServerOption {
 // They are for checks of the metadata that arrives at a gRPC port, which HTTP callers cannot send.
 func checked(check func(ctx context.Context, method string) error) []grpc.ServerOption {
 	return []grpc.ServerOption{
-		callchain.PortOnly(callchain.Unary(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		grpccall.PortOnly(grpccall.Unary(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 			if err := check(ctx, info.FullMethod); err != nil {
 				return nil, err
 			}
 			return handler(ctx, req)
 		})),
-		callchain.PortOnly(callchain.Stream(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		grpccall.PortOnly(grpccall.Stream(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 			if err := check(ss.Context(), info.FullMethod); err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/skein-mesh/skein/internal/bounds"
+	"github.com/skein-mesh/skein/internal/grpccall"
 )
 
 // gRPC clears a whole buffer before it uses it again, and has no size between 32 KiB and 1 MiB. A
@@ -25,7 +25,7 @@ func init() { //nolint:gochecknoinits // gRPC allows no later time
 }
 
 // newCodec returns the codec for messages from outside the fleet.
-func newCodec() encoding.CodecV2 { return bounds.NewCodec() }
+func newCodec() encoding.CodecV2 { return grpccall.NewCodec() }
 
 // serverCodec lets a server respond to a rejected request with INVALID_ARGUMENT. gRPC reports
 // every error of a codec as INTERNAL. So the request stays empty, and an unknown field
@@ -38,7 +38,7 @@ const rejectionField = protowire.MaxValidNumber
 func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	err := c.CodecV2.Unmarshal(data, v)
 	m, ok := v.(protoreflect.ProtoMessage)
-	if _, exceeded := errors.AsType[bounds.ExceededError](err); !ok || !exceeded || bounds.IsBatch(m.ProtoReflect().Descriptor()) {
+	if _, exceeded := errors.AsType[grpccall.ExceededError](err); !ok || !exceeded || grpccall.IsBatch(m.ProtoReflect().Descriptor()) {
 		return err
 	}
 	m.ProtoReflect().SetUnknown(protowire.AppendString(protowire.AppendTag(nil, rejectionField, protowire.BytesType), err.Error()))

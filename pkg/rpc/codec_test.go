@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/types/known/structpb"
 
-	"github.com/skein-mesh/skein/internal/bounds"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/cputime"
 )
@@ -67,7 +67,7 @@ func TestNestedElementsAreCounted(t *testing.T) {
 	}{
 		"many elements": {nested(bytes.Repeat([]byte(emptyElement), 1<<20), 3), "more than 16384"},
 		"long elements": {nested(bytes.Repeat([]byte(sentence), limits.Elements-6), 3), ""},
-		"too deep":      {nested(bytes.Repeat([]byte(sentence), limits.Elements), bounds.MaxDepth), "too deeply"},
+		"too deep":      {nested(bytes.Repeat([]byte(sentence), limits.Elements), grpccall.MaxDepth), "too deeply"},
 		"not protobuf":  {nested(bytes.Repeat([]byte{0xff}, 4*limits.Elements), 3), "cannot parse"},
 	} {
 		err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(c.value)}, new(structpb.ListValue))

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/apikey"
 )
 
@@ -65,7 +65,7 @@ type byKeys struct {
 
 // ServerHandshake implements [credentials.TransportCredentials].
 func (c byKeys) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if meshcall.IsOwn(conn) {
+	if grpccall.IsOwn(conn) {
 		return insecure.NewCredentials().ServerHandshake(conn)
 	}
 	if c.keys.Keys().Len() > 0 {

@@ -28,8 +28,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/skein-mesh/skein/internal/errorsize"
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -73,8 +72,8 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.MaxRecvMsgSize(MaxMessageSize),
 		grpc.MaxSendMsgSize(MaxMessageSize),
 		grpc.ForceServerCodecV2(serverCodec{newCodec()}),
-		grpc.ChainUnaryInterceptor(errorsize.Unary, rejectUnary),
-		grpc.ChainStreamInterceptor(errorsize.Stream, traceOpening(tel.Tracer), rejectStream),
+		grpc.ChainUnaryInterceptor(grpccall.LimitUnaryErrors, rejectUnary),
+		grpc.ChainStreamInterceptor(grpccall.LimitStreamErrors, traceOpening(tel.Tracer), rejectStream),
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -88,7 +87,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.ChainUnaryInterceptor(logUnary(log)),
 	}, extra...)...)
 	checks := health.NewServer()
-	healthv1.RegisterHealthServer(intake.New(0).Registrar(server), healthByService{checks, server})
+	healthv1.RegisterHealthServer(grpccall.NewBudget(0).Registrar(server), healthByService{checks, server})
 	reflection.Register(server)
 	return server, checks
 }

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/callchain"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -71,7 +71,7 @@ func (s Security) Server(rules apikey.Rules) []grpc.ServerOption {
 	options := slices.Concat(s.Gate(rules), s.localOnly(), s.cluster.server())
 	if s.tls != nil {
 		creds := byKeys{s.tls.ServerCredentials(true, s.refusals), s.tls.ServerCredentials(false, s.refusals), s.keys}
-		options = append(options, callchain.PortOnly(grpc.Creds(creds)))
+		options = append(options, grpccall.PortOnly(grpc.Creds(creds)))
 	}
 	return options
 }
@@ -93,7 +93,7 @@ func (s Security) Gate(rules apikey.Rules) []grpc.ServerOption {
 		return nil
 	}
 	gate := s.keys.Gate(rules, s.tls != nil, s.refusals)
-	return []grpc.ServerOption{callchain.Tap(gate.Tap), callchain.Unary(gate.Unary), callchain.Stream(gate.Stream)}
+	return []grpc.ServerOption{grpccall.Tap(gate.Tap), grpccall.Unary(gate.Unary), grpccall.Stream(gate.Stream)}
 }
 
 // Open reports whether calls that [Security.Gate] checks need no API key.

@@ -40,8 +40,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/skein-mesh/skein/internal/intake"
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -148,9 +147,9 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 	if deps.Joined == nil {
 		deps.Joined = func() bool { return true }
 	}
-	requests := intake.New(resources.MemoryLimit())
+	requests := grpccall.NewBudget(resources.MemoryLimit())
 	options := slices.Concat(deps.Security.Server(methods.Access()), service.Interceptors(),
-		[]grpc.ServerOption{requests.Streams(), meshcall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
+		[]grpc.ServerOption{requests.Streams(), grpccall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	public := requests.Registrar(server)
 	service.Register(public)

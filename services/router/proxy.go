@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/callstream"
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/steps"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -42,7 +42,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 
 // registerProxy adds the services with which edges and presence instances reach backends.
 func (r *Router) registerProxy() {
-	var unlimited *intake.Budget // the queues of handlers count these calls, so it only keeps strangers out
+	var unlimited *grpccall.Budget // the queues of handlers count these calls, so it only keeps strangers out
 	server := unlimited.Registrar(servers{r})
 	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))
 	handlerv1.RegisterChannelHandlerServer(server, r.handlers)

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
@@ -144,7 +144,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.edges = edges
 	r.sites = sites
 	r.guardSplit()
-	requests := intake.New(resources.MemoryLimit())
+	requests := grpccall.NewBudget(resources.MemoryLimit())
 	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
 	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
 	chain, err := r.newChain(publishes)

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
@@ -47,7 +47,7 @@ func (s presenceServer) List(
 		return nil, err
 	case owner != nil:
 		resp, err := owner.List(s.peers.forward(ctx), req)
-		return resp, meshcall.Forwarded(ctx, err)
+		return resp, grpccall.Forwarded(ctx, err)
 	case req.GetPageSize() > store.MaxPage:
 		return nil, status.Errorf(codes.InvalidArgument, "presence: page_size must be at most %d, got %d", store.MaxPage, req.GetPageSize())
 	}
@@ -124,7 +124,7 @@ func (s presenceServer) countAt(ctx context.Context, m cluster.Member, topics []
 	resp, err := client.Count(s.peers.forward(ctx), req)
 	switch {
 	case err != nil:
-		return meshcall.Forwarded(ctx, err)
+		return grpccall.Forwarded(ctx, err)
 	case len(resp.GetCounts()) != len(indexes):
 		return status.Errorf(codes.Internal, "presence: %s counted %d of %d topics", m.ID, len(resp.GetCounts()), len(indexes))
 	}
@@ -244,7 +244,7 @@ func (s presenceServer) Watch(
 	case err != nil:
 		return err
 	case owner != nil:
-		return meshcall.Forwarded(ctx, relay(s.peers.forward(ctx), owner, req, stream))
+		return grpccall.Forwarded(ctx, relay(s.peers.forward(ctx), owner, req, stream))
 	}
 	w := newWatcher(s.queues.backend)
 	var subscription *store.Subscription

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/internal/errorsize"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -135,7 +135,7 @@ func explain(o exchange.Outcome) *status.Status {
 }
 
 func publishError(s *status.Status) *routerv1.PublishError {
-	p := errorsize.Limit(s).Proto() // so that those of a batch fit into the 4 MiB that gRPC libraries accept
+	p := grpccall.LimitStatus(s).Proto() // so that those of a batch fit into the 4 MiB that gRPC libraries accept
 	return &routerv1.PublishError{Code: p.GetCode(), Message: p.GetMessage(), Details: p.GetDetails()}
 }
 

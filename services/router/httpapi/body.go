@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 )
 
 // readBody reads the request body. After an error it keeps the read deadline, so that
 // the server does not wait for the rest of the body.
-func readBody(w http.ResponseWriter, r *http.Request, claim *intake.Claim, limit int64, within time.Duration) ([]byte, error) {
+func readBody(w http.ResponseWriter, r *http.Request, claim *grpccall.Claim, limit int64, within time.Duration) ([]byte, error) {
 	if r.ContentLength == 0 {
 		return nil, nil
 	}
@@ -30,7 +30,7 @@ func readBody(w http.ResponseWriter, r *http.Request, claim *intake.Claim, limit
 		return nil, httpError{http.StatusUnsupportedMediaType, status.Error(codes.InvalidArgument, "the request body is compressed; send it without Content-Encoding")}
 	}
 	var refused error
-	body, err := intake.Read(r.Body, limit, r.ContentLength, func(size, buffered int64) error {
+	body, err := grpccall.ReadBody(r.Body, limit, r.ContentLength, func(size, buffered int64) error {
 		left := time.Until(deadline) // waiting for room is not the fault of the sender
 		_ = control.SetReadDeadline(time.Time{})
 		refused = claim.Grow(r.Context(), size, buffered)
@@ -43,7 +43,7 @@ func readBody(w http.ResponseWriter, r *http.Request, claim *intake.Claim, limit
 		_ = control.SetReadDeadline(time.Time{})
 	case refused != nil:
 		return nil, refused
-	case errors.Is(err, intake.ErrTooLarge):
+	case errors.Is(err, grpccall.ErrTooLarge):
 		return nil, httpError{http.StatusRequestEntityTooLarge, status.Errorf(codes.ResourceExhausted, "the request body is larger than %d bytes", limit)}
 	default:
 		return nil, status.Errorf(codes.InvalidArgument, "cannot read the request body: %v", err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/services/router/httpapi"
 )
@@ -62,8 +62,8 @@ func TestOnlyCompleteBodiesArePublished(t *testing.T) {
 
 func TestBodiesShareTheBudgetOfTheProcess(t *testing.T) {
 	const message = `{"topic":"t","event":"e"}`
-	b := &backend{budget: intake.New(1)} // has no room for waiting
-	s, others := serve(t, b), intake.Claim{Of: b.budget}
+	b := &backend{budget: grpccall.NewBudget(1)} // has no room for waiting
+	s, others := serve(t, b), grpccall.Claim{Of: b.budget}
 	large := message + strings.Repeat(" ", 1<<20)
 	for body, want := range map[string]int{large: 200, large + "?": 400} {
 		if got, text := s.call(t, "POST", "/v1/publish", body); got != want {
@@ -76,7 +76,7 @@ func TestBodiesShareTheBudgetOfTheProcess(t *testing.T) {
 	if got, text := s.call(t, "POST", "/v1/publish", large); got != 429 || !strings.Contains(text, "NOT_PUBLISHED") {
 		t.Errorf("a large request got %d %s", got, text)
 	}
-	if got, text := s.call(t, "POST", "/v1/publish", large[:intake.Medium]); got != 200 {
+	if got, text := s.call(t, "POST", "/v1/publish", large[:grpccall.MediumRequest]); got != 200 {
 		t.Errorf("a medium request got %d %s", got, text)
 	}
 }

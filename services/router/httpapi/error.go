@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 
-	"github.com/skein-mesh/skein/internal/errorsize"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/steps"
 )
 
@@ -38,7 +38,7 @@ type errorBody struct {
 // newErrorResponse returns the response for a gRPC status. If httpStatus is 0, it is
 // derived from the gRPC code.
 func newErrorResponse(s *status.Status, httpStatus int) *errorResponse {
-	s = errorsize.Limit(s)
+	s = grpccall.LimitStatus(s)
 	body := errorBody{
 		Code:    cmp.Or(httpStatus, runtime.HTTPStatusFromCode(s.Code())),
 		Status:  code.Code(s.Code()).String(), //nolint:gosec // gRPC has 17 codes

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -28,7 +28,7 @@ import (
 type backend struct {
 	routerv1.UnimplementedRouterServiceServer
 
-	budget *intake.Budget // of its server; may be nil
+	budget *grpccall.Budget // of its server; may be nil
 
 	steps []*routerv1.SubscribeResponse // of every subscription
 	fails error                         // returned by every call, and at the end of a subscription

@@ -27,7 +27,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/compat"
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -49,10 +49,10 @@ const MaxBody = 8 << 20
 
 // Timeouts of the HTTP server. The caller sets the timeout of a call.
 const (
-	headerTime = 5 * time.Second  // for the header to arrive
-	bodyTime   = intake.Patience  // for the body to arrive
-	idleTime   = 16 * time.Minute // between two requests of a connection; longer than that of load balancers
-	stopTime   = time.Second      // for requests in flight when the server stops
+	headerTime = 5 * time.Second       // for the header to arrive
+	bodyTime   = grpccall.ReadPatience // for the body to arrive
+	idleTime   = 16 * time.Minute      // between two requests of a connection; longer than that of load balancers
+	stopTime   = time.Second           // for requests in flight when the server stops
 )
 
 // Limits for the request body of a caller without a valid API key.
@@ -96,7 +96,7 @@ type Services struct {
 	Presence presencev1.PresenceServiceServer
 
 	Steps         *steps.Recent        // counts the requests that fail; may be nil
-	Requests      *intake.Budget       // shared with gRPC; nil for no limit
+	Requests      *grpccall.Budget     // shared with gRPC; nil for no limit
 	Compatibility *func() compat.Level // may be nil; a pointer keeps the type comparable
 	Solo          *solo.Process        // shortens the stop; nil in a fleet
 	LocalOnly     bool                 // without API keys, requests that a proxy has forwarded are refused

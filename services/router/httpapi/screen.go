@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/forwarded"
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
@@ -26,14 +26,14 @@ type screen struct {
 	steps  *steps.Recent
 	hosts  hostcheck.Names     // allowed Host headers if no API keys are configured
 	local  bool                // without API keys, only this machine is trusted
-	budget *intake.Budget      // for the bodies of known callers
+	budget *grpccall.Budget    // for the bodies of known callers
 	large  *semaphore.Weighted // bytes of the large requests that are being handled
 }
 
 // A call copies its request several times. So requests above largeBody bytes wait until
 // those in progress have at most largeBodies bytes.
 const (
-	largeBody   = intake.Medium
+	largeBody   = grpccall.MediumRequest
 	largeBodies = 2 * MaxBody
 )
 
@@ -51,7 +51,7 @@ func (s *screen) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	known, began := s.knows(r), time.Now()
 	limit, within := int64(MaxBody), bodyTime
-	claim := intake.Claim{Of: s.budget}
+	claim := grpccall.Claim{Of: s.budget}
 	defer claim.Release()
 	if !known {
 		claim.Of = nil

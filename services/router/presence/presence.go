@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
@@ -72,7 +72,7 @@ func forward[Request, Response any](
 	err = errNoInstance
 	for _, instance := range s.instances() {
 		resp, err = call(instance, ctx, req)
-		if err = meshcall.Forwarded(ctx, err); status.Code(err) != codes.Unavailable {
+		if err = grpccall.Forwarded(ctx, err); status.Code(err) != codes.Unavailable {
 			break
 		}
 	}
@@ -85,7 +85,7 @@ func (s *Server) Watch(req *presencev1.WatchRequest, stream grpc.ServerStreaming
 	for _, instance := range s.instances() {
 		var begun bool
 		begun, err = s.relay(req, instance, stream)
-		if err = meshcall.Forwarded(stream.Context(), err); begun || status.Code(err) != codes.Unavailable {
+		if err = grpccall.Forwarded(stream.Context(), err); begun || status.Code(err) != codes.Unavailable {
 			break
 		}
 	}

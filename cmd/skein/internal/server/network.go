@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/meshcall"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/rpc"
 )
@@ -131,7 +131,7 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 		return p
 	}
 	if guarded {
-		p.Listener = markingListener{tcp, meshcall.MarkBackend}
+		p.Listener = markingListener{tcp, grpccall.MarkBackend}
 	}
 	var err error
 	p.address, err = cluster.Reachable(tcp.Addr(), "")
@@ -142,7 +142,7 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 }
 
 // inner returns the listener for the other services.
-func (p *port) inner() net.Listener { return markingListener{p.memory, meshcall.MarkOwn} }
+func (p *port) inner() net.Listener { return markingListener{p.memory, grpccall.MarkOwn} }
 
 type markingListener struct {
 	net.Listener

@@ -1,6 +1,4 @@
-// Package intake bounds the memory of the requests that a process receives from backends, over HTTP
-// and gRPC together. A request claims its size before it is read, and waits while there is no room.
-package intake
+package grpccall
 
 import (
 	"cmp"
@@ -16,15 +14,18 @@ import (
 	"github.com/skein-mesh/skein/internal/limits"
 )
 
+// This file bounds the memory of the requests that a process receives from backends, over HTTP
+// and gRPC together. A request claims its size before it is read, and waits while there is no room.
+
 // Classes of requests, by their size in bytes.
 const (
 	small = 16 << 10 // These cost no more than their connection or goroutine, and never wait.
-	// Medium requests have their own room, so that they do not wait behind large ones.
-	Medium = 256 << 10
+	// Requests up to MediumRequest have their own room, so that they do not wait behind large ones.
+	MediumRequest = 256 << 10
 )
 
-// Patience limits the time for which a request waits for room, and then the time in which it has to arrive.
-const Patience = 30 * time.Second
+// ReadPatience limits the time for which a request waits for room, and then the time in which it has to arrive.
+const ReadPatience = 30 * time.Second
 
 // Budget is the memory for requests. nil has no limit. All methods may be called concurrently.
 type Budget struct {
@@ -39,9 +40,9 @@ type room struct {
 	maxWaiting int64
 }
 
-// New returns the budget of a process with a memory limit, which is 0 if it is unknown. The share of
+// NewBudget returns the budget of a process with a memory limit, which is 0 if it is unknown. The share of
 // admitted requests is small, because decoding and publishing copy each several times.
-func New(memory uint64) *Budget {
+func NewBudget(memory uint64) *Budget {
 	bytes := int64(cmp.Or(memory, 1<<30)) //nolint:gosec // the memory of a machine
 	admitted := max(bytes/16, limits.Request)
 	return &Budget{
@@ -59,7 +60,7 @@ func (r *room) enter(ctx context.Context, size, buffered int64) error {
 	if r.waiting.Add(buffered) > r.maxWaiting {
 		return errFull()
 	}
-	patient, cancel := context.WithTimeout(ctx, Patience)
+	patient, cancel := context.WithTimeout(ctx, ReadPatience)
 	defer cancel()
 	if r.admitted.Acquire(patient, size) != nil {
 		return cmp.Or(status.FromContextError(ctx.Err()).Err(), errFull())
@@ -106,7 +107,7 @@ func (c *Claim) Grow(ctx context.Context, size, buffered int64) error {
 	}
 	c.Release() // otherwise requests could wait for each other
 	r := &c.Of.large
-	if size <= Medium {
+	if size <= MediumRequest {
 		r = &c.Of.medium
 	}
 	if err := r.enter(ctx, size, buffered); err != nil {

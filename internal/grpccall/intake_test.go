@@ -1,4 +1,4 @@
-package intake_test
+package grpccall_test
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
@@ -19,9 +19,9 @@ import (
 const memory = 16 << 20
 
 // fill takes the room for large requests.
-func fill(t *testing.T, b *intake.Budget) *intake.Claim {
+func fill(t *testing.T, b *grpccall.Budget) *grpccall.Claim {
 	t.Helper()
-	c := &intake.Claim{Of: b}
+	c := &grpccall.Claim{Of: b}
 	if err := c.Grow(t.Context(), limits.Request, 1); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func fill(t *testing.T, b *intake.Budget) *intake.Claim {
 
 func TestWaitingHasBounds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := intake.New(memory)
+		b := grpccall.NewBudget(memory)
 		fill(t, b)
 		for _, c := range []struct {
 			name           string
@@ -38,11 +38,11 @@ func TestWaitingHasBounds(t *testing.T) {
 			code           codes.Code
 			after          time.Duration
 		}{
-			{"medium", intake.Medium, 1, codes.OK, 0},
-			{"large", intake.Medium + 1, 1, codes.ResourceExhausted, intake.Patience},
+			{"medium", grpccall.MediumRequest, 1, codes.OK, 0},
+			{"large", grpccall.MediumRequest + 1, 1, codes.ResourceExhausted, grpccall.ReadPatience},
 			{"without room to wait", limits.Request, memory, codes.ResourceExhausted, 0},
 		} {
-			claim, began := intake.Claim{Of: b}, time.Now()
+			claim, began := grpccall.Claim{Of: b}, time.Now()
 			if err := claim.Grow(t.Context(), c.size, c.buffered); status.Code(err) != c.code || time.Since(began) != c.after {
 				t.Errorf("%s: %v after %s", c.name, err, time.Since(began))
 			}
@@ -60,14 +60,14 @@ func TestReadClaimsBeforeItGrows(t *testing.T) {
 		{0, -1, nil, nil},
 		{100, limit, nil, nil},
 		{500_000, 500_000, []int64{500_000}, nil},
-		{100_000, -1, []int64{intake.Medium}, nil},
-		{limit, -1, []int64{intake.Medium, limit}, nil},
-		{limit + 1, -1, []int64{intake.Medium, limit}, intake.ErrTooLarge},
-		{1, limit + 1, nil, intake.ErrTooLarge},
+		{100_000, -1, []int64{grpccall.MediumRequest}, nil},
+		{limit, -1, []int64{grpccall.MediumRequest, limit}, nil},
+		{limit + 1, -1, []int64{grpccall.MediumRequest, limit}, grpccall.ErrTooLarge},
+		{1, limit + 1, nil, grpccall.ErrTooLarge},
 	} {
 		var claims []int64
 		text := strings.Repeat("x", int(c.sent))
-		body, err := intake.Read(strings.NewReader(text), limit, c.announced, func(size, _ int64) error {
+		body, err := grpccall.ReadBody(strings.NewReader(text), limit, c.announced, func(size, _ int64) error {
 			claims = slices.Compact(append(claims, size))
 			return nil
 		})

@@ -1,6 +1,4 @@
-// Package bounds rejects protobuf messages that would need far more memory than their size, before
-// they are decoded.
-package bounds
+package grpccall
 
 import (
 	"encoding/binary"
@@ -13,6 +11,9 @@ import (
 
 	"github.com/skein-mesh/skein/internal/limits"
 )
+
+// This file rejects protobuf messages that would need far more memory than their size, before
+// they are decoded.
 
 const (
 	// maxFields limits the time for a message that repeats a field or has unknown ones.
@@ -58,8 +59,8 @@ type reader struct {
 	lists map[protoreflect.FieldDescriptor]int // lengths so far; nil unless the message belongs to the API
 }
 
-// Check returns a [ExceededError] at the first field that exceeds a limit.
-func Check(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
+// CheckBounds returns a [ExceededError] at the first field that exceeds a limit.
+func CheckBounds(data mem.BufferSlice, message protoreflect.MessageDescriptor) error {
 	b := reader{wire: data.Reader(), batch: IsBatch(message), maxElements: limits.Elements}
 	defer b.wire.Close() //nolint:errcheck // it only releases the buffers
 	if b.batch {

@@ -1,7 +1,4 @@
-// Package meshcall has the gRPC metadata that services add to their calls of each other. Routers
-// never pass it on, so a backend can neither read nor forge it. It also marks the connections
-// of a process that contains all services, and translates the errors of forwarded calls.
-package meshcall
+package grpccall
 
 import (
 	"context"
@@ -10,8 +7,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-
-	"github.com/skein-mesh/skein/internal/callchain"
 )
 
 const addresseeName = "skein-addressee-bin" // the suffix allows any characters
@@ -26,7 +21,7 @@ func To(ctx context.Context, id string) context.Context {
 // After a crash, a process with a new id can have the same address, and others connect to both ids
 // until gossip reports the failure. Each stream for the earlier id would replace the right one.
 func CheckAddressee(id string) grpc.ServerOption {
-	return callchain.Stream(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	return Stream(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		for _, want := range metadata.ValueFromIncomingContext(stream.Context(), addresseeName) {
 			if want != "" && want != id {
 				return status.Errorf(codes.FailedPrecondition, "the address belongs to %q instead of %q", id, want)

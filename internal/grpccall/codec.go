@@ -1,4 +1,4 @@
-package bounds
+package grpccall
 
 import (
 	"runtime"
@@ -26,7 +26,7 @@ type codec struct {
 	large *sync.Mutex
 }
 
-// NewCodec returns a codec for protobuf that calls [Check].
+// NewCodec returns a codec for protobuf that calls [CheckBounds].
 func NewCodec() encoding.CodecV2 { return codec{encoding.GetCodecV2(proto.Name), new(sync.Mutex)} }
 
 // Name implements [encoding.CodecV2]. It is empty, so that calls keep the plain content type.
@@ -39,7 +39,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	message := m.ProtoReflect().Descriptor()
-	if err := Check(data, message); err != nil {
+	if err := CheckBounds(data, message); err != nil {
 		return err
 	}
 	if data.Len() > largeMessage && !IsBatch(message) {

@@ -1,4 +1,4 @@
-package callchain_test
+package grpccall_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/skein-mesh/skein/internal/callchain"
+	"github.com/skein-mesh/skein/internal/grpccall"
 )
 
 // callServer makes one unary call of a server with the options.
@@ -51,9 +51,9 @@ func TestEachEntranceHasTheLinksInOrder(t *testing.T) {
 			t.Errorf("%s: passed %q, want %q", entrance, got, want)
 		}
 	}
-	chain, err := callchain.New(
-		callchain.Unary(noting("key")), callchain.PortOnly(callchain.Unary(noting("cluster"))),
-		callchain.Unary(noting("audit")), callchain.Unary(noting("wait")))
+	chain, err := grpccall.NewChain(
+		grpccall.Unary(noting("key")), grpccall.PortOnly(grpccall.Unary(noting("cluster"))),
+		grpccall.Unary(noting("audit")), grpccall.Unary(noting("wait")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestEachEntranceHasTheLinksInOrder(t *testing.T) {
 }
 
 func TestAnOptionOfGRPCIsNoLink(t *testing.T) {
-	if _, err := callchain.New(grpc.ChainUnaryInterceptor()); err == nil {
+	if _, err := grpccall.NewChain(grpc.ChainUnaryInterceptor()); err == nil {
 		t.Error("got no error, want one for an interceptor that direct calls would miss")
 	}
 }

@@ -1,4 +1,4 @@
-package intake
+package grpccall
 
 import (
 	"context"
@@ -90,7 +90,7 @@ func discard(ctx context.Context) {
 	if !ok {
 		return
 	}
-	patience := Patience
+	patience := ReadPatience
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
 	}
@@ -127,9 +127,9 @@ func (c *Claim) await(w wire, size int) (mem.BufferSlice, error) {
 		select {
 		case err := <-done:
 			return data, err
-		case <-time.After(Patience):
+		case <-time.After(ReadPatience):
 			if c.room.waiting.Load() > 0 {
-				return nil, status.Errorf(codes.DeadlineExceeded, "the request did not arrive within %s", Patience)
+				return nil, status.Errorf(codes.DeadlineExceeded, "the request did not arrive within %s", ReadPatience)
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func (c *Claim) inflate(ctx context.Context, data mem.BufferSlice, compressor en
 	if pooled, ok := r.(io.Closer); ok {
 		defer pooled.Close() //nolint:errcheck // the same
 	}
-	plain, err := Read(r, limits.Request, -1, func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) })
+	plain, err := ReadBody(r, limits.Request, -1, func(size, buffered int64) error { return c.Grow(ctx, size, buffered+int64(data.Len())) })
 	if errors.Is(err, ErrTooLarge) {
 		return nil, tooLarge(ctx, "grpc: received message after decompression larger than max %d", limits.Request)
 	}

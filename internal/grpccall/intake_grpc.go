@@ -1,4 +1,4 @@
-package intake
+package grpccall
 
 import (
 	"context"
@@ -8,14 +8,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding"
-
-	"github.com/skein-mesh/skein/internal/bounds"
 )
 
 // Registrar returns a registrar for server. The requests of its unary methods count until their
 // calls return. Interceptors could not do that, because they run after a request was read.
 func (b *Budget) Registrar(server grpc.ServiceRegistrar) grpc.ServiceRegistrar {
-	return registrar{server, b, bounds.NewCodec()}
+	return registrar{server, b, NewCodec()}
 }
 
 // SmallWindow returns an option with which a request that waits stays with its sender, so that many more
@@ -64,7 +62,7 @@ func withoutService(checks grpc.UnaryServerInterceptor) grpc.UnaryServerIntercep
 // Streams returns an option with which the request of a subscription counts until it is decoded.
 // Its interceptor precedes all chained ones, so that they see the request.
 func (b *Budget) Streams() grpc.ServerOption {
-	codec := bounds.NewCodec()
+	codec := NewCodec()
 	return grpc.StreamInterceptor(func(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		if info.IsClientStream {
 			return handle(service, stream)

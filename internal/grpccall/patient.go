@@ -1,4 +1,4 @@
-package meshcall
+package grpccall
 
 import "context"
 

@@ -1,10 +1,4 @@
-// Package callchain puts the checks around the calls of an API into one order, for all ways in which
-// a call can arrive: at the gRPC port, through the HTTP gateway, or as a function call.
-//
-// The links of a chain are also options of a gRPC server, so a server with one entrance needs no
-// [Chain]. But gRPC does not reveal the interceptor in its own options. A chain therefore accepts
-// only the links of this package, and no check can miss an entrance by mistake.
-package callchain
+package grpccall
 
 import (
 	"context"
@@ -13,6 +7,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/tap"
 )
+
+// This file puts the checks around the calls of an API into one order, for all ways in which
+// a call can arrive: at the gRPC port, through the HTTP gateway, or as a function call.
+//
+// The links of a chain are also options of a gRPC server, so a server with one entrance needs no
+// [Chain]. But gRPC does not reveal the interceptor in its own options. A chain therefore accepts
+// only the links of this package, and no check can miss an entrance by mistake.
 
 type link struct {
 	grpc.ServerOption
@@ -45,8 +46,8 @@ func PortOnly(option grpc.ServerOption) grpc.ServerOption {
 // Chain is a list of links. A call passes them from the first to the last.
 type Chain struct{ links []link }
 
-// New returns an error for an option that is not a link.
-func New(options ...grpc.ServerOption) (Chain, error) {
+// NewChain returns an error for an option that is not a link.
+func NewChain(options ...grpc.ServerOption) (Chain, error) {
 	var c Chain
 	for i, option := range options {
 		l, ok := option.(link)

@@ -1,17 +1,17 @@
-package intake
+package grpccall
 
 import (
 	"errors"
 	"io"
 )
 
-// ErrTooLarge is returned by [Read] for a request above its limit.
+// ErrTooLarge is returned by [ReadBody] for a request above its limit.
 var ErrTooLarge = errors.New("the request is too large")
 
-// Read reads a request of at most limit bytes. length is -1 if it is unknown. The buffer grows with
+// ReadBody reads a request of at most limit bytes. length is -1 if it is unknown. The buffer grows with
 // the received data, each time after a call of grow with the arguments of [Claim.Grow]. So a sender
 // that only announces a large request takes no room.
-func Read(r io.Reader, limit, length int64, grow func(size, buffered int64) error) ([]byte, error) {
+func ReadBody(r io.Reader, limit, length int64, grow func(size, buffered int64) error) ([]byte, error) {
 	if length > limit {
 		return nil, ErrTooLarge
 	}
@@ -35,8 +35,8 @@ func Read(r io.Reader, limit, length int64, grow func(size, buffered int64) erro
 			continue
 		}
 		next, claimed := min(4*(received-1), most), most
-		if length < 0 && next <= Medium {
-			claimed = min(Medium, most)
+		if length < 0 && next <= MediumRequest {
+			claimed = min(MediumRequest, most)
 		}
 		if err := grow(claimed, received); err != nil {
 			return nil, err

@@ -1,4 +1,4 @@
-package intake_test
+package grpccall_test
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/skein-mesh/skein/internal/intake"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
@@ -49,7 +49,7 @@ func (c countedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func serve(t *testing.T, b *intake.Budget, options ...grpc.ServerOption) *client {
+func serve(t *testing.T, b *grpccall.Budget, options ...grpc.ServerOption) *client {
 	t.Helper()
 	listener, c := bufconn.Listen(1<<16), new(client)
 	server := grpc.NewServer(append([]grpc.ServerOption{b.Streams(), grpc.StaticStreamWindowSize(limits.Window)}, options...)...)
@@ -91,7 +91,7 @@ func megabytes(n int) string { return strings.Repeat("x", n<<20) }
 func TestCallsWaitUnreadOrAreRefused(t *testing.T) {
 	for method, served := range map[string]codes.Code{unary: handled, stream: codes.OK} {
 		bubble.Test(t, func(t *testing.T) {
-			b := intake.New(memory)
+			b := grpccall.NewBudget(memory)
 			c, others := serve(t, b), fill(t, b)
 			waiting := []grpc.ClientStream{c.send(t, method, megabytes(4)), c.send(t, method, megabytes(4))}
 			if n := c.written.Load(); n > 3*limits.Window {
@@ -113,7 +113,7 @@ func TestCallsWaitUnreadOrAreRefused(t *testing.T) {
 
 func TestOversizedRequestTellsRetryPoliciesToStop(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		call := serve(t, intake.New(memory)).send(t, unary, megabytes(17))
+		call := serve(t, grpccall.NewBudget(memory)).send(t, unary, megabytes(17))
 		code, pushback := result(call), strings.Join(call.Trailer().Get("grpc-retry-pushback-ms"), ",")
 		if header, _ := call.Header(); code != codes.ResourceExhausted || pushback != "-1" || header != nil {
 			t.Errorf("got %s, the header %v and the pushback %q, want only a trailer with the pushback -1", code, header, pushback)
@@ -123,7 +123,7 @@ func TestOversizedRequestTellsRetryPoliciesToStop(t *testing.T) {
 
 func TestARequestIsReadBeforeItsRejection(t *testing.T) {
 	stranger := grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) {
-		return intake.FromStranger(ctx), nil
+		return grpccall.FromStranger(ctx), nil
 	})
 	denied := grpc.ChainStreamInterceptor(func(any, grpc.ServerStream, *grpc.StreamServerInfo, grpc.StreamHandler) error {
 		return status.Error(codes.PermissionDenied, "no")
@@ -140,7 +140,7 @@ func TestARequestIsReadBeforeItsRejection(t *testing.T) {
 		{denied, stream, 4, codes.PermissionDenied},
 	} {
 		bubble.Test(t, func(t *testing.T) {
-			b := intake.New(memory)
+			b := grpccall.NewBudget(memory)
 			c, began := serve(t, b, want.option), time.Now()
 			call := c.send(t, want.method, megabytes(want.size))
 			fill(t, b) // it has taken no room
@@ -156,7 +156,7 @@ func TestOversizedRequestThatStallsIsRejectedBeforeItsDeadline(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		call, err := serve(t, intake.New(memory)).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, unary)
+		call, err := serve(t, grpccall.NewBudget(memory)).NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, unary)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +169,7 @@ func TestOversizedRequestThatStallsIsRejectedBeforeItsDeadline(t *testing.T) {
 
 func TestASmallWindowLetsMoreCallsWait(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := intake.New(memory)
+		b := grpccall.NewBudget(memory)
 		c, others := serve(t, b, b.SmallWindow()), fill(t, b)
 		waiting := make([]grpc.ClientStream, 30)
 		for i := range waiting {
@@ -194,7 +194,7 @@ func (o *opaque) RegisterService(service *grpc.ServiceDesc, _ any) { o.service =
 
 func TestCallsWorkWithAnUnknownTransport(t *testing.T) {
 	server, checks, decoded := new(opaque), health.NewServer(), false
-	healthv1.RegisterHealthServer(intake.New(memory).Registrar(server), checks)
+	healthv1.RegisterHealthServer(grpccall.NewBudget(memory).Registrar(server), checks)
 	_, err := server.service.Methods[0].Handler(checks, t.Context(), func(any) error { decoded = true; return nil }, nil)
 	if err != nil || !decoded {
 		t.Errorf("got %v; decoded: %t", err, decoded)
@@ -203,10 +203,10 @@ func TestCallsWorkWithAnUnknownTransport(t *testing.T) {
 
 func TestAStalledSenderYieldsOnlyToWaitingCalls(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := intake.New(memory)
+		b := grpccall.NewBudget(memory)
 		c := serve(t, b)
 		slow, stalled := c.send(t, unary, megabytes(1)), c.send(t, unary, megabytes(1))
-		time.Sleep(2*intake.Patience + time.Second) // virtual time
+		time.Sleep(2*grpccall.ReadPatience + time.Second) // virtual time
 		if got := result(slow); got != handled {
 			t.Errorf("the slow call got %s", got)
 		}
@@ -219,7 +219,7 @@ func TestAStalledSenderYieldsOnlyToWaitingCalls(t *testing.T) {
 
 func TestUnusualRequests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := intake.New(memory)
+		b := grpccall.NewBudget(memory)
 		c, packed := serve(t, b), grpc.UseCompressor(gzip.Name)
 		expect := func(name string, call grpc.ClientStream, want codes.Code) {
 			if got := result(call); got != want {
@@ -243,7 +243,9 @@ func TestLargeRequestsOfStrangersReachOnlyTheChecks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var checked atomic.Bool
 		c := serve(t, nil,
-			grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) { return intake.FromStranger(ctx), nil }),
+			grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) {
+				return grpccall.FromStranger(ctx), nil
+			}),
 			grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 				checked.Store(true)
 				return next(ctx, req)

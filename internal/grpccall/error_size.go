@@ -1,6 +1,4 @@
-// Package errorsize keeps the errors of the API small, however large their request was. gRPC sends an error in
-// headers, and proxies and libraries replace one that exceeds their limit by an error of their own.
-package errorsize
+package grpccall
 
 import (
 	"context"
@@ -17,20 +15,24 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
+// This file keeps the errors of the API small, however large their request was. gRPC sends an error in
+// headers, and proxies and libraries replace one that exceeds their limit by an error of their own.
+
 // Sizes in bytes, as they are sent.
 const (
-	// Max applies to the message and the details together. nginx has the lowest limit, with 4 KiB for all headers.
-	Max = 3 << 10
+	// MaxErrorBytes applies to the message and the details together. nginx has the lowest limit, with 4 KiB for all
+	// headers.
+	MaxErrorBytes = 3 << 10
 
 	maxMessage = 800 // of an error that is too large; the details contain it again
 	maxField   = 300 // for the name or the description of an invalid field
 )
 
-// Limit returns s if it has at most [Max] bytes. Otherwise the middle of its message is left out, and so are the
-// details and invalid fields that do not fit. The code always stays.
-func Limit(s *status.Status) *status.Status {
+// LimitStatus returns s if it has at most [MaxErrorBytes] bytes. Otherwise the middle of its message is left out,
+// and so are the details and invalid fields that do not fit. The code always stays.
+func LimitStatus(s *status.Status) *status.Status {
 	whole := s.Proto()
-	if whole == nil || utf8.ValidString(whole.GetMessage()) && size(whole) <= Max {
+	if whole == nil || utf8.ValidString(whole.GetMessage()) && size(whole) <= MaxErrorBytes {
 		return s
 	}
 	short := &spb.Status{Code: whole.GetCode(), Message: shorten(whole.GetMessage(), maxMessage)}
@@ -63,7 +65,8 @@ func firstFields(s *spb.Status, all *errdetails.BadRequest) (detail *anypb.Any) 
 }
 
 func fits(s *spb.Status, detail *anypb.Any) bool {
-	return size(&spb.Status{Code: s.GetCode(), Message: s.GetMessage(), Details: append(s.GetDetails(), detail)}) <= Max
+	larger := &spb.Status{Code: s.GetCode(), Message: s.GetMessage(), Details: append(s.GetDetails(), detail)}
+	return size(larger) <= MaxErrorBytes
 }
 
 // size returns the length of the headers grpc-message and grpc-status-details-bin.
@@ -108,19 +111,21 @@ func limitError(err error) error {
 	if !ok { // as gRPC converts it
 		s = status.FromContextError(err)
 	}
-	if short := Limit(s); short != s {
+	if short := LimitStatus(s); short != s {
 		return short.Err()
 	}
 	return err
 }
 
-// Unary is a [grpc.UnaryServerInterceptor] that applies [Limit].
-func Unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// LimitUnaryErrors is a [grpc.UnaryServerInterceptor] that applies [LimitStatus].
+func LimitUnaryErrors(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	resp, err := handle(ctx, req)
 	return resp, limitError(err)
 }
 
-// Stream is a [grpc.StreamServerInterceptor] that applies [Limit].
-func Stream(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+// LimitStreamErrors is a [grpc.StreamServerInterceptor] that applies [LimitStatus].
+func LimitStreamErrors(
+	service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler,
+) error {
 	return limitError(handle(service, stream))
 }

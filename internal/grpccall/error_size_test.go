@@ -1,4 +1,4 @@
-package errorsize_test
+package grpccall_test
 
 import (
 	"encoding/base64"
@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/skein-mesh/skein/internal/errorsize"
+	"github.com/skein-mesh/skein/internal/grpccall"
 )
 
 // sent returns the size of an error in the headers of gRPC.
@@ -44,12 +44,12 @@ func TestAnErrorFitsAndKeepsWhatClientsNeed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := errorsize.Limit(whole)
+		s := grpccall.LimitStatus(whole)
 		text, details := s.Message(), fmt.Sprint(s.Details())
 		switch {
-		case sent(whole) <= errorsize.Max && s != whole:
+		case sent(whole) <= grpccall.MaxErrorBytes && s != whole:
 			t.Errorf("an error of %d bytes has changed", sent(whole))
-		case sent(s) > errorsize.Max || s.Code() != codes.NotFound:
+		case sent(s) > grpccall.MaxErrorBytes || s.Code() != codes.NotFound:
 			t.Errorf("got %s in %d bytes", s.Code(), sent(s))
 		case !utf8.ValidString(text) || !strings.HasPrefix(text, "topic ") || !strings.HasSuffix(text, ": unknown"):
 			t.Errorf("got the message %q", text)
@@ -61,8 +61,8 @@ func TestAnErrorFitsAndKeepsWhatClientsNeed(t *testing.T) {
 
 func TestBytesThatAreNoTextCountAsTheyAreSent(t *testing.T) {
 	// gRPC sends each of them as an encoded U+FFFD, in nine bytes.
-	s := errorsize.Limit(status.New(codes.Internal, strings.Repeat("\xffx", 500)))
-	if !utf8.ValidString(s.Message()) || sent(s) > errorsize.Max {
+	s := grpccall.LimitStatus(status.New(codes.Internal, strings.Repeat("\xffx", 500)))
+	if !utf8.ValidString(s.Message()) || sent(s) > grpccall.MaxErrorBytes {
 		t.Errorf("got %q", s.Message())
 	}
 }
