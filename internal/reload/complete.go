@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/rulechange"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
@@ -111,7 +111,7 @@ func opened(running, next conf.Config, lost []string) string {
 	for _, was := range effective(running) {
 		row := fmt.Sprintf("namespaces[%q]", was.Topics)
 		is := set.Of(claim.ReplaceAllString(was.Topics, "\x00"))
-		if is != nil && rulechange.Of(is, &was).Looser && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
+		if is != nil && topicrules.EffectsOf(is, &was).Looser && slices.ContainsFunc(lost, func(key string) bool { return strings.HasPrefix(key, row) }) {
 			return was.Topics
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 )
 
 // sharedOption says what it means that processes differ in an option that they report by its value.
@@ -62,7 +62,7 @@ func options(f Fleet) []Finding {
 			delete(withoutPresence, p.ID)
 		}
 		if about.harmless || differences(withoutPresence, describe) == "" {
-			check = openness.Uneven
+			check = topicrules.Uneven
 		}
 		all = append(all, Finding{check, name, "processes differ in " + name + ": " + text, about.meaning, about.do})
 	}
@@ -103,7 +103,7 @@ func services(f Fleet) []Finding {
 		agree := slices.ContainsFunc(edges, func(value string) bool { return slices.Contains(routers, value) })
 		if !agree && len(edges) > 0 && len(routers) > 0 {
 			all = append(all, Finding{
-				openness.Uneven, key.text, "edges and routers differ in " + key.text, meaning,
+				topicrules.Uneven, key.text, "edges and routers differ in " + key.text, meaning,
 				"Give edges and routers the same value, usually with the same file.",
 			})
 		}

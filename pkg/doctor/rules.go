@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -26,7 +26,7 @@ func addRules(f *Fleet, id, group string, node *adminv1.NodeInfo) {
 	if c := node.GetConfiguration(); len(c.GetRules()) > 0 {
 		digests := maps.Clone(c.GetRules())
 		if connect := c.GetConnectInFile(); connect != "" && node.GetService() == "router" {
-			digests[openness.ConnectInFile] = connect
+			digests[topicrules.ConnectInFile] = connect
 		}
 		f.Rules = append(f.Rules, Rules{id, node.GetService(), group, c.GetLoaded().AsTime(), digests})
 	}
@@ -158,7 +158,7 @@ func (k ruleKey) value(r Rules) string {
 func (k ruleKey) circle(r Rules) (string, bool) {
 	hasElement := r.Digests[k.element] != ""
 	switch {
-	case r.Digests[k.option] == "", k.option == openness.ConnectInFile: // another service or version
+	case r.Digests[k.option] == "", k.option == topicrules.ConnectInFile: // another service or version
 		return "", false
 	case slices.Contains([]string{"log_level", "watch_config", "group", "capacity", "max_connections"}, k.option), strings.HasPrefix(k.option, "trace_"):
 		return "", false // operators set them for single processes
@@ -197,7 +197,7 @@ func mixedRules(f Fleet) []Finding {
 		})
 	}
 	for _, w := range weak {
-		if slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, openness.OpenEdge) }) {
+		if slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, topicrules.OpenEdge) }) {
 			all = append(all, w.finding())
 		}
 	}

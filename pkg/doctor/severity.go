@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
-	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -42,11 +42,11 @@ var severities = map[Check]Severity{ //nolint:gochecknoglobals // a constant tab
 	UnreachablePresence:  {fleetv1.Level_LEVEL_TROUBLE, usualDelay, "skeinprocessdown"},
 	ViewDisagreement:     {fleetv1.Level_LEVEL_TROUBLE, 2 * usualDelay, "skeinviewsdisagree"},
 
-	openness.WithoutRules: {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinedgenotready"},
-	openness.OpenEdge:     {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinrulesdiffer"},
-	openness.Uneven:       {fleetv1.Level_LEVEL_NOTICE, 3 * usualDelay, otherProblems},
-	steps.LimitReached:    {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
-	openness.Weaker:       {fleetv1.Level_LEVEL_NOTICE, 3 * usualDelay, "skeinrulesdiffer"},
+	topicrules.WithoutRules: {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinedgenotready"},
+	topicrules.OpenEdge:     {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinrulesdiffer"},
+	topicrules.Uneven:       {fleetv1.Level_LEVEL_NOTICE, 3 * usualDelay, otherProblems},
+	steps.LimitReached:      {fleetv1.Level_LEVEL_NOTICE, 0, otherProblems},
+	topicrules.Weaker:       {fleetv1.Level_LEVEL_NOTICE, 3 * usualDelay, "skeinrulesdiffer"},
 
 	"configuration-rejected": {fleetv1.Level_LEVEL_TROUBLE, 0, "skeinconfiginvalid"},
 

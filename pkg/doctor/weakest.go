@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 )
 
 // weakness is what some processes allow and others do not.
@@ -23,18 +23,20 @@ func (f Fleet) hasFound(id string, check Check) bool {
 // rulesInEffect omits the edges that stay unready for lack of rules. They allow nothing, and must not outvote
 // the edges that are right.
 func (f Fleet) rulesInEffect() []Rules {
-	return slices.DeleteFunc(slices.Clone(f.Rules), func(r Rules) bool { return f.hasFound(r.ID, openness.WithoutRules) })
+	return slices.DeleteFunc(slices.Clone(f.Rules), func(r Rules) bool {
+		return f.hasFound(r.ID, topicrules.WithoutRules)
+	})
 }
 
 // weaknesses compares each process with the others.
 func weaknesses(variants []*variant) []weakness {
-	rules := make([]openness.Rules, len(variants))
+	rules := make([]topicrules.Rules, len(variants))
 	for i, v := range variants {
-		rules[i] = openness.Read(v.Digests)
+		rules[i] = topicrules.Read(v.Digests)
 	}
 	found := map[string]weakness{}
 	for i, v := range variants {
-		allowed, restricted := openness.Allowances{}, false
+		allowed, restricted := topicrules.Allowances{}, false
 		for j, other := range variants {
 			switch {
 			case i == j, v.Service != "edge":
@@ -72,7 +74,7 @@ func (w weakness) sentence() string { return "At " + some(w.ids, 10) + ", " + w.
 // finding describes a weakness that no [MixedRules] explains. Only an omission is certainly a mistake: edges
 // may have another list than their routers, and a group may have other clients.
 func (w weakness) finding() Finding {
-	check := Check(openness.Weaker)
+	check := Check(topicrules.Weaker)
 	if w.omitted {
 		check = MixedRules
 	}

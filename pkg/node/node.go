@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -109,7 +109,7 @@ func (n *Node) Share(name, value string) {
 
 // isNote reports whether a finding is a note that skein doctor 0.7.0 would take for a fault.
 func isNote(f *adminv1.Finding) bool {
-	return slices.Contains([]string{steps.LimitReached, openness.Uneven, solo.SecondServer}, f.GetCheck())
+	return slices.Contains([]string{steps.LimitReached, topicrules.Uneven, solo.SecondServer}, f.GetCheck())
 }
 
 // ID of the process.

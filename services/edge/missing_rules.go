@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/loglimit"
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -54,9 +54,9 @@ func (e *Edge) conflictFindings() []*adminv1.Finding {
 	if c.Rule == "" || !c.Held && !e.openByOmission.Load() {
 		return nil
 	}
-	check, meaning := openness.OpenEdge, "Anybody who can connect to this edge can join, read and push to every topic."
+	check, meaning := topicrules.OpenEdge, "Anybody who can connect to this edge can join, read and push to every topic."
 	if c.Held {
-		check = openness.WithoutRules
+		check = topicrules.WithoutRules
 		meaning = "It stays unready and rejects all clients, because anybody could join every topic there."
 	}
 	return []*adminv1.Finding{{

@@ -3,7 +3,7 @@ package edge
 import (
 	"time"
 
-	"github.com/skein-mesh/skein/internal/rulechange"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/edge/admit"
@@ -57,7 +57,7 @@ func (p pacer) cost(c conn, before *namespace.Set) (cost pacing.Cost) {
 		if ns == nil || ns.Join != namespace.JoinHandler {
 			continue
 		}
-		if before == nil || before.Of(topic) == nil || rulechange.Of(ns, before.Of(topic)).Rejoin {
+		if before == nil || before.Of(topic) == nil || topicrules.EffectsOf(ns, before.Of(topic)).Rejoin {
 			cost = append(cost, ns.Topics)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
-	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
@@ -135,7 +135,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	hello := &meshv1.Hello{Id: self.ID, Incarnation: self.Incarnation, Version: self.Version, Histories: options.HistoryRules, Chains: true, KeepsInterests: true, Cuts: true}
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log, Status: r.status})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
-	edges.SetRestriction(openness.Restriction(first.topics.All()))
+	edges.SetRestriction(topicrules.Restriction(first.topics.All()))
 	if err := observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}

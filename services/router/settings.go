@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/skein-mesh/skein/internal/compat"
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/services/router/internal/handlers"
@@ -33,7 +33,7 @@ func newSettings(cfg Config, previous *handlers.Routes) (*settings, error) {
 	}
 	return &settings{
 		topics: topics, events: cfg.BackendEvents, routes: routes, level: cfg.Compatibility,
-		summary: openness.Summary(topics.All()),
+		summary: topicrules.Summary(topics.All()),
 	}, nil
 }
 
@@ -73,7 +73,7 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 	}
 	before := r.settings.Swap(next)
 	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.Histories != nil))
-	r.edges.SetRestriction(openness.Restriction(next.topics.All()))
+	r.edges.SetRestriction(topicrules.Restriction(next.topics.All()))
 	replaceKeys()
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())
 	r.node.Share("supabase", strconv.FormatBool(cfg.Supabase))

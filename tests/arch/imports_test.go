@@ -9,7 +9,7 @@ import (
 // pure lists the packages that make decisions. They do no I/O, so that a whole fleet runs
 // in virtual time. This rule does not apply to their tests.
 var pure = []string{
-	"cmd/skein/sequence/", "internal/follow/", "internal/retention/", "internal/rulechange/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
+	"cmd/skein/sequence/", "internal/follow/", "internal/topicrules/", "pkg/backlog/", "pkg/channel/", "pkg/grant/", "pkg/latency/", "pkg/namespace/", "pkg/phx/", "pkg/queue/", "pkg/ring/", "pkg/wsframe/",
 	"services/edge/internal/dialect/", "services/edge/internal/gate/", "services/edge/internal/latest/", "services/edge/internal/protocol/", "services/edge/internal/rights/",
 	"services/edge/hints/", "services/edge/hub/", "services/edge/session/", "services/router/exchange/", "services/router/history/",
 	"services/router/internal/fanout/", "services/router/internal/ledger/", "services/router/internal/ownership/", "services/router/internal/publish/",

@@ -13,9 +13,9 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/keyfile"
-	"github.com/skein-mesh/skein/internal/openness"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
@@ -110,7 +110,7 @@ func isExample(f doctor.Finding) bool { return f.Check == keyfile.ExampleCheck }
 func isDoubtful(f doctor.Finding) bool { return strings.Contains(f.Text, keyfile.Doubtful) }
 
 // isWeaker reports whether f is about an edge that was given weaker rules, perhaps on purpose. It is a note.
-func isWeaker(f doctor.Finding) bool { return f.Check == openness.Weaker }
+func isWeaker(f doctor.Finding) bool { return f.Check == topicrules.Weaker }
 
 // isCopy reports whether f is about another copy of skein serve. Only a client attests to that, so it is a note.
 func isCopy(f doctor.Finding) bool { return f.Check == solo.SecondServer }
@@ -123,7 +123,7 @@ func isUnchecked(f doctor.Finding) bool { return f.Check == "history-wait-unchec
 // clients were refused or sent a burst, so f does not change the exit code.
 func isNote(f doctor.Finding) bool {
 	notes := []doctor.Check{steps.Refuses, "handler-rejects-all", "handler-queues", "handler-saturated"}
-	notes = append(notes, steps.LimitReached, openness.Uneven) // Only the operator knows whether they matter.
+	notes = append(notes, steps.LimitReached, topicrules.Uneven) // Only the operator knows whether they matter.
 	return isCopy(f) || isWeaker(f) || isLoose(f) || isExample(f) || isUnchecked(f) || slices.Contains(notes, f.Check)
 }
 

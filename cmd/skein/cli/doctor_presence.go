@@ -3,7 +3,7 @@ package cli
 import (
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
 
@@ -13,7 +13,7 @@ func openPresence(f doctor.Fleet, withTLS bool) []doctor.Finding {
 	var open []string
 	protected := false
 	for _, r := range f.Rules {
-		switch needsKey := openness.Read(r.Digests).NeedsAPIKey(); {
+		switch needsKey := topicrules.Read(r.Digests).NeedsAPIKey(); {
 		case r.Service == "router":
 			protected = protected || needsKey
 		case r.Service == "presence" && !needsKey:
@@ -25,7 +25,8 @@ func openPresence(f doctor.Fleet, withTLS bool) []doctor.Finding {
 	}
 	ids := strings.Join(open, ", ")
 	return []doctor.Finding{{
-		Check: openness.Weaker, Subject: ids, Text: "routers have API keys, but callers of " + ids + " need none (api_keys)",
+		Check: topicrules.Weaker, Subject: ids,
+		Text:    "routers have API keys, but callers of " + ids + " need none (api_keys)",
 		Meaning: "Anybody who can connect to these presence instances can drain edges, and list the online users.",
 		Do:      "Give them the api_keys of the routers, usually with the same --config file.",
 	}}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/openness"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	"github.com/skein-mesh/skein/services/edge"
@@ -159,7 +159,7 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 
 	withFile := func(processes ...string) doctor.Fleet {
 		f := fleetWith(t, processes...)
-		f.Rules[0].Digests[openness.ConnectInFile] = "token"
+		f.Rules[0].Digests[topicrules.ConnectInFile] = "token"
 		return f
 	}
 	checkVerdicts(t, "connect of a shared file", withFile("r1", "r2", "e1 --connect=token"), nil)
@@ -173,9 +173,9 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 		return f
 	}
 	r1, e2 := "r1"+private, "e2 --connect=token"+private
-	checkVerdicts(t, "an edge that stays unready", reporting(openness.WithoutRules, r1, "e1", e2), nil)
-	checkVerdicts(t, "an open edge that says so itself", reporting(openness.OpenEdge, r1, "e1"), nil)
-	checkVerdicts(t, "an open edge beside another", reporting(openness.OpenEdge, r1, "e1", e2),
+	checkVerdicts(t, "an edge that stays unready", reporting(topicrules.WithoutRules, r1, "e1", e2), nil)
+	checkVerdicts(t, "an open edge that says so itself", reporting(topicrules.OpenEdge, r1, "e1"), nil)
+	checkVerdicts(t, "an open edge beside another", reporting(topicrules.OpenEdge, r1, "e1", e2),
 		[]string{finding, "At e1, anybody can connect"})
 }
 

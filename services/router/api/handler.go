@@ -5,7 +5,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
-	"github.com/skein-mesh/skein/internal/retention"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
@@ -14,7 +14,7 @@ import (
 // owner of the topic, or an error of package channel. It must not block.
 func (s *Server) PublishForHandler(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error)) {
 	p := &meshv1.Publish{Broadcast: b}
-	hasHistory := s.classify(b, retention.Request{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
+	hasHistory := s.classify(b, topicrules.RetentionRequest{LatestKey: keys.Latest, Sender: func() string { return keys.Sender }})
 	if hasHistory && !b.GetSkipHistory() {
 		key, content := pushkey.Cut(keys.Idempotency)
 		p.Key, p.Content = []byte(key), []byte(content)

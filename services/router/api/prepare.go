@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/retention"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -21,7 +21,7 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 		return nil, bad.status()
 	}
 	key := []byte(m.GetIdempotencyKey())
-	hasHistory := s.classify(b, retention.Request{Skip: m.GetSkipHistory(), LatestKey: m.GetLatestKey()})
+	hasHistory := s.classify(b, topicrules.RetentionRequest{Skip: m.GetSkipHistory(), LatestKey: m.GetLatestKey()})
 	switch {
 	case len(key) == 0:
 	case !hasHistory:
@@ -34,10 +34,10 @@ func (s *Server) prepare(m *routerv1.PublishRequest) (*meshv1.Publish, *status.S
 	return &meshv1.Publish{Broadcast: b, Key: key}, nil
 }
 
-// classify marks b with the [retention.Decision], and reports whether its topic has a history.
-func (s *Server) classify(b *meshv1.Broadcast, r retention.Request) (hasHistory bool) {
+// classify marks b with the [topicrules.Retention], and reports whether its topic has a history.
+func (s *Server) classify(b *meshv1.Broadcast, r topicrules.RetentionRequest) (hasHistory bool) {
 	r.Namespace, r.HasHistory = s.namespaceOf(b.GetTopic()), s.histories.Has(b.GetTopic())
-	d := retention.Decide(channel.Broadcast{
+	d := topicrules.Retain(channel.Broadcast{
 		Topic: b.GetTopic(), Event: b.GetEvent(), Payload: b.GetPayload(), Binary: b.GetEncoding() == meshv1.Encoding_ENCODING_BINARY,
 	}, r)
 	b.SkipHistory, b.LatestKey = d.Skipped, d.Latest

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/skein-mesh/skein/internal/pushkey"
-	"github.com/skein-mesh/skein/internal/retention"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -186,7 +186,7 @@ func (p *Push) scoped(s *step, b channel.Broadcast, key string) string {
 // classify sets whether the history stores b, and whether only its latest value counts. ns is nil
 // if its topic has no namespace. latestKey is empty unless a handler has named one.
 func classify(s *step, ns *namespace.Namespace, b *channel.Broadcast, latestKey string) {
-	d := retention.Decide(*b, retention.Request{
+	d := topicrules.Retain(*b, topicrules.RetentionRequest{
 		Namespace: ns, HasHistory: ns != nil && ns.History.Enabled(), LatestKey: latestKey, Sender: s.Connection.Text,
 	})
 	b.Durable, b.SkipHistory, b.Latest = d.Stored, d.Skipped, d.Latest

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/rulechange"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
@@ -144,7 +144,7 @@ func (j *join) follow(s *step, ns *namespace.Namespace) {
 
 // sameStages reports whether a join of the channel would pass the same stages under another namespace.
 func (c *Channel) sameStages(s *step, ns *namespace.Namespace) bool {
-	change := rulechange.Of(ns, c.ns)
+	change := topicrules.EffectsOf(ns, c.ns)
 	return !change.Recheck && !change.Rejoin && c.rulesIn(s, ns).UsesClaims() == c.rules(s).UsesClaims()
 }
 
@@ -156,7 +156,7 @@ func (c *Channel) follow(s *step, ns *namespace.Namespace, e Reload) error {
 	case ns == nil || ns.Dialect != c.ns.Dialect:
 		return rights.ErrRulesChanged
 	}
-	change := rulechange.Of(ns, c.ns)
+	change := topicrules.EffectsOf(ns, c.ns)
 	rules, token, invalid := c.rulesIn(s, ns), c.token(), error(nil)
 	gainsToken := rules.UsesClaims() && (!c.rules(s).UsesClaims() || token == nil && change.Recheck)
 	if gainsToken {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/rulechange"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
@@ -55,7 +55,7 @@ func TestAnOptionThatDecidesAboutJoinsSaysSoForReloads(t *testing.T) {
 		without := namespace.Namespace{Topics: "*", Join: join}
 		with := without
 		eachOption(t, reflect.ValueOf(&with).Elem(), func(option string) {
-			added, removed := rulechange.Of(&with, &without), rulechange.Of(&without, &with)
+			added, removed := topicrules.EffectsOf(&with, &without), topicrules.EffectsOf(&without, &with)
 			for client, token := range tokens {
 				switch before, after := admits(&without, token), admits(&with, token); {
 				case before && !after && (!added.Recheck || !removed.Looser):

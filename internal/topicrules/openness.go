@@ -1,5 +1,4 @@
-// Package openness finds the rules that keep clients out, and says what a process allows that lacks them.
-package openness
+package topicrules
 
 import (
 	"crypto/sha256"
@@ -8,6 +7,8 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
+
+// This file finds the rules that keep clients out, and says what a process allows that lacks them.
 
 // Kinds of findings.
 const (

@@ -1,4 +1,4 @@
-package rulechange
+package topicrules
 
 import (
 	"reflect"
@@ -65,10 +65,10 @@ func TestEffectsOfChanges(t *testing.T) {
 		"other metadata":      {listed("handler", nil, nil), listed("handler", name, nil), Effects{Rejoin: true}},
 		"updates are allowed": {listed("handler", nil, nil), listed("handler", nil, name), Effects{Rejoin: true}},
 	} {
-		if got := Of(&c.is, &c.was); got != c.want {
+		if got := EffectsOf(&c.is, &c.was); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", what, got, c.want)
 		}
-		if got := Of(&c.is, &c.is); got != (Effects{}) {
+		if got := EffectsOf(&c.is, &c.is); got != (Effects{}) {
 			t.Errorf("%s: no change has the effects %+v", what, got)
 		}
 	}

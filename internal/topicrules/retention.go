@@ -1,7 +1,4 @@
-// Package retention decides what Skein keeps of a broadcast: an entry in the history of its topic, only
-// the latest value for a slow client, or nothing. Edges decide for the pushes of clients and routers
-// for the messages of backends, and both must agree.
-package retention
+package topicrules
 
 import (
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -9,8 +6,12 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 )
 
-// Request is what is known about a broadcast besides its content.
-type Request struct {
+// This file decides what Skein keeps of a broadcast: an entry in the history of its topic, only
+// the latest value for a slow client, or nothing. Edges decide for the pushes of clients and routers
+// for the messages of backends, and both must agree.
+
+// RetentionRequest is what is known about a broadcast besides its content.
+type RetentionRequest struct {
 	Namespace  *namespace.Namespace // It is nil if the topic has none, or if a router knows no namespaces.
 	HasHistory bool                 // The topic has a history.
 	Skip       bool                 // The publisher wants no entry in the history.
@@ -18,15 +19,15 @@ type Request struct {
 	Sender     func() string        // It names the value of a latest event without LatestKey, and may be nil.
 }
 
-// Decision is the result for one broadcast. Both flags are false for a plain broadcast without a history.
-type Decision struct {
+// Retention is the result for one broadcast. Both flags are false for a plain broadcast without a history.
+type Retention struct {
 	Stored  bool   // The history gets an entry.
 	Skipped bool   // No history may store the broadcast, even if the owner of the topic has one.
 	Latest  uint64 // Unless this is 0, a later broadcast with the same key replaces this one.
 }
 
-// Decide applies the rules of the namespace to the topic, the event and the payload of b.
-func Decide(b channel.Broadcast, r Request) Decision {
+// Retain applies the rules of the namespace to the topic, the event and the payload of b.
+func Retain(b channel.Broadcast, r RetentionRequest) Retention {
 	event, latest, skip := b.Event, r.LatestKey != "", r.Skip
 	if ns := r.Namespace; ns != nil && (latest || len(ns.SkipHistory)+len(ns.LatestEvents) > 0) {
 		if ns.Dialect == namespace.DialectSupabase {
@@ -35,11 +36,11 @@ func Decide(b channel.Broadcast, r Request) Decision {
 		latest, skip = latest || ns.OnlyLatest(event), skip || ns.SkipsHistory(event)
 	}
 	if !latest {
-		return Decision{Stored: r.HasHistory && !skip, Skipped: r.HasHistory && skip}
+		return Retention{Stored: r.HasHistory && !skip, Skipped: r.HasHistory && skip}
 	}
 	key := r.LatestKey
 	if key == "" && r.Sender != nil {
 		key = r.Sender()
 	}
-	return Decision{Skipped: true, Latest: channel.LatestKey(b.Topic, event, key)}
+	return Retention{Skipped: true, Latest: channel.LatestKey(b.Topic, event, key)}
 }

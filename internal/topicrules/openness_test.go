@@ -1,4 +1,4 @@
-package openness
+package topicrules
 
 import (
 	"testing"

@@ -1,9 +1,9 @@
-package retention_test
+package topicrules_test
 
 import (
 	"testing"
 
-	"github.com/skein-mesh/skein/internal/retention"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
@@ -13,8 +13,8 @@ func TestDecide(t *testing.T) {
 	supabase := &namespace.Namespace{Dialect: namespace.DialectSupabase, SkipHistory: []string{"typing"}}
 	sender := func() string { return "ada" }
 	type (
-		request  = retention.Request
-		decision = retention.Decision
+		request  = topicrules.RetentionRequest
+		decision = topicrules.Retention
 	)
 	for name, c := range map[string]struct {
 		event   string
@@ -33,7 +33,7 @@ func TestDecide(t *testing.T) {
 		"a named value": {"m", request{LatestKey: "k", Sender: sender}, decision{Skipped: true, Latest: channel.LatestKey("t", "m", "k")}},
 	} {
 		b := channel.Broadcast{Topic: "t", Event: c.event, Payload: []byte(`{"type":"broadcast","event":"typing","payload":{}}`)}
-		if got := retention.Decide(b, c.request); got != c.want {
+		if got := topicrules.Retain(b, c.request); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

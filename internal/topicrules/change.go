@@ -1,12 +1,13 @@
-// Package rulechange declares what a reload does when an option of a namespace changes. A test
-// fails for an option that [options] lacks.
-package rulechange
+package topicrules
 
 import (
 	"slices"
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 )
+
+// This file declares what a reload does when an option of a namespace changes. A test
+// fails for an option that [options] lacks.
 
 // Effects are the consequences of a change. Without any, the new value applies from its next use.
 type Effects struct {
@@ -18,8 +19,8 @@ type Effects struct {
 	Looser bool
 }
 
-// Of returns the effects of replacing the namespace was by is.
-func Of(is, was *namespace.Namespace) (all Effects) {
+// EffectsOf returns the effects of replacing the namespace was by is.
+func EffectsOf(is, was *namespace.Namespace) (all Effects) {
 	for _, o := range options {
 		e := o.effects(is, was)
 		all = Effects{all.Recheck || e.Recheck, all.Rejoin || e.Rejoin, all.Looser || e.Looser}
