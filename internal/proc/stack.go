@@ -1,5 +1,5 @@
-// Package proc tends the process itself: its heap, the stacks of its goroutines, its output, and
-// its reports to systemd.
+// Package proc tends the process itself: its heap, the stacks of its goroutines, its output, the
+// watchdog of its loops, and its reports to systemd.
 package proc
 
 import "runtime"

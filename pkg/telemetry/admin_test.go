@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/watchdog"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/bubble"
 )
 
@@ -23,8 +23,8 @@ func TestHealthChecksFailWhileALoopIsStuck(t *testing.T) {
 			text   string
 		}{
 			{"idle", func() {}, time.Hour, 200, "ok"},
-			{"slow", loop.Begin, watchdog.Limit - time.Second, 200, "ok"},
-			{"slow again", loop.Begin, watchdog.Limit - time.Second, 200, "ok"},
+			{"slow", loop.Begin, proc.LoopLimit - time.Second, 200, "ok"},
+			{"slow again", loop.Begin, proc.LoopLimit - time.Second, 200, "ok"},
 			{"stuck", func() {}, time.Second, 503, "the loop that reads sockets is stuck for 10s"},
 			{"recovered", loop.End, time.Hour, 200, "ok"},
 			{"ended", func() { loop.Begin(); tel.Loops.Remove(loop) }, time.Hour, 200, "ok"},

@@ -28,7 +28,6 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/skein-mesh/skein/internal/proc"
-	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/resources"
 )
@@ -92,7 +91,7 @@ type Telemetry struct {
 	Hosts hostcheck.Names
 
 	// Loops are checked by /healthz and /readyz.
-	Loops *watchdog.Loops
+	Loops *proc.Loops
 
 	repeats  *repeats     // nil for [Nop]
 	pipe     *proc.Output // nil if the log has another writer
@@ -108,7 +107,7 @@ func Nop() *Telemetry {
 	t := &Telemetry{
 		Log:      slog.New(slog.DiscardHandler),
 		Level:    NewLevel(slog.LevelInfo),
-		Loops:    &watchdog.Loops{},
+		Loops:    &proc.Loops{},
 		meters:   metricnoop.NewMeterProvider(),
 		tracers:  tracenoop.NewTracerProvider(),
 		registry: prometheus.NewRegistry(),
@@ -123,7 +122,7 @@ func Nop() *Telemetry {
 // The programs of Skein pass a [proc.Output], which never blocks. New then also redirects the
 // global loggers of libraries. Other writers are called by the goroutine that logs.
 func New(ctx context.Context, cfg Config, id Identity, stderr io.Writer) (*Telemetry, error) {
-	t := &Telemetry{Level: NewLevel(cfg.LogLevel), Hosts: cfg.AllowedHosts, Loops: &watchdog.Loops{}, registry: prometheus.NewRegistry()}
+	t := &Telemetry{Level: NewLevel(cfg.LogLevel), Hosts: cfg.AllowedHosts, Loops: &proc.Loops{}, registry: prometheus.NewRegistry()}
 	t.startLog(stderr, id)
 	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", id.Service),

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/internal/wait"
-	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/internal/duplex"
 	"github.com/skein-mesh/skein/services/edge/socket/uring"
@@ -22,7 +22,7 @@ const maxExtraWrites = 32
 // frames; without load, frames are written immediately.
 type flusher struct {
 	server *Server
-	watch  *watchdog.Loop
+	watch  *proc.Loop
 	wake   chan struct{} // capacity one
 	done   chan struct{}
 

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/skein-mesh/skein/internal/watchdog"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/backlog"
 	"github.com/skein-mesh/skein/pkg/phx"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -26,7 +26,7 @@ type loop struct {
 	server   *Server
 	flusher  *flusher
 	epoll    *epoll
-	watch    *watchdog.Loop
+	watch    *proc.Loop
 	requests *accept.Poller // has the listener, and the connections that are no WebSockets
 
 	stopping atomic.Bool

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/watchdog"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
 func TestWatchdogDetectsAHandlerThatBlocksItsLoop(t *testing.T) {
-	loops, resume := &watchdog.Loops{Limit: 20 * time.Millisecond}, make(chan struct{})
+	loops, resume := &proc.Loops{Limit: 20 * time.Millisecond}, make(chan struct{})
 	s := start(t, socket.Options{Watchdog: loops, Mounts: at(func(c transport.Conn) transport.Handler {
 		return &echo{conn: c, closed: func() { <-resume }}
 	})})

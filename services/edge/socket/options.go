@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"github.com/skein-mesh/skein/internal/watchdog"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	recent "github.com/skein-mesh/skein/pkg/refusal"
@@ -85,7 +85,7 @@ type Options struct {
 	Loops     int                  // number of epoll loops, each with a flusher; 0 starts one for every two CPUs
 	Abort     <-chan struct{}      // if closed, a drain ends without waiting for clients; may be nil
 	Rejected  *recent.Recent       // logs why clients got no socket; nil writes to Log
-	Watchdog  *watchdog.Loops      // watches the loops and flushers; may be nil
+	Watchdog  *proc.Loops          // watches the loops and flushers; may be nil
 	Log       *slog.Logger
 	Meter     metric.Meter
 }

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/wait"
-	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/services/presence/store"
 )
 
@@ -25,8 +25,8 @@ const (
 
 // presenceStore is the store of online users, shared by all streams.
 type presenceStore struct {
-	waits chan struct{}  // signals that the store needs ticks; capacity 1
-	watch *watchdog.Loop // a step is one use of the store
+	waits chan struct{} // signals that the store needs ticks; capacity 1
+	watch *proc.Loop    // a step is one use of the store
 
 	// mu guards the store. The store only adds messages to queues. When an edge attaches, the
 	// mutex of the events is locked under it.
@@ -34,7 +34,7 @@ type presenceStore struct {
 	store *store.Store
 }
 
-func newPresenceStore(watch *watchdog.Loop) *presenceStore {
+func newPresenceStore(watch *proc.Loop) *presenceStore {
 	return &presenceStore{waits: make(chan struct{}, 1), watch: watch, store: store.New(store.DefaultLimits(), time.Now())}
 }
 

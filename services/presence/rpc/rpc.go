@@ -27,9 +27,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
-	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -79,7 +79,7 @@ type Deps struct {
 	NewPlanner func() Planner                                 // called at the start of each term
 	Polled     func() bool                                    // reports whether a load balancer receives the weights from this instance; may be nil
 	Bridge     *bridge.Bridge                                 // to other sites; nil if there is only one
-	Watchdog   *watchdog.Loops                                // watches the store of online users; may be nil
+	Watchdog   *proc.Loops                                    // watches the store of online users; may be nil
 	Log        *slog.Logger
 	Meter      metric.Meter
 	Solo       *solo.Process // nil unless all services are in this process

@@ -13,8 +13,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/steps"
-	"github.com/skein-mesh/skein/internal/watchdog"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/latency"
@@ -70,7 +70,7 @@ type Deps struct {
 	Limits *steps.Recent // receives the publishes that failed as overloaded; may be nil
 
 	// Watchdog watches the delivery of broadcasts to clients of all transports; it may be nil.
-	Watchdog *watchdog.Loops
+	Watchdog *proc.Loops
 }
 
 // Local receives the results of an uplink. Its methods must not block.

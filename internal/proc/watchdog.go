@@ -1,6 +1,4 @@
-// Package watchdog detects loops that have begun a step and do not finish it. Such a process
-// serves no clients although its admin port responds, so its health checks must fail.
-package watchdog
+package proc
 
 import (
 	"cmp"
@@ -11,14 +9,17 @@ import (
 	"time"
 )
 
-// Limit is the time after which a step counts as stuck. Steps take milliseconds, but a process
+// This file detects loops that have begun a step and do not finish it. Such a process
+// serves no clients although its admin port responds, so its health checks must fail.
+
+// LoopLimit is the time after which a step counts as stuck. Steps take milliseconds, but a process
 // that is only overloaded must not be restarted.
-const Limit = 10 * time.Second
+const LoopLimit = 10 * time.Second
 
 // Loops contains the loops of a process. The zero value is empty, and a nil Loops checks nothing.
 // All methods may be called concurrently.
 type Loops struct {
-	Limit time.Duration // replaces [Limit] unless it is 0
+	Limit time.Duration // replaces [LoopLimit] unless it is 0
 
 	mu  sync.Mutex // guards all
 	all []*Loop
@@ -64,7 +65,7 @@ func (s *Loops) Check() error {
 	defer s.mu.Unlock()
 	for _, l := range s.all {
 		now := time.Since(l.created) + 1
-		if began := time.Duration(l.began.Load()); began != 0 && now-began >= cmp.Or(s.Limit, Limit) {
+		if began := time.Duration(l.began.Load()); began != 0 && now-began >= cmp.Or(s.Limit, LoopLimit) {
 			return fmt.Errorf("the loop that %s is stuck for %s", l.name, (now - began).Round(time.Second))
 		}
 	}
