@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/skein-mesh/skein/dashboard/settings"
-	"github.com/skein-mesh/skein/internal/forwarded"
 	"github.com/skein-mesh/skein/pkg/apikey"
+	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	"github.com/skein-mesh/skein/web"
 )
@@ -97,7 +97,7 @@ func (l *login) serveSession(w http.ResponseWriter, r *http.Request) {
 		s = l.sessions.byToken(token)
 	}
 	// With a URL or an exposed port, only the option insecure allows a dashboard without a login.
-	if err := forwarded.Check(r.Header); err != nil && s != nil && s.anonymous && l.options.URL == "" && !forwarded.Exposed(l.deps.Listener) {
+	if err := hostcheck.Unproxied(r.Header); err != nil && s != nil && s.anonymous && l.options.URL == "" && !hostcheck.Exposed(l.deps.Listener) {
 		reason := err.Error() + "; set api-keys or dashboard-oidc-issuer for a login, or open the dashboard without the proxy"
 		l.deps.Security.Refusals().Add(r.Context(), refusal.NoKey, r.RemoteAddr, "dashboard login refused", "error", reason)
 		respond(w, http.StatusUnauthorized, sessionInfo{Reason: reason})

@@ -7,7 +7,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 
-	"github.com/skein-mesh/skein/internal/forwarded"
+	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/rpc"
 )
 
@@ -19,7 +19,7 @@ func Proxy(to rpc.Memory) http.Handler {
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: "dashboard"})
 			r.Out.Host = r.In.Host // sessions and origins depend on it
-			if forwarded.Check(r.In.Header) != nil {
+			if hostcheck.Unproxied(r.In.Header) != nil {
 				r.SetXForwarded() // ReverseProxy has removed the marks of the first proxy
 			}
 		},

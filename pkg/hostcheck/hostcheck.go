@@ -1,4 +1,5 @@
-// Package hostcheck protects HTTP ports without authentication from DNS rebinding:
+// Package hostcheck protects ports without authentication from strangers who seem to be nearby. They can come through
+// a proxy on this machine (proxied.go), or by DNS rebinding:
 // a web page of evil.example whose name suddenly resolves to 10.0.0.5 may read
 // whatever http://evil.example:4001 returns. The browser still sends the page's
 // name as Host, so a name that an attacker can register is only accepted when an

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/forwarded"
+	"github.com/skein-mesh/skein/pkg/hostcheck"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
@@ -25,11 +25,11 @@ func (s Security) localOnly() []grpc.ServerOption {
 // checkLocal refuses a forwarded call without a key. Health checks and xDS are calls of the proxy itself.
 func (s Security) checkLocal(ctx context.Context, method string) error {
 	headers, _ := metadata.FromIncomingContext(ctx)
-	err := forwarded.CheckCall(headers)
+	err := hostcheck.UnproxiedCall(headers)
 	if err == nil || !strings.HasPrefix(method, "/skein.") || s.Knows(strings.Join(headers.Get("authorization"), ",")) {
 		return nil
 	}
-	text := err.Error() + "; " + forwarded.NeedsKey
+	text := err.Error() + "; " + hostcheck.NeedsKey
 	if from, ok := peer.FromContext(ctx); ok {
 		s.refusals.Add(ctx, refusal.NoKey, from.Addr.String(), "call refused", "method", method, "error", text)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/skein-mesh/skein/internal/forwarded"
+	"github.com/skein-mesh/skein/pkg/hostcheck"
 )
 
 // Admin serves /healthz, /readyz, /metrics and /debug/pprof to operators and monitoring
@@ -61,7 +61,7 @@ func (t *Telemetry) Admin(listener net.Listener, ready func() error) *Admin {
 func localOnly(listener net.Listener, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		monitors := r.URL.Path == "/healthz" || r.URL.Path == "/readyz" || r.URL.Path == "/metrics"
-		if err := forwarded.Check(r.Header); err != nil && !monitors && !forwarded.Exposed(listener) {
+		if err := hostcheck.Unproxied(r.Header); err != nil && !monitors && !hostcheck.Exposed(listener) {
 			http.Error(w, err.Error()+"; call the admin port without the proxy", http.StatusForbidden)
 			return
 		}

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/skein-mesh/skein/internal/forwarded"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/hostcheck"
@@ -90,8 +89,8 @@ func (s *screen) checkCaller(r *http.Request) error {
 	if fromPage(r) {
 		return status.Error(codes.PermissionDenied, "requests from browsers are rejected; call this API from a backend")
 	}
-	if err := forwarded.Check(r.Header); err != nil && s.local && s.access.Open() {
-		return status.Errorf(codes.Unauthenticated, "%v; %s", err, forwarded.NeedsKey)
+	if err := hostcheck.Unproxied(r.Header); err != nil && s.local && s.access.Open() {
+		return status.Errorf(codes.Unauthenticated, "%v; %s", err, hostcheck.NeedsKey)
 	}
 	if err := s.hosts.Check(r.Host); err != nil && s.access.Open() {
 		return status.Error(codes.PermissionDenied, err.Error())

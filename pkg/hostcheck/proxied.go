@@ -1,6 +1,4 @@
-// Package forwarded recognizes the requests that a proxy has passed on. A port on loopback needs no key,
-// because only this machine can reach it. A proxy on this machine would lend that trust to strangers.
-package forwarded
+package hostcheck
 
 import (
 	"fmt"
@@ -8,6 +6,9 @@ import (
 	"net/http"
 	"strings"
 )
+
+// This file recognizes the requests that a proxy has passed on. A port on loopback needs no key,
+// because only this machine can reach it. A proxy on this machine would lend that trust to strangers.
 
 // NeedsKey is the remedy for a caller of the API.
 const NeedsKey = "add api-keys, which skein keys api makes, and send the key, or call Skein without the proxy"
@@ -20,9 +21,9 @@ var marks = func() (all [][2]string) { //nolint:gochecknoglobals // a constant t
 	return all
 }()
 
-// Check returns an error if a proxy has marked a request. The values do not matter, because
+// Unproxied returns an error if a proxy has marked a request. The values do not matter, because
 // the client of the proxy may have chosen them.
-func Check(h http.Header) error {
+func Unproxied(h http.Header) error {
 	for _, mark := range marks {
 		if h[mark[0]] != nil {
 			return notLocal(mark[0])
@@ -31,8 +32,8 @@ func Check(h http.Header) error {
 	return nil
 }
 
-// CheckCall is [Check] for the metadata of a gRPC call.
-func CheckCall(metadata map[string][]string) error {
+// UnproxiedCall is [Unproxied] for the metadata of a gRPC call.
+func UnproxiedCall(metadata map[string][]string) error {
 	for _, mark := range marks {
 		if metadata[mark[1]] != nil {
 			return notLocal(mark[1])
