@@ -53,7 +53,6 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
 	"github.com/skein-mesh/skein/services/presence/elect"
-	"github.com/skein-mesh/skein/services/presence/internal/methods"
 	"github.com/skein-mesh/skein/services/presence/kubernetes"
 	"github.com/skein-mesh/skein/services/presence/rpc"
 )
@@ -148,7 +147,7 @@ func New(cfg Config, deps Deps) (*Presence, error) {
 		deps.Joined = func() bool { return true }
 	}
 	requests := grpccall.NewBudget(resources.MemoryLimit())
-	options := slices.Concat(deps.Security.Server(methods.Access()), service.Interceptors(),
+	options := slices.Concat(deps.Security.Server(rpc.Access()), service.Interceptors(),
 		[]grpc.ServerOption{requests.Streams(), grpccall.CheckAddressee(deps.Membership.Self().ID), meshrpc.Audited(deps.Telemetry.Log, rpc.Audited)})
 	server, health := meshrpc.NewServerWithHealth(deps.Telemetry, deps.Telemetry.Log, options...)
 	public := requests.Registrar(server)

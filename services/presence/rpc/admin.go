@@ -12,7 +12,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/node"
 	meshrpc "github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	"github.com/skein-mesh/skein/services/presence/internal/methods"
 )
 
 // admin serves the admin API for operators.
@@ -76,7 +75,3 @@ func (s admin) itself(id string) error {
 	}
 	return nil
 }
-
-// Audited reports whether calls of a method are logged with their caller. These are the
-// methods that change something.
-func Audited(method string) bool { return methods.Audited(method) }

@@ -1,5 +1,4 @@
-// Package methods declares the scope and the audit of each gRPC method of a presence instance.
-package methods
+package rpc
 
 import (
 	"github.com/skein-mesh/skein/pkg/apikey"
@@ -8,6 +7,8 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
+
+// This file declares the scope and the audit of each gRPC method of a presence instance.
 
 type method struct {
 	scope  apikey.Scope
