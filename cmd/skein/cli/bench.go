@@ -11,10 +11,9 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/bench"
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 )
 
-func benchCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func benchCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Load-test a fleet and measure latency, CPU and memory",
@@ -29,7 +28,7 @@ func benchCommand(out *output.Printer, api *remote.Client, env *command.Env) *co
 	return cmd
 }
 
-func joinCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func joinCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	options := bench.DefaultJoin()
 	cmd := &cobra.Command{
 		Use:     "join",
@@ -43,7 +42,7 @@ func joinCommand(out *output.Printer, api *remote.Client, env *command.Env) *cob
 	})
 }
 
-func fanoutCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func fanoutCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	options := bench.DefaultFanout()
 	cmd := &cobra.Command{
 		Use:   "fanout",
@@ -59,7 +58,7 @@ func fanoutCommand(out *output.Printer, api *remote.Client, env *command.Env) *c
 	})
 }
 
-func benchPresenceCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func benchPresenceCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	options := bench.DefaultPresence()
 	cmd := &cobra.Command{
 		Use:   "presence",
@@ -92,7 +91,7 @@ func floorCommand() *cobra.Command {
 // scenario completes the command of a scenario. The command prints the measurements, and fails if
 // messages were lost. common is a part of its options.
 func scenario(
-	out *output.Printer, api *remote.Client, cmd *cobra.Command, common *bench.Common,
+	out *output.Printer, api *command.Client, cmd *cobra.Command, common *bench.Common,
 	run func(context.Context) (*bench.Report, error),
 ) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

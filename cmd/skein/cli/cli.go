@@ -1,6 +1,6 @@
 // Package cli is the command line of skein. It converts arguments to calls of routers and
 // presence instances, and prints the responses as tables or JSON. Each command has its own
-// file, and receives what it needs of an [output.Printer], a [remote.Client] and a [command.Env].
+// file, and receives what it needs of an [output.Printer], a [command.Client] and a [command.Env].
 package cli
 
 import (
@@ -20,7 +20,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/keys"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/cmd/skein/internal/rebalance"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -49,7 +48,7 @@ type Env struct {
 func Main(ctx context.Context, env Env) int {
 	out := &output.Printer{Stdout: env.Stdout, Stderr: env.Stderr}
 	defer out.Flush()
-	api := &remote.Client{Dial: env.Dial, Getenv: env.Getenv, Note: func(line string) { fmt.Fprintln(out.Stderr, line) }}
+	api := &command.Client{Dial: env.Dial, Getenv: env.Getenv, Note: func(line string) { fmt.Fprintln(out.Stderr, line) }}
 	read := &command.Env{Getenv: env.Getenv, Environ: env.Environ, Stdin: env.Stdin}
 	root := newRoot(out, api, read)
 	root.SetIn(env.Stdin)
@@ -114,14 +113,14 @@ func (c *common) Validate() error {
 
 func (c *common) json() bool { return c.Output == "json" }
 
-func (c *common) remote() remote.Options {
-	return remote.Options{
+func (c *common) remote() command.Options {
+	return command.Options{
 		Routers: c.Router, PresenceInstances: c.Presence, Timeout: c.Timeout, Insecure: c.Insecure, TLS: c.TLS,
 		APIKey: strings.TrimSpace(c.APIKey),
 	}
 }
 
-func newRoot(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func newRoot(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cobra.EnableCommandSorting = false // the most important command of a group comes first
 	root := &cobra.Command{
 		Use:     "skein",

@@ -17,7 +17,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/golden"
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -46,7 +45,7 @@ func skein(t *testing.T, env map[string]string, stdin string, args ...string) re
 }
 
 // idleRoot returns all commands, for tests that run none.
-func idleRoot() *cobra.Command { return newRoot(&output.Printer{}, &remote.Client{}, &command.Env{}) }
+func idleRoot() *cobra.Command { return newRoot(&output.Printer{}, &command.Client{}, &command.Env{}) }
 
 // compare is [golden.Compare]; what differs from run to run is replaced first, as
 // replace says.

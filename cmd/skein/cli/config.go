@@ -10,7 +10,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/services/edge"
@@ -49,7 +48,7 @@ func configNames() []string {
 	return names
 }
 
-func configCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func configCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Reload the configuration of a fleet, or print that of a service",

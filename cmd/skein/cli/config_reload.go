@@ -13,16 +13,15 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func configReloadCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func configReloadCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "reload [NODE...]",
 		Short: "Make all processes of the fleet read their configuration again",
@@ -31,7 +30,7 @@ func configReloadCommand(out *output.Printer, api *remote.Client) *cobra.Command
 			"Exit code 0 means that each process runs what its file contains. 1 means that a process has rejected its file, needs a\n" +
 			"restart, is too old to reload, or is unreachable.",
 		Example:           "  skein config reload\n  skein config reload edge-1 -o json",
-		ValidArgsFunction: complete.Any(api, complete.Nodes),
+		ValidArgsFunction: command.CompleteAny(api, command.OfferNodes),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			r, err := reloadFleet(cmd.Context(), out, api, ids)
 			if err != nil {
@@ -72,7 +71,7 @@ type reloaded struct {
 
 // reloadFleet reloads the processes with these ids, or all. Edges come last, because clients cannot
 // use a new namespace before its router knows it.
-func reloadFleet(ctx context.Context, out *output.Printer, api *remote.Client, ids []string) (reloadView, error) {
+func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, ids []string) (reloadView, error) {
 	x := &examination{api: api}
 	defer x.close()
 	fleet, err := x.run(ctx)
@@ -158,9 +157,9 @@ func (x *examination) reload(ctx context.Context, fleet doctor.Fleet, p *reloade
 	case code == codes.Unimplemented:
 		p.Result, p.Problem = reloadTooOld, old
 	case code == codes.PermissionDenied, code == codes.Unauthenticated:
-		p.Result, p.Problem = reloadDenied, remote.Plain(err).Error()
+		p.Result, p.Problem = reloadDenied, command.Plain(err).Error()
 	case err != nil:
-		p.Result, p.Problem = reloadUnreachable, remote.Plain(err).Error()
+		p.Result, p.Problem = reloadUnreachable, command.Plain(err).Error()
 	case result.GetProblem() != "":
 		p.Result, p.Problem = reloadRejected, result.GetProblem()
 	case len(p.NeedsRestart) > 0:

@@ -10,9 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -26,7 +24,7 @@ type connFilter struct {
 	limit             uint32
 }
 
-func connsCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func connsCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	f := connFilter{limit: 100}
 	var w output.Watcher
 	cmd := &cobra.Command{
@@ -39,7 +37,7 @@ func connsCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			"  skein conns --user 42\n" +
 			"  skein conns --slow=64KiB --watch\n" +
 			"  skein conns edge-1/mjd1q2k8/1009",
-		Args: command.Exactly("ID?"), ValidArgsFunction: complete.First(api, complete.Conns),
+		Args: command.Exactly("ID?"), ValidArgsFunction: command.CompleteFirst(api, command.OfferConns),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query, err := connsQuery(api, f, args, cmd.Flags().Changed("limit"))
 			if err != nil {
@@ -53,9 +51,9 @@ func connsCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	cmd.Flags().StringVar(&f.edge, "edge", "", "only connections of this edge")
 	cmd.Flags().TextVar(&f.slow, "slow", conf.Size(0), "only connections with a send queue of at least this size; 1B without a value")
 	cmd.Flags().Lookup("slow").NoOptDefVal = "1B"
-	cmd.Flags().Uint32Var(&f.limit, "limit", f.limit, fmt.Sprintf("maximum number of connections to list, up to %d", remote.MaxConns))
-	_ = cmd.RegisterFlagCompletionFunc("edge", complete.First(api, complete.Edges)) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("topic", complete.First(api, complete.Topics))
+	cmd.Flags().Uint32Var(&f.limit, "limit", f.limit, fmt.Sprintf("maximum number of connections to list, up to %d", command.MaxConns))
+	_ = cmd.RegisterFlagCompletionFunc("edge", command.CompleteFirst(api, command.OfferEdges)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("topic", command.CompleteFirst(api, command.OfferTopics))
 	w.Flags(cmd)
 	return cmd
 }
@@ -63,7 +61,7 @@ func connsCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 // connsQuery checks the command line. It returns a function that fetches one connection,
 // or all that match the filter.
 func connsQuery(
-	api *remote.Client, f connFilter, args []string, limited bool,
+	api *command.Client, f connFilter, args []string, limited bool,
 ) (func(context.Context) (output.Report, error), error) {
 	if len(args) > 0 {
 		err := validateConnection(args[0])
@@ -73,7 +71,7 @@ func connsQuery(
 		return func(ctx context.Context) (output.Report, error) { return getConn(ctx, api, args[0]) }, err
 	}
 	var p conf.Problems
-	p.Check(f.limit >= 1 && f.limit <= remote.MaxConns, "limit: must be 1 to %d, got %d", remote.MaxConns, f.limit)
+	p.Check(f.limit >= 1 && f.limit <= command.MaxConns, "limit: must be 1 to %d, got %d", command.MaxConns, f.limit)
 	if f.topic != "" {
 		p.Add(channel.ValidateTopic(f.topic))
 	}
@@ -94,7 +92,7 @@ func validateConnection(id string) error {
 }
 
 // getConn fetches one connection with its topics.
-func getConn(ctx context.Context, api *remote.Client, id string) (output.Report, error) {
+func getConn(ctx context.Context, api *command.Client, id string) (output.Report, error) {
 	var c conn
 	err := api.WithAdmin(ctx, func(client adminv1.AdminServiceClient) error {
 		resp, err := client.GetConnection(ctx, &adminv1.GetConnectionRequest{ConnectionId: id})
@@ -104,7 +102,7 @@ func getConn(ctx context.Context, api *remote.Client, id string) (output.Report,
 	return output.Report{Value: conns{1, 1, []conn{c}, []unresponsiveEdge{}, nil}, Text: []any{c}}, err
 }
 
-func listConns(ctx context.Context, api *remote.Client, req *adminv1.ListConnectionsRequest) (conns, error) {
+func listConns(ctx context.Context, api *command.Client, req *adminv1.ListConnectionsRequest) (conns, error) {
 	var list conns
 	err := api.WithAdmin(ctx, func(c adminv1.AdminServiceClient) error {
 		resp, err := c.ListConnections(ctx, req)
@@ -185,7 +183,7 @@ func (l conns) summary() string {
 func (l conns) text() []any {
 	sum := l.summary()
 	if shown := uint64(len(l.Connections)); l.Matched > shown {
-		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, remote.MaxConns)
+		sum += fmt.Sprintf("; shown: %d. List up to %d with --limit", shown, command.MaxConns)
 	}
 	text := []any{l.Connections, sum + "."}
 	for _, s := range l.Unresponsive {

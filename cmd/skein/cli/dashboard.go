@@ -13,14 +13,13 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/dashboard"
 	"github.com/skein-mesh/skein/dashboard/settings"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 )
 
-func dashboardCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func dashboardCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var f dashboardFlags
 	cmd := &cobra.Command{
 		Use:   "dashboard",
@@ -43,7 +42,7 @@ type dashboardFlags struct {
 	noBrowser, noLogin bool
 }
 
-func runDashboard(ctx context.Context, out *output.Printer, api *remote.Client, f dashboardFlags) error {
+func runDashboard(ctx context.Context, out *output.Printer, api *command.Client, f dashboardFlags) error {
 	conn, err := api.Presence(ctx)
 	if err != nil {
 		return err

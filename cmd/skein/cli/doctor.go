@@ -11,7 +11,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
@@ -23,7 +22,7 @@ import (
 // examineInterval is the time between two examinations of the fleet.
 const examineInterval = time.Second
 
-func doctorCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func doctorCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	duration := 5 * time.Second
 	cmd := &cobra.Command{
 		Use:   "doctor",
@@ -68,7 +67,7 @@ type diagnosis struct {
 
 // diagnose examines the fleet, and repeats this for the duration while it has findings that
 // may be temporary. Findings that the processes report themselves are not repeated.
-func diagnose(ctx context.Context, api *remote.Client, duration time.Duration) (diagnosis, error) {
+func diagnose(ctx context.Context, api *command.Client, duration time.Duration) (diagnosis, error) {
 	began := time.Now()
 	var d diagnosis
 	var uncertain []doctor.Finding

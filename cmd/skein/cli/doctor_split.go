@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
 
@@ -17,12 +17,12 @@ const (
 )
 
 // splits finds routers at the given addresses that do not belong to the fleet, unless a process has reported them.
-func splits(ctx context.Context, api *remote.Client, fleet doctor.Fleet) (all []doctor.Finding) {
-	var routers []remote.Process
+func splits(ctx context.Context, api *command.Client, fleet doctor.Fleet) (all []doctor.Finding) {
+	var routers []command.Process
 	for _, r := range fleet.Routers {
-		routers = append(routers, remote.Process{ID: r.ID, Address: r.Address})
+		routers = append(routers, command.Process{ID: r.ID, Address: r.Address})
 	}
-	own := remote.IDs(routers)
+	own := command.IDs(routers)
 	for _, other := range api.OtherGroups(ctx, routers) {
 		a, b := strings.Join(own, ", "), strings.Join(other, ", ")
 		f := doctor.Finding{

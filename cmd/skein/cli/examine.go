@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -15,7 +15,7 @@ import (
 
 // examination collects what doctor needs from a whole fleet.
 type examination struct {
-	api       *remote.Client
+	api       *command.Client
 	responses doctor.Responses
 	steps     []steps.Summary
 	first     *grpc.ClientConn            // to the router that lists the members
@@ -24,7 +24,7 @@ type examination struct {
 
 // examine calls every process of the fleet. The result includes those that do not
 // respond. It fails only if no router returns the list of members.
-func examine(ctx context.Context, api *remote.Client) (doctor.Fleet, []steps.Summary, error) {
+func examine(ctx context.Context, api *command.Client) (doctor.Fleet, []steps.Summary, error) {
 	x := &examination{api: api}
 	defer x.close()
 	fleet, err := x.run(ctx)
@@ -48,7 +48,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 			return first, nil
 		}
 		return api.Connect(ctx, m.GetAddress())
-	}, api.Timeout, func(err error) string { return remote.Plain(err).Error() })
+	}, api.Timeout, func(err error) string { return command.Plain(err).Error() })
 	x.members = all.Members
 	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
 	for id, conn := range all.Members {
@@ -73,7 +73,7 @@ func (x *examination) close() {
 
 // loads fetches the load reports of the edges and the status of the planner from a
 // presence instance.
-func (x *examination) loads(ctx context.Context, id string, conn remote.Conn) {
+func (x *examination) loads(ctx context.Context, id string, conn command.Conn) {
 	resp, err := fleetv1.NewFleetServiceClient(conn).List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
 		return

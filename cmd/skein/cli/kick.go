@@ -9,9 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
@@ -22,7 +20,7 @@ type target struct {
 	allUsers                        bool
 }
 
-func kickCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func kickCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var t target
 	cmd := &cobra.Command{
 		Use:   "kick",
@@ -39,7 +37,7 @@ func kickCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			if err := t.validate(); err != nil {
 				return command.Usage(cmd, err)
 			}
-			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error { return kick(cmd.Context(), out, router, t) })
+			return api.With(cmd.Context(), api.Router, func(router command.Conn) error { return kick(cmd.Context(), out, router, t) })
 		},
 	}
 	cmd.Flags().StringVar(&t.user, "user", "", "user, named as in the token or by the connect handler")
@@ -47,8 +45,8 @@ func kickCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	cmd.Flags().StringVar(&t.topic, "topic", "", "close channels of this topic, or of a prefix such as room:*, instead of connections")
 	cmd.Flags().StringVar(&t.reason, "reason", "", "reason that the clients receive, at most 123 bytes")
 	cmd.Flags().BoolVar(&t.allUsers, "all-users", false, "close the channels of all clients in --topic")
-	_ = cmd.RegisterFlagCompletionFunc("topic", complete.First(api, complete.Topics)) // the flag exists
-	_ = cmd.RegisterFlagCompletionFunc("connection", complete.First(api, complete.Conns))
+	_ = cmd.RegisterFlagCompletionFunc("topic", command.CompleteFirst(api, command.OfferTopics)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("connection", command.CompleteFirst(api, command.OfferConns))
 	return cmd
 }
 
@@ -78,7 +76,7 @@ func (t target) validate() error {
 	return errors.Join(errs...)
 }
 
-func kick(ctx context.Context, out *output.Printer, router remote.Conn, t target) error {
+func kick(ctx context.Context, out *output.Printer, router command.Conn, t target) error {
 	client := routerv1.NewRouterServiceClient(router)
 	if t.topic != "" {
 		return closeChannels(ctx, out, client, t)

@@ -11,9 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -35,7 +33,7 @@ func checkFor(d time.Duration) error {
 // logReset restores the configured level.
 const logReset = "reset"
 
-func logLevelCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func logLevelCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	d := 5 * time.Minute
 	cmd := &cobra.Command{
 		Use:   "log-level NODE [LEVEL]",
@@ -50,7 +48,7 @@ func logLevelCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			if len(args) == 1 {
 				return logLevels(), cobra.ShellCompDirectiveNoFileComp
 			}
-			return complete.First(api, complete.Nodes)(cmd, args, begun)
+			return command.CompleteFirst(api, command.OfferNodes)(cmd, args, begun)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -78,7 +76,7 @@ func logLevels() []string { return []string{"debug", "info", "warn", "error", lo
 
 // logLevel applies a change unless it is nil, and prints the level of the node.
 func logLevel(
-	ctx context.Context, out *output.Printer, api *remote.Client, id string, change *adminv1.SetLogLevelRequest,
+	ctx context.Context, out *output.Printer, api *command.Client, id string, change *adminv1.SetLogLevelRequest,
 ) error {
 	conn, err := api.NodeConn(ctx, id)
 	if err != nil {

@@ -13,12 +13,11 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/version"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func membersCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func membersCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:     "members",
@@ -87,7 +86,7 @@ type edgeLine struct {
 }
 
 // listFleet calls the first router that responds, then all routers that it lists.
-func listFleet(ctx context.Context, api *remote.Client) (*fleet, error) {
+func listFleet(ctx context.Context, api *command.Client) (*fleet, error) {
 	conn, first, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
@@ -102,7 +101,7 @@ func listFleet(ctx context.Context, api *remote.Client) (*fleet, error) {
 			f.Presence = append(f.Presence, presenceLine{m.GetId(), line})
 		}
 	}
-	responses, errs := remote.AskEach(ctx, api, conn, remote.RoutersOf(first), func(p remote.Process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
+	responses, errs := command.AskEach(ctx, api, conn, command.RoutersOf(first), func(p command.Process, c adminv1.AdminServiceClient) (*adminv1.ListMembersResponse, error) {
 		if p.Address == "" {
 			return first, nil
 		}
@@ -114,9 +113,9 @@ func listFleet(ctx context.Context, api *remote.Client) (*fleet, error) {
 	return f, nil
 }
 
-func (f *fleet) routers() (all []remote.Process) {
+func (f *fleet) routers() (all []command.Process) {
 	for _, r := range f.Routers {
-		all = append(all, remote.Process{ID: r.ID, Address: r.Address})
+		all = append(all, command.Process{ID: r.ID, Address: r.Address})
 	}
 	return all
 }
@@ -187,7 +186,7 @@ func (f *fleet) agreement() string {
 		parts = append(parts, "No response from "+strings.Join(unresponsive, ", ")+".")
 	}
 	for _, other := range f.Separate {
-		parts = append(parts, "SPLIT: "+describeSplit(remote.IDs(f.routers()), other)+"; check the option join.")
+		parts = append(parts, "SPLIT: "+describeSplit(command.IDs(f.routers()), other)+"; check the option join.")
 	}
 	return strings.Join(parts, " ")
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -22,7 +21,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
-func outboxCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func outboxCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cfg := outbox.Default()
 	cmd := &cobra.Command{
 		Use:   "outbox",
@@ -65,7 +64,7 @@ func outboxCommand(out *output.Printer, api *remote.Client, env *command.Env) *c
 	return cmd
 }
 
-func runOutbox(ctx context.Context, out *output.Printer, api *remote.Client, cfg outbox.Config) error {
+func runOutbox(ctx context.Context, out *output.Printer, api *command.Client, cfg outbox.Config) error {
 	out.Detach()
 	signal.Ignore(syscall.SIGHUP) // it reads its files again without a signal
 	host, _ := os.Hostname()      // only a label

@@ -14,14 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
-func presenceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func presenceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var users []string
 	count, watch := false, false
 	cmd := &cobra.Command{
@@ -32,12 +30,12 @@ func presenceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		Example: "  skein presence presence:lobby\n" +
 			"  skein presence presence:lobby --watch\n" +
 			"  skein presence --user ada --user bob",
-		Args: command.Exactly("TOPIC?"), ValidArgsFunction: complete.First(api, complete.Topics),
+		Args: command.Exactly("TOPIC?"), ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkPresence(args, users, count, watch); err != nil {
 				return command.Usage(cmd, err)
 			}
-			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error {
+			return api.With(cmd.Context(), api.Router, func(router command.Conn) error {
 				c := presenceClient{presencev1.NewPresenceServiceClient(router), router.Target()}
 				switch {
 				case len(users) > 0:
@@ -189,7 +187,7 @@ func watchPresence(ctx context.Context, out *output.Printer, c presenceClient, t
 	case errors.Is(err, io.EOF):
 		return fmt.Errorf("%s ended the stream; it may be restarting, try again", c.target)
 	}
-	return fmt.Errorf("watch %q through %s: %w", topic, c.target, remote.Plain(err))
+	return fmt.Errorf("watch %q through %s: %w", topic, c.target, command.Plain(err))
 }
 
 // text returns a line for each user: = for the initial list, + for joins and - for leaves.

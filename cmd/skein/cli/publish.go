@@ -13,9 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -24,7 +22,7 @@ import (
 // maxPayload is the maximum number of bytes that publish reads from its standard input.
 const maxPayload = 8 << 20
 
-func publishCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func publishCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	binary, options := false, &routerv1.PublishRequest{}
 	cmd := &cobra.Command{
 		Use:   "publish TOPIC EVENT [JSON]",
@@ -32,14 +30,14 @@ func publishCommand(out *output.Printer, api *remote.Client, env *command.Env) *
 		Long:  "Sends a message to all subscribers of a topic. The payload is a JSON object, by default {}. \"-\" reads it from standard input.",
 		Example: "  skein publish room:lobby new_msg '{\"body\":\"hello\"}'\n" +
 			"  jq -c . message.json | skein publish room:lobby new_msg -",
-		Args: command.Exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: complete.First(api, complete.Topics),
+		Args: command.Exactly("TOPIC", "EVENT", "JSON?"), ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			message, err := messageOf(env, args, binary)
 			if err != nil {
 				return command.Usage(cmd, err)
 			}
 			proto.Merge(message, options)
-			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error { return publish(cmd.Context(), out, router, message) })
+			return api.With(cmd.Context(), api.Router, func(router command.Conn) error { return publish(cmd.Context(), out, router, message) })
 		},
 	}
 	cmd.Flags().BoolVar(&binary, "binary", false, "send the payload unchanged as binary data")
@@ -51,7 +49,7 @@ func publishCommand(out *output.Printer, api *remote.Client, env *command.Env) *
 	return cmd
 }
 
-func publish(ctx context.Context, out *output.Printer, router remote.Conn, message *routerv1.PublishRequest) error {
+func publish(ctx context.Context, out *output.Printer, router command.Conn, message *routerv1.PublishRequest) error {
 	resp, err := routerv1.NewRouterServiceClient(router).Publish(ctx, message)
 	if err != nil {
 		return fmt.Errorf("publish %q on %q: %w", message.GetEvent(), message.GetTopic(), err)

@@ -15,9 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/display"
 	"github.com/skein-mesh/skein/internal/subscription"
 	"github.com/skein-mesh/skein/internal/wait"
@@ -26,7 +24,7 @@ import (
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 )
 
-func tailCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func tailCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var count, last int
 	cmd := &cobra.Command{
 		Use:   "tail TOPIC...",
@@ -47,7 +45,7 @@ func tailCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			}
 			return nil
 		},
-		ValidArgsFunction: complete.First(api, complete.Topics),
+		ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := tailRequest(args)
 			if err == nil {
@@ -103,7 +101,7 @@ type amounts struct{ last, count int }
 // tailer prints a subscription, and follows it to another router after a planned stop.
 type tailer struct {
 	out     *output.Printer
-	api     *remote.Client
+	api     *command.Client
 	request *routerv1.SubscribeRequest
 	amounts amounts
 
@@ -177,7 +175,7 @@ func (t *tailer) listen(ctx context.Context) (again bool, _ error) {
 		return true, fmt.Errorf("%s ended the subscription: it may be restarting", conn.Target())
 	default: // gRPC reports INTERNAL for a stream that a proxy has reset
 		again = s.Code() == codes.Unavailable || s.Code() == codes.Internal
-		return again, fmt.Errorf("%s through %s: %w", step, conn.Target(), remote.Plain(err))
+		return again, fmt.Errorf("%s through %s: %w", step, conn.Target(), command.Plain(err))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/top"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -22,7 +21,7 @@ import (
 // membersEvery is the time between two lists of members.
 const membersEvery = 2 * time.Second
 
-func topCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func topCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	once, interval := false, time.Second
 	cmd := &cobra.Command{
 		Use:   "top",
@@ -33,7 +32,7 @@ func topCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobr
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case out.JSON:
-				return api.WithFleet(cmd.Context(), func(c remote.Fleet) error { return fleetJSON(cmd.Context(), out, c) })
+				return api.WithFleet(cmd.Context(), func(c command.Fleet) error { return fleetJSON(cmd.Context(), out, c) })
 			case once:
 				ctx, cancel := context.WithTimeout(cmd.Context(), max(api.Timeout, 3*interval))
 				defer cancel()
@@ -50,7 +49,7 @@ func topCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobr
 }
 
 // fleetJSON prints the state of the fleet once.
-func fleetJSON(ctx context.Context, out *output.Printer, c remote.Fleet) error {
+func fleetJSON(ctx context.Context, out *output.Printer, c command.Fleet) error {
 	resp, err := c.List(ctx, &fleetv1.ListRequest{})
 	if err != nil {
 		return fmt.Errorf("list the edges through %s: %w", c.Target, err)
@@ -64,7 +63,7 @@ func fleetJSON(ctx context.Context, out *output.Printer, c remote.Fleet) error {
 
 // newFeed shows the fleet and its members as they change. It reports a lost connection and
 // reconnects. It returns an error only if the first connection fails.
-func newFeed(api *remote.Client, interval time.Duration) top.Feed {
+func newFeed(api *command.Client, interval time.Duration) top.Feed {
 	return func(ctx context.Context, show func(top.Sample)) error {
 		var mu sync.Mutex
 		serial := func(s top.Sample) {
@@ -79,9 +78,9 @@ func newFeed(api *remote.Client, interval time.Duration) top.Feed {
 	}
 }
 
-func watchFleet(ctx context.Context, api *remote.Client, interval time.Duration, show func(top.Sample)) error {
+func watchFleet(ctx context.Context, api *command.Client, interval time.Duration, show func(top.Sample)) error {
 	for worked := false; ; {
-		err := api.WithFleet(ctx, func(c remote.Fleet) error {
+		err := api.WithFleet(ctx, func(c command.Fleet) error {
 			return watchOnce(ctx, c, interval, func(s top.Sample) { worked = true; show(s) })
 		})
 		if ctx.Err() != nil {
@@ -98,16 +97,16 @@ func watchFleet(ctx context.Context, api *remote.Client, interval time.Duration,
 }
 
 // watchOnce follows one presence instance until it ends the stream.
-func watchOnce(ctx context.Context, c remote.Fleet, interval time.Duration, show func(top.Sample)) error {
+func watchOnce(ctx context.Context, c command.Fleet, interval time.Duration, show func(top.Sample)) error {
 	request := &fleetv1.WatchRequest{IntervalMs: uint32(interval.Milliseconds())} //nolint:gosec // a few seconds
 	stream, err := c.Watch(ctx, request)
 	if err != nil {
-		return fmt.Errorf("watch the fleet: %w", remote.Plain(err))
+		return fmt.Errorf("watch the fleet: %w", command.Plain(err))
 	}
 	for {
 		resp, err := stream.Recv()
 		if err != nil {
-			return fmt.Errorf("watch the fleet: %w", remote.Plain(err))
+			return fmt.Errorf("watch the fleet: %w", command.Plain(err))
 		}
 		show(top.Sample{Fleet: resp.GetFleet()})
 	}
@@ -115,7 +114,7 @@ func watchOnce(ctx context.Context, c remote.Fleet, interval time.Duration, show
 
 // watchMembers calls the routers and the planner periodically. The view works without
 // them.
-func watchMembers(ctx context.Context, api *remote.Client, show func(top.Sample)) {
+func watchMembers(ctx context.Context, api *command.Client, show func(top.Sample)) {
 	for {
 		sample := top.Sample{Members: []top.Member{}, Phase: phaseOf(ctx, api)}
 		if f, err := listFleet(ctx, api); err == nil {
@@ -135,9 +134,9 @@ func watchMembers(ctx context.Context, api *remote.Client, show func(top.Sample)
 }
 
 // phaseOf returns the phase of the planner. The view works without it.
-func phaseOf(ctx context.Context, api *remote.Client) string {
+func phaseOf(ctx context.Context, api *command.Client) string {
 	phase := ""
-	_ = api.WithFleet(ctx, func(c remote.Fleet) error { // watchFleet reports an unreachable presence
+	_ = api.WithFleet(ctx, func(c command.Fleet) error { // watchFleet reports an unreachable presence
 		s, err := c.PlannerStatus(ctx)
 		if err == nil {
 			phase = output.Words(s.GetPhase(), "PHASE_")

@@ -7,14 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-func topicCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func topicCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:   "topic TOPIC",
@@ -22,7 +20,7 @@ func topicCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		Long: "Shows the router that owns a topic, the edges and routers that would receive a message now, why, and the number\n" +
 			"of joined channels on each of them. It publishes nothing.",
 		Example: "  skein topic room:lobby",
-		Args:    command.Exactly("TOPIC"), ValidArgsFunction: complete.First(api, complete.Topics),
+		Args:    command.Exactly("TOPIC"), ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := channel.ValidateTopic(args[0]); err != nil {
 				return command.Usage(cmd, err)

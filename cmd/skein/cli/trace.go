@@ -12,9 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -28,7 +26,7 @@ type tracing struct {
 	reset bool
 }
 
-func traceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func traceCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var w output.Watcher
 	f := tracing{ratio: 1, span: 5 * time.Minute}
 	cmd := &cobra.Command{
@@ -41,7 +39,7 @@ func traceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			"  skein trace 'room:*' --ratio 0.1 --for 1h\n" +
 			"  skein trace room:lobby --reset\n" +
 			"  skein trace",
-		Args: command.Exactly("TOPIC?"), ValidArgsFunction: complete.First(api, complete.Topics),
+		Args: command.Exactly("TOPIC?"), ValidArgsFunction: command.CompleteFirst(api, command.OfferTopics),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				for _, flag := range []string{"for", "ratio", "reset"} {
@@ -68,7 +66,7 @@ func traceCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	cmd.Flags().Float64Var(&f.ratio, "ratio", f.ratio, "share of the messages to trace, such as 0.1 for 10 %")
 	cmd.Flags().BoolVar(&f.reset, "reset", false, "apply the configured share now")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this router or edge")
-	_ = cmd.RegisterFlagCompletionFunc("node", complete.Any(api, complete.Nodes))
+	_ = cmd.RegisterFlagCompletionFunc("node", command.CompleteAny(api, command.OfferNodes))
 	w.Flags(cmd)
 	return cmd
 }
@@ -93,7 +91,7 @@ func currentSampling(ctx context.Context, c adminv1.AdminServiceClient, id strin
 
 // setSampling changes the sampling and shows the result.
 func setSampling(
-	ctx context.Context, out *output.Printer, api *remote.Client, node string, change *adminv1.SetSamplingRequest,
+	ctx context.Context, out *output.Printer, api *command.Client, node string, change *adminv1.SetSamplingRequest,
 ) error {
 	s, err := askSampling(ctx, api, node, func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error) {
 		resp, err := c.SetSampling(ctx, &adminv1.SetSamplingRequest{
@@ -110,7 +108,7 @@ func setSampling(
 
 // askSampling calls every router and edge, or one node, for its sampling.
 func askSampling(
-	ctx context.Context, api *remote.Client, node string, call func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error),
+	ctx context.Context, api *command.Client, node string, call func(ctx context.Context, c adminv1.AdminServiceClient, id string) (*adminv1.Sampling, error),
 ) (sampling, error) {
 	s := sampling{}
 	conn, list, err := api.ListMembers(ctx)
@@ -118,11 +116,11 @@ func askSampling(
 		return s, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	all, err := choose(remote.ProcessesOf(list), node)
+	all, err := choose(command.ProcessesOf(list), node)
 	if err != nil {
 		return s, err
 	}
-	current, errs := remote.AskEach(ctx, api, conn, all, func(p remote.Process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) {
+	current, errs := command.AskEach(ctx, api, conn, all, func(p command.Process, c adminv1.AdminServiceClient) (*adminv1.Sampling, error) {
 		return call(ctx, c, p.ID)
 	})
 	for i, p := range all {
@@ -139,14 +137,14 @@ func askSampling(
 
 // choose returns the named process, or all edges and routers. It treats an unknown name as
 // an edge of another router.
-func choose(all []remote.Process, node string) ([]remote.Process, error) {
+func choose(all []command.Process, node string) ([]command.Process, error) {
 	if node == "" {
-		return slices.DeleteFunc(all, func(p remote.Process) bool { return p.Role == adminv1.Role_ROLE_PRESENCE }), nil
+		return slices.DeleteFunc(all, func(p command.Process) bool { return p.Role == adminv1.Role_ROLE_PRESENCE }), nil
 	}
-	i := slices.IndexFunc(all, func(p remote.Process) bool { return p.ID == node })
+	i := slices.IndexFunc(all, func(p command.Process) bool { return p.ID == node })
 	switch {
 	case i < 0:
-		return []remote.Process{{ID: node}}, nil
+		return []command.Process{{ID: node}}, nil
 	case all[i].Role == adminv1.Role_ROLE_PRESENCE:
 		return nil, fmt.Errorf("%s is a presence instance; traces begin at routers and edges", node)
 	}

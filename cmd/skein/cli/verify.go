@@ -15,12 +15,11 @@ import (
 	"github.com/skein-mesh/skein/client"
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/cmd/skein/verify"
 	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
-func verifyCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func verifyCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	options := verify.Default()
 	cmd := &cobra.Command{
 		Use:   "verify",
@@ -45,7 +44,7 @@ func verifyCommand(out *output.Printer, api *remote.Client, env *command.Env) *c
 	return cmd
 }
 
-func runVerify(ctx context.Context, out *output.Printer, api *remote.Client, options verify.Options) error {
+func runVerify(ctx context.Context, out *output.Printer, api *command.Client, options verify.Options) error {
 	config, err := publicTLS(api)
 	if err != nil {
 		return err
@@ -69,7 +68,7 @@ func runVerify(ctx context.Context, out *output.Printer, api *remote.Client, opt
 
 // publicTLS trusts the authorities of the system and those of --tls-ca. Its name is
 // for edges that are named by an address.
-func publicTLS(api *remote.Client) (*tls.Config, error) {
+func publicTLS(api *command.Client) (*tls.Config, error) {
 	if api.TLS.CA == "" {
 		return nil, nil //nolint:nilnil // no configuration means the system's
 	}
@@ -89,14 +88,14 @@ func publicTLS(api *remote.Client) (*tls.Config, error) {
 
 // newBackend returns a client of all routers that are reachable, so that each of them
 // may restart.
-func newBackend(ctx context.Context, api *remote.Client) (*client.Client, error) {
+func newBackend(ctx context.Context, api *command.Client) (*client.Client, error) {
 	conn, list, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
 	addresses := []string{conn.Target()}
-	for _, p := range remote.RoutersOf(list) {
+	for _, p := range command.RoutersOf(list) {
 		if p.Address == "" {
 			continue
 		}

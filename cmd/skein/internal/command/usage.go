@@ -1,4 +1,5 @@
-// Package command has what all commands need to read their arguments, flags and environment.
+// Package command has what all commands share: it reads and completes their arguments, flags and environment, and
+// connects them to a fleet.
 package command
 
 import (
@@ -53,12 +54,12 @@ func Unknown(cmd *cobra.Command, args []string) error {
 // Exactly requires the named arguments. The last one is optional if its name ends in "?".
 func Exactly(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		minDistance := len(names)
-		if minDistance > 0 && strings.HasSuffix(names[minDistance-1], "?") {
-			minDistance--
+		required := len(names)
+		if required > 0 && strings.HasSuffix(names[required-1], "?") {
+			required--
 		}
 		switch {
-		case len(args) < minDistance:
+		case len(args) < required:
 			return Usage(cmd, fmt.Errorf("missing argument: %s", names[len(args)]))
 		case len(args) > len(names):
 			return Usage(cmd, fmt.Errorf("unexpected argument %q", keyfile.Misplaced(args[len(names)])))

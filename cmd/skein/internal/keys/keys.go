@@ -13,7 +13,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -23,7 +22,7 @@ import (
 const rotationTime = 30 * time.Second
 
 // Command returns skein keys.
-func Command(out *output.Printer, api *remote.Client) *cobra.Command {
+func Command(out *output.Printer, api *command.Client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "keys",
 		Short: "Manage gossip keys, certificates, API keys and token keys",
@@ -87,13 +86,13 @@ func create(path string, text []byte, mode os.FileMode) error {
 	return nil
 }
 
-func keysListCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func keysListCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "Show the ids of the gossip keys that each member has",
 		Args:  command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error {
+			return api.With(cmd.Context(), api.Router, func(router command.Conn) error {
 				resp, err := adminv1.NewKeyServiceClient(router).ListGossipKeys(cmd.Context(), &adminv1.ListGossipKeysRequest{})
 				if err != nil {
 					return fmt.Errorf("list keys: %w", err)
@@ -105,7 +104,7 @@ func keysListCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	}
 }
 
-func keysRotateCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func keysRotateCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the gossip key of the running fleet",
@@ -114,12 +113,12 @@ func keysRotateCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			"fails, the rotation stops without splitting the fleet; run the command again.",
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.With(cmd.Context(), api.Router, func(router remote.Conn) error { return rotate(cmd.Context(), out, router) })
+			return api.With(cmd.Context(), api.Router, func(router command.Conn) error { return rotate(cmd.Context(), out, router) })
 		},
 	}
 }
 
-func rotate(ctx context.Context, out *output.Printer, router remote.Conn) error {
+func rotate(ctx context.Context, out *output.Printer, router command.Conn) error {
 	router.Timeout = max(router.Timeout, rotationTime)
 	resp, err := adminv1.NewKeyServiceClient(router).RotateGossipKeys(ctx, &adminv1.RotateGossipKeysRequest{})
 	if err != nil {

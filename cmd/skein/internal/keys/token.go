@@ -11,14 +11,13 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/token"
 )
 
 // TokenCommand returns skein token.
-func TokenCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func TokenCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Create and inspect client tokens",

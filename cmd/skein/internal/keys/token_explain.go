@@ -17,7 +17,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/token"
@@ -26,7 +25,7 @@ import (
 // maxToken is the maximum number of bytes that explain reads from its standard input.
 const maxToken = 64 << 10
 
-func tokenExplainCommand(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func tokenExplainCommand(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	rules := token.Default()
 	rules.MaxBytes = maxToken
 	cmd := &cobra.Command{
@@ -72,7 +71,7 @@ func tokenExplainCommand(out *output.Printer, api *remote.Client, env *command.E
 // errBadToken ends explain after it has printed why the token is invalid.
 var errBadToken = errors.New("the token is invalid")
 
-func tokenExplain(ctx context.Context, out *output.Printer, api *remote.Client, rules token.Config, text string) error {
+func tokenExplain(ctx context.Context, out *output.Printer, api *command.Client, rules token.Config, text string) error {
 	text = strings.TrimPrefix(keyfile.Value([]byte(text)), "Bearer ")
 	contents, err := token.Inspect(text)
 	if err != nil {

@@ -9,11 +9,10 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func applyCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func applyCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var f follower
 	cmd := &cobra.Command{
 		Use:   "apply",
@@ -32,9 +31,9 @@ func applyCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 // planContinues is printed if the command ends before the plan.
 const planContinues = "The plan continues. Check it with: skein rebalance status"
 
-func apply(ctx context.Context, out *output.Printer, api *remote.Client, f follower) error {
+func apply(ctx context.Context, out *output.Printer, api *command.Client, f follower) error {
 	var plan planView
-	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+	err := api.WithFleet(ctx, func(c command.Fleet) error {
 		resp, err := c.Apply(ctx, &fleetv1.ApplyRequest{})
 		if err != nil {
 			return fmt.Errorf("apply: %w", err)
@@ -66,7 +65,7 @@ type planWatch struct {
 }
 
 // update returns the progress. It is done when the plan has ended, or if no plan begins.
-func (w *planWatch) update(ctx context.Context, c remote.Fleet) (output.Update, error) {
+func (w *planWatch) update(ctx context.Context, c command.Fleet) (output.Update, error) {
 	s, err := c.PlannerStatus(ctx)
 	if err != nil {
 		return output.Update{}, err

@@ -9,14 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // DrainCommand returns skein drain.
-func DrainCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func DrainCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var f follower
 	undo := false
 	cmd := &cobra.Command{
@@ -30,7 +28,7 @@ func DrainCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		Example: "  skein drain edge-3\n" +
 			"  skein drain edge-3 --undo",
 		Args:              command.Exactly("EDGE"),
-		ValidArgsFunction: complete.First(api, complete.Edges),
+		ValidArgsFunction: command.CompleteFirst(api, command.OfferEdges),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if undo {
 				return undrain(cmd.Context(), out, api, args[0])
@@ -43,14 +41,14 @@ func DrainCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	return cmd
 }
 
-func undrain(ctx context.Context, out *output.Printer, api *remote.Client, edge string) error {
-	return api.WithFleet(ctx, func(c remote.Fleet) error {
+func undrain(ctx context.Context, out *output.Printer, api *command.Client, edge string) error {
+	return api.WithFleet(ctx, func(c command.Fleet) error {
 		return override(ctx, out, c, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Undrain{Undrain: edge}}, edge+" accepts clients again.")
 	})
 }
 
-func drain(ctx context.Context, out *output.Printer, api *remote.Client, edge string, f follower) error {
-	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+func drain(ctx context.Context, out *output.Printer, api *command.Client, edge string, f follower) error {
+	err := api.WithFleet(ctx, func(c command.Fleet) error {
 		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Drain{Drain: edge}})
 		if err != nil || !f.detach {
 			return err
@@ -61,7 +59,7 @@ func drain(ctx context.Context, out *output.Printer, api *remote.Client, edge st
 		return err
 	}
 	missed := 0
-	return f.follow(ctx, out, api, edge+" continues to drain.", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+	return f.follow(ctx, out, api, edge+" continues to drain.", func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		edges, err := c.Edges(ctx)
 		if err != nil {
 			return output.Update{}, err

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/internal/stalled"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -46,14 +46,14 @@ const maxTimeouts = 6
 // follow shows the progress until it is done or ctx ends; then it prints what
 // continues. It repeats failed calls, also to another instance.
 func (f *follower) follow(
-	ctx context.Context, out *output.Printer, api *remote.Client, goesOn string,
-	at func(context.Context, remote.Fleet) (output.Update, error),
+	ctx context.Context, out *output.Printer, api *command.Client, goesOn string,
+	at func(context.Context, command.Fleet) (output.Update, error),
 ) error {
 	p := output.NewProgress(out.Stdout, out.JSON)
 	lastResponse := time.Now()
 	for {
 		var last output.Update
-		err := api.WithFleet(ctx, func(c remote.Fleet) error {
+		err := api.WithFleet(ctx, func(c command.Fleet) error {
 			for !last.Done {
 				var err error
 				if last, err = at(ctx, c); err != nil {

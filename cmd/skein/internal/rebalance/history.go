@@ -9,11 +9,10 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func historyCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func historyCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:     "history",
 		Short:   "List the latest plans with their reasons and results",
@@ -21,7 +20,7 @@ func historyCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		Example: "  skein rebalance history -o json | jq '.[0].after'",
 		Args:    command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+			return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
 				records, err := history(cmd.Context(), c)
 				if err != nil {
 					return err
@@ -68,7 +67,7 @@ func (r recordView) String() string {
 }
 
 // history returns the latest plans.
-func history(ctx context.Context, c remote.Fleet) ([]recordView, error) {
+func history(ctx context.Context, c command.Fleet) ([]recordView, error) {
 	resp, err := c.History(ctx, &fleetv1.HistoryRequest{})
 	if err != nil {
 		return nil, fmt.Errorf("list plans through %s: %w", c.Target, err)

@@ -5,11 +5,10 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func pauseCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func pauseCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return pausing(out, api, true, "Paused. No connection moves until: skein rebalance resume", &cobra.Command{
 		Use:   "pause",
 		Short: "Stop moving connections until resume",
@@ -18,7 +17,7 @@ func pauseCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	})
 }
 
-func resumeCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func resumeCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return pausing(out, api, false, "Resumed. The planner balances the fleet again.", &cobra.Command{
 		Use:   "resume",
 		Short: "Continue rebalancing after a pause",
@@ -26,10 +25,10 @@ func resumeCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 }
 
 // pausing completes a command that pauses or resumes the planner, and then prints done.
-func pausing(out *output.Printer, api *remote.Client, paused bool, done string, cmd *cobra.Command) *cobra.Command {
+func pausing(out *output.Printer, api *command.Client, paused bool, done string, cmd *cobra.Command) *cobra.Command {
 	cmd.Args = command.Exactly()
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+		return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
 			req := &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Paused{Paused: paused}}
 			return override(cmd.Context(), out, c, req, done)
 		})

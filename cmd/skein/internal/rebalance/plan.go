@@ -7,11 +7,10 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func planCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func planCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "plan",
 		Short: "Show the moves that would balance the fleet, without moving clients",
@@ -21,7 +20,7 @@ func planCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			"  skein rebalance plan -o json | jq .moves",
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+			return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
 				resp, err := c.Plan(cmd.Context(), &fleetv1.PlanRequest{})
 				if err != nil {
 					return fmt.Errorf("make a plan through %s: %w", c.Target, err)

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -36,7 +36,7 @@ func (fixedPlanner) List(context.Context, *fleetv1.ListRequest) (*fleetv1.ListRe
 }
 
 // planner returns a client of a [fixedPlanner] that runs until the test ends.
-func planner(t *testing.T, status *fleetv1.Status) *remote.Client {
+func planner(t *testing.T, status *fleetv1.Status) *command.Client {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -47,8 +47,8 @@ func planner(t *testing.T, status *fleetv1.Status) *remote.Client {
 	fleetv1.RegisterFleetServiceServer(server, fixedPlanner{})
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
-	options := remote.Options{PresenceInstances: []string{listener.Addr().String()}, Timeout: time.Minute}
-	return &remote.Client{Options: options, Getenv: func(string) string { return "" }}
+	options := command.Options{PresenceInstances: []string{listener.Addr().String()}, Timeout: time.Minute}
+	return &command.Client{Options: options, Getenv: func(string) string { return "" }}
 }
 
 // What the planner says of an earlier order is not the end of this one.
@@ -69,7 +69,7 @@ func TestRolloutWaitsForThePlanner(t *testing.T) {
 		{rollout(3, "green", "blue"), true, "replaced the rollout: rollout from green to blue at 1/s"},
 		{&fleetv1.Status{Overrides: &fleetv1.Overrides{Seq: 3}}, true, "replaced the rollout: none"},
 	} {
-		err := planner(t, c.status).WithFleet(t.Context(), func(client remote.Fleet) error {
+		err := planner(t, c.status).WithFleet(t.Context(), func(client command.Fleet) error {
 			ours := &tracker{seq: 2, rollout: &fleetv1.Rollout{From: "blue", To: "green"}}
 			got, err := watchRollout(t.Context(), client, ours)
 			if got.Done != c.done || !strings.Contains(got.Line, c.want) {
@@ -160,9 +160,9 @@ func TestApplyAndRolloutFailWhenMovesChangeNothing(t *testing.T) {
 		Overrides: &fleetv1.Overrides{Rollout: &fleetv1.Rollout{From: "blue", To: "green", Rate: 1}},
 	}
 	out, api := &output.Printer{Stdout: io.Discard}, planner(t, status)
-	for _, update := range []func(context.Context, remote.Fleet) (output.Update, error){
+	for _, update := range []func(context.Context, command.Fleet) (output.Update, error){
 		new(planWatch).update,
-		func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+		func(ctx context.Context, c command.Fleet) (output.Update, error) {
 			return watchRollout(ctx, c, &tracker{rollout: status.GetOverrides().GetRollout()})
 		},
 	} {

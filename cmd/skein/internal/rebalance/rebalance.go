@@ -8,12 +8,11 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
 // Command returns skein rebalance.
-func Command(out *output.Printer, api *remote.Client, env *command.Env) *cobra.Command {
+func Command(out *output.Printer, api *command.Client, env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:                        "rebalance",
 		SuggestionsMinimumDistance: 2,
@@ -41,7 +40,7 @@ func Command(out *output.Printer, api *remote.Client, env *command.Env) *cobra.C
 
 // override changes the operator overrides. It prints done, or all overrides as JSON.
 func override(
-	ctx context.Context, out *output.Printer, c remote.Fleet, req *fleetv1.OverrideRequest, done string,
+	ctx context.Context, out *output.Printer, c command.Fleet, req *fleetv1.OverrideRequest, done string,
 ) error {
 	resp, err := c.Override(ctx, req)
 	if err != nil {

@@ -11,9 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -27,7 +25,7 @@ type rolloutFlags struct {
 }
 
 // RolloutCommand returns skein rollout.
-func RolloutCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func RolloutCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var f rolloutFlags
 	cmd := &cobra.Command{
 		Use:                        "rollout --from GROUP --to GROUP",
@@ -57,7 +55,7 @@ func RolloutCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 	cmd.Flags().StringVar(&f.rate, "rate", "500/s", "maximum number of connections to move per second, such as 500/s")
 	f.flags(cmd)
 	for _, name := range []string{"from", "to"} {
-		_ = cmd.RegisterFlagCompletionFunc(name, complete.Any(api, complete.Groups)) // the flag exists
+		_ = cmd.RegisterFlagCompletionFunc(name, command.CompleteAny(api, command.OfferGroups)) // the flag exists
 	}
 	cmd.AddCommand(
 		pauseRolloutCommand(out, api, "pause", "Stop moving clients until resume", true),
@@ -94,9 +92,9 @@ func parseRate(s string) (float64, error) {
 }
 
 // roll starts a rollout and shows its progress.
-func roll(ctx context.Context, out *output.Printer, api *remote.Client, r *fleetv1.Rollout, f follower) error {
+func roll(ctx context.Context, out *output.Printer, api *command.Client, r *fleetv1.Rollout, f follower) error {
 	t := tracker{rollout: r}
-	err := api.WithFleet(ctx, func(c remote.Fleet) error {
+	err := api.WithFleet(ctx, func(c command.Fleet) error {
 		resp, err := c.Override(ctx, &fleetv1.OverrideRequest{Change: &fleetv1.OverrideRequest_Rollout{Rollout: r}})
 		t.seq = resp.GetOverrides().GetSeq()
 		if err != nil || !f.detach {
@@ -107,13 +105,13 @@ func roll(ctx context.Context, out *output.Printer, api *remote.Client, r *fleet
 	if err != nil || f.detach {
 		return err
 	}
-	return f.follow(ctx, out, api, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c remote.Fleet) (output.Update, error) {
+	return f.follow(ctx, out, api, "The rollout continues. Pause it with: skein rollout pause", func(ctx context.Context, c command.Fleet) (output.Update, error) {
 		return watchRollout(ctx, c, &t)
 	})
 }
 
 // latestRollout returns the latest rollout.
-func latestRollout(ctx context.Context, c remote.Fleet) (*fleetv1.Rollout, error) {
+func latestRollout(ctx context.Context, c command.Fleet) (*fleetv1.Rollout, error) {
 	status, err := c.PlannerStatus(ctx)
 	if err != nil {
 		return nil, err
@@ -125,13 +123,13 @@ func latestRollout(ctx context.Context, c remote.Fleet) (*fleetv1.Rollout, error
 	return r, nil
 }
 
-func pauseRolloutCommand(out *output.Printer, api *remote.Client, name, short string, paused bool) *cobra.Command {
+func pauseRolloutCommand(out *output.Printer, api *command.Client, name, short string, paused bool) *cobra.Command {
 	return &cobra.Command{
 		Use:   name,
 		Short: short,
 		Args:  command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+			return api.WithFleet(cmd.Context(), func(c command.Fleet) error {
 				r, err := latestRollout(cmd.Context(), c)
 				if err != nil {
 					return err
@@ -147,7 +145,7 @@ func pauseRolloutCommand(out *output.Printer, api *remote.Client, name, short st
 	}
 }
 
-func abortCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func abortCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var f follower
 	cmd := &cobra.Command{
 		Use:   "abort",
@@ -157,7 +155,7 @@ func abortCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var back *fleetv1.Rollout
-			err := api.WithFleet(cmd.Context(), func(c remote.Fleet) error {
+			err := api.WithFleet(cmd.Context(), func(c command.Fleet) error {
 				r, err := latestRollout(cmd.Context(), c)
 				back = &fleetv1.Rollout{From: r.GetTo(), To: r.GetFrom(), Rate: r.GetRate()}
 				return err

@@ -13,11 +13,10 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func rolloutStatusCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func rolloutStatusCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "Show the progress of a rollout or a rolling restart",
@@ -25,7 +24,7 @@ func rolloutStatusCommand(out *output.Printer, api *remote.Client) *cobra.Comman
 			"the progress of a rolling restart.",
 		Args: command.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return api.WithFleet(cmd.Context(), func(c remote.Fleet) error { return rolloutStatus(cmd.Context(), out, c) })
+			return api.WithFleet(cmd.Context(), func(c command.Fleet) error { return rolloutStatus(cmd.Context(), out, c) })
 		},
 	}
 }
@@ -60,7 +59,7 @@ func parts(edges []*fleetv1.Edge, by func(*fleetv1.Edge) string) []part {
 	return slices.SortedFunc(maps.Values(all), func(a, b part) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-func rolloutStatus(ctx context.Context, out *output.Printer, c remote.Fleet) error {
+func rolloutStatus(ctx context.Context, out *output.Printer, c command.Fleet) error {
 	edges, err := c.Edges(ctx)
 	if err != nil {
 		return err
@@ -80,7 +79,7 @@ func rolloutStatus(ctx context.Context, out *output.Printer, c remote.Fleet) err
 
 // watchRollout returns the progress of a rollout. It is also done when another rollout
 // replaces it.
-func watchRollout(ctx context.Context, c remote.Fleet, t *tracker) (output.Update, error) {
+func watchRollout(ctx context.Context, c command.Fleet, t *tracker) (output.Update, error) {
 	edges, err := c.Edges(ctx)
 	if err != nil {
 		return output.Update{}, err

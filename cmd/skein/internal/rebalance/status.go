@@ -10,13 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
-	"github.com/skein-mesh/skein/cmd/skein/internal/complete"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-func statusCommand(out *output.Printer, api *remote.Client) *cobra.Command {
+func statusCommand(out *output.Printer, api *command.Client) *cobra.Command {
 	var w output.Watcher
 	cmd := &cobra.Command{
 		Use:   "status [EDGE]",
@@ -26,11 +24,11 @@ func statusCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 			"that set the weight, and the time since a load balancer read it.",
 		Example:           "  skein rebalance status\n  skein rebalance status edge-3 --watch",
 		Args:              command.Exactly("EDGE?"),
-		ValidArgsFunction: complete.First(api, complete.Edges),
+		ValidArgsFunction: command.CompleteFirst(api, command.OfferEdges),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return out.Show(cmd.Context(), w, func(ctx context.Context) (output.Report, error) {
 				var view explainedFleet
-				err := api.WithFleet(ctx, func(c remote.Fleet) (err error) {
+				err := api.WithFleet(ctx, func(c command.Fleet) (err error) {
 					view, err = explain(ctx, c, args)
 					return err
 				})
@@ -43,7 +41,7 @@ func statusCommand(out *output.Printer, api *remote.Client) *cobra.Command {
 }
 
 // explain returns the status of the planner, with the details of one edge or of all edges.
-func explain(ctx context.Context, c remote.Fleet, only []string) (explainedFleet, error) {
+func explain(ctx context.Context, c command.Fleet, only []string) (explainedFleet, error) {
 	status, err := c.PlannerStatus(ctx)
 	if err != nil {
 		return explainedFleet{}, err

@@ -1,5 +1,4 @@
-// Package complete offers the topics, processes and connections of a fleet to the completion of a shell.
-package complete
+package command
 
 import (
 	"context"
@@ -9,17 +8,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/skein-mesh/skein/cmd/skein/internal/remote"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// Offers returns the values for a word of which the user has typed the beginning.
-type Offers func(ctx context.Context, api *remote.Client, begun string) ([]string, error)
+// This file offers the topics, processes and connections of a fleet to the completion of a shell.
 
-// Any lets the shell complete any argument or flag. It hides errors, which would disturb the
+// Offers returns the values for a word of which the user has typed the beginning.
+type Offers func(ctx context.Context, api *Client, begun string) ([]string, error)
+
+// CompleteAny lets the shell complete any argument or flag. It hides errors, which would disturb the
 // command line.
-func Any(api *remote.Client, find Offers) cobra.CompletionFunc {
+func CompleteAny(api *Client, find Offers) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
 		if cmd.Root().PersistentPreRunE(cmd, nil) != nil { // completions skip it, but need the common flags
 			return nil, cobra.ShellCompDirectiveError
@@ -32,44 +32,44 @@ func Any(api *remote.Client, find Offers) cobra.CompletionFunc {
 	}
 }
 
-// First is [Any] until the command line has an argument.
-func First(api *remote.Client, find Offers) cobra.CompletionFunc {
+// CompleteFirst is [CompleteAny] until the command line has an argument.
+func CompleteFirst(api *Client, find Offers) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return Any(api, find)(cmd, args, begun)
+		return CompleteAny(api, find)(cmd, args, begun)
 	}
 }
 
-// Nodes offers the ids of all processes that a router knows.
-func Nodes(ctx context.Context, api *remote.Client, _ string) ([]string, error) {
+// OfferNodes offers the ids of all processes that a router knows.
+func OfferNodes(ctx context.Context, api *Client, _ string) ([]string, error) {
 	conn, list, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var ids []string
-	for _, p := range remote.ProcessesOf(list) {
+	for _, p := range ProcessesOf(list) {
 		ids = append(ids, p.ID)
 	}
 	return ids, conn.Close()
 }
 
-// Edges offers the ids of the edges that report.
-func Edges(ctx context.Context, api *remote.Client, _ string) ([]string, error) {
+// OfferEdges offers the ids of the edges that report.
+func OfferEdges(ctx context.Context, api *Client, _ string) ([]string, error) {
 	return valuesOfEdges(ctx, api, (*fleetv1.Edge).GetId)
 }
 
-// Groups offers the groups of the edges that report.
-func Groups(ctx context.Context, api *remote.Client, _ string) ([]string, error) {
+// OfferGroups offers the groups of the edges that report.
+func OfferGroups(ctx context.Context, api *Client, _ string) ([]string, error) {
 	return valuesOfEdges(ctx, api, (*fleetv1.Edge).GetGroup)
 }
 
 // valuesOfEdges returns the distinct values of one field of the edges.
 func valuesOfEdges(
-	ctx context.Context, api *remote.Client, field func(*fleetv1.Edge) string,
+	ctx context.Context, api *Client, field func(*fleetv1.Edge) string,
 ) (values []string, err error) {
-	err = api.WithFleet(ctx, func(c remote.Fleet) error {
+	err = api.WithFleet(ctx, func(c Fleet) error {
 		edges, err := c.Edges(ctx)
 		for _, e := range edges {
 			if value := field(e); value != "" {
@@ -82,34 +82,34 @@ func valuesOfEdges(
 	return slices.Compact(values), err
 }
 
-// Topics offers the topics of all routers that have subscribers.
-func Topics(ctx context.Context, api *remote.Client, begun string) ([]string, error) {
+// OfferTopics offers the topics of all routers that have subscribers.
+func OfferTopics(ctx context.Context, api *Client, begun string) ([]string, error) {
 	conn, list, err := api.ListMembers(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close() //nolint:errcheck // the calls are complete
-	ask := func(_ remote.Process, c adminv1.AdminServiceClient) ([]string, error) {
+	ask := func(_ Process, c adminv1.AdminServiceClient) ([]string, error) {
 		resp, err := c.ListTopics(ctx, &adminv1.ListTopicsRequest{Prefix: begun, PageSize: maxOffers})
 		return resp.GetTopics(), err
 	}
-	owned, _ := remote.AskEach(ctx, api, conn, remote.RoutersOf(list), ask)
+	owned, _ := AskEach(ctx, api, conn, RoutersOf(list), ask)
 	topics := slices.DeleteFunc(slices.Concat(owned...), func(topic string) bool { return !harmless(topic) })
 	slices.Sort(topics) // while topics move, two routers may have one
 	topics = slices.Compact(topics)
 	return topics[:min(len(topics), maxOffers)], nil
 }
 
-// Conns offers the ids of connections. After "EDGE/", it requests only connections of
+// OfferConns offers the ids of connections. After "EDGE/", it requests only connections of
 // this edge, because the response is limited.
-func Conns(ctx context.Context, api *remote.Client, begun string) ([]string, error) {
+func OfferConns(ctx context.Context, api *Client, begun string) ([]string, error) {
 	edge, _, complete := strings.Cut(begun, "/")
 	if !complete {
 		edge = ""
 	}
 	var ids []string
 	err := api.WithAdmin(ctx, func(admin adminv1.AdminServiceClient) error {
-		resp, err := admin.ListConnections(ctx, &adminv1.ListConnectionsRequest{Edge: edge, PageSize: remote.MaxConns})
+		resp, err := admin.ListConnections(ctx, &adminv1.ListConnectionsRequest{Edge: edge, PageSize: MaxConns})
 		for _, c := range resp.GetConnections() {
 			if strings.HasPrefix(c.GetConnectionId(), begun) {
 				ids = append(ids, c.GetConnectionId())

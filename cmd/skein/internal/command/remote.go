@@ -1,5 +1,4 @@
-// Package remote connects commands to the routers and presence instances of a fleet.
-package remote
+package command
 
 import (
 	"context"
@@ -23,6 +22,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 )
+
+// This file connects commands to the routers and presence instances of a fleet.
 
 // Options say where a fleet is, and how to call it.
 type Options struct {
