@@ -78,7 +78,7 @@ type site struct {
 	*faults
 	world   *world
 	backend *backend.Client
-	cursors sync.Map // of the first message that the backend has published, by topic
+	cursors *sync.Map // of the first message that the backend has published, by topic
 }
 
 // run starts a world in a bubble, calls f, and checks that the world works afterwards.
@@ -97,7 +97,7 @@ func (p programs) run(t *testing.T, l layout, f func(*world)) {
 			l.site, l.redis, l.bridged = []string{"east", "west"}[i], store, len(l.stores) > 1
 			c := newFleet(t, l.size, w.network, gossip)
 			c.hosts = 100 * i
-			s := &site{faults: &faults{fleet: c, random: w.random, names: l.routers}, world: w}
+			s := &site{faults: &faults{fleet: c, random: w.random, names: l.routers}, world: w, cursors: new(sync.Map)}
 			s.backend = s.dialBackend("10.8.0.1")
 			w.sites = append(w.sites, s)
 			c.launch()
