@@ -183,7 +183,7 @@ func (l *Listener) resumed(r *routerv1.Resumed) error {
 
 // confirm passes on the first confirmation, if it is still waiting.
 func (l *Listener) confirm() error {
-	if l.confirmed {
+	if l.confirmed || !l.active {
 		return nil
 	}
 	l.confirmed = true
