@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
@@ -110,6 +111,7 @@ type edge struct {
 	tracker *presence.Tracker
 	stop    func() // returns when the edge has stopped
 	reader  *sdkmetric.ManualReader
+	limits  *steps.Recent
 
 	mu       sync.Mutex
 	channels map[string][]*channelOf // by topic
@@ -158,9 +160,10 @@ func (f *fleet) narrowEdge(id string, queueBytes int) *edge {
 		f.t.Fatal(err)
 	}
 	tel := telemetry.Nop()
+	e.limits = steps.NewRecent(tel.Log)
 	var err error
 	e.tracker, err = presence.New(cfg, presence.Deps{
-		Members: f.members, Dial: f.dial, Deliver: e.deliver, Log: tel.Log,
+		Members: f.members, Dial: f.dial, Deliver: e.deliver, Log: tel.Log, Limits: e.limits,
 		Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(e.reader)).Meter("test"),
 	})
 	if err != nil {

@@ -278,3 +278,28 @@ func TestBackendQueriesAnyInstance(t *testing.T) {
 		q.stop()
 	})
 }
+
+func TestLargeListIsReportedOnlyWhileItLasts(t *testing.T) {
+	for _, staying := range []int{0, 1} {
+		inBubble(t, func(f *fleet) {
+			a := f.edge("a")
+			defer a.stop()
+			var crowd []*channelOf
+			for range 101 {
+				crowd = append(crowd, a.join("hall", "ann"))
+			}
+			wait(5 * time.Second)
+			const want = `"hall" has more than 100 entries`
+			if got := a.limits.LimitFindings(); len(got) != 1 || !strings.Contains(got[0].GetText(), want) {
+				f.t.Errorf("got %v, want a finding that %s", got, want)
+			}
+			for _, c := range crowd[staying:] {
+				a.leave(c)
+			}
+			wait(5 * time.Second)
+			if got := a.limits.LimitFindings(); len(got) > 0 {
+				f.t.Errorf("with %d clients: got %v, want no finding", staying, got)
+			}
+		})
+	}
+}
