@@ -94,6 +94,21 @@ func TestAnyEdgeServesASession(t *testing.T) {
 	})
 }
 
+func TestEdgesWithSimilarIDsForwardToEachOther(t *testing.T) {
+	withTwo(t, func(t *testing.T, r *router, a, _ *edge) {
+		a0 := start(t, "a0", func(o *Options) { o.Router = a.opts.Router })
+		defer a0.end()
+		r.edges["a0"] = a0
+		for owner, other := range map[*edge]*edge{a: a0, a0: a} {
+			token, c := owner.open()
+			other.post(token, "[1]").want(t, 0, `{"status":200}`)
+			if got := c.received(); len(got) != 1 {
+				t.Errorf("the session at %s got %q, want one message", owner.opts.Edge, got)
+			}
+		}
+	})
+}
+
 // Routers forward a large body only if the session exists.
 func TestForgedTokenIsCheckedBeforeTheBody(t *testing.T) {
 	withTwo(t, func(t *testing.T, r *router, a, b *edge) {
