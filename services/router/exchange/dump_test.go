@@ -6,7 +6,7 @@ func (w *world) dump() string {
 	s := ""
 	for _, id := range sortedIDs(w.routers) {
 		r := w.routers[id]
-		s += fmt.Sprintf("%s dead=%v state=%v view=%x sus=%v", id, r.dead, r.state, r.x.View().GetHash(), r.x.Suspects())
+		s += fmt.Sprintf("%s dead=%v state=%v view=%x sus=%v", id, r.dead, r.status.State(), r.x.View().GetHash(), r.x.Suspects())
 		if !r.dead {
 			for i := range topics {
 				s += " " + r.x.Topic(topicName(i)).Owner

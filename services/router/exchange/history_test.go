@@ -94,7 +94,10 @@ func (e *edge) readMissing() (behind bool) {
 		f.behind, f.reading = false, s
 		req := &meshv1.ReadHistoryRequest{Topic: topic, Epoch: f.last.Epoch, Offset: f.last.Offset}
 		s.up.push(3, func() {
-			page, _ := s.r.x.History(req)
+			page, _, err := s.r.x.ReadHistory(e.w.t.Context(), req)
+			if err != nil {
+				e.w.t.Fatal(err)
+			}
 			s.down.push(5, func() { e.take(topic, f, page) })
 		})
 	}
@@ -185,7 +188,7 @@ func TestPlannedChangesKeepHistories(t *testing.T) {
 func TestFailuresNeverMixHistories(t *testing.T) {
 	often(t, func(t *rapid.T) {
 		w := startWith(t, all)
-		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), true, w.leave, w.join, w.crash, w.cut)
+		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), true, w.leave, w.join, w.crash, w.cut, w.cutEdge)
 		w.quiesce()
 		w.checkFeeds(false)
 	})

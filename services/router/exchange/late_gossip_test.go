@@ -9,6 +9,7 @@ import (
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 // A router that learns of a planned change after the others forwards publishes to their previous owner.
@@ -18,8 +19,7 @@ func TestAPublishToThePreviousOwnerWaitsOnlyForGossip(t *testing.T) {
 		"a router joins": func(w *world) {
 			r := w.addRouter()
 			w.settle()
-			r.state = meshv1.State_STATE_READY
-			w.setState(r.id, r.state)
+			r.become(ownership.StateReady)
 		},
 	} {
 		for _, keyed := range []bool{true, false} {

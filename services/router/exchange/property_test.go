@@ -5,11 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/skein-mesh/skein/pkg/namespace"
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 const topics = 3
@@ -55,7 +56,7 @@ func (w *world) subscribe() {
 
 // ready returns the routers that are ready.
 func (w *world) ready() []*router {
-	return slices.DeleteFunc(w.alive(), func(r *router) bool { return r.state != meshv1.State_STATE_READY })
+	return slices.DeleteFunc(w.alive(), func(r *router) bool { return r.status.State() != ownership.StateReady })
 }
 
 // leave stops a random router as planned if at least two are ready and no other change is
@@ -87,6 +88,28 @@ func (w *world) cut() {
 	r := routers[w.draw(len(routers), "from")]
 	if ids := sortedIDs(r.links); len(ids) > 0 {
 		r.links[ids[w.draw(len(ids), "to")]].breakOff()
+	}
+}
+
+// cutEdge breaks a stream of an edge, which then opens another one.
+func (w *world) cutEdge() {
+	e := w.edges[w.draw(len(w.edges), "edge")]
+	if ids := sortedIDs(e.streams); len(ids) > 0 {
+		e.streams[ids[w.draw(len(ids), "to")]].breakOff()
+	}
+}
+
+// toggleStore lets a router lose the store, or reach it again. It skips the time until the router reacts, so that
+// the next actions meet the move of its topics.
+func (w *world) toggleStore() {
+	routers := w.alive()
+	r := routers[w.draw(len(routers), "router")]
+	r.reach.Percent = 100 - r.reach.Percent
+	before, end := r.status.State(), w.now.Add(ownership.StandbyTime+time.Second)
+	for r.status.State() == before && w.now.Before(end) {
+		if !w.drainOnce() {
+			w.tick()
+		}
 	}
 }
 
@@ -249,16 +272,21 @@ func startWith(t *rapid.T, limits func(topic string) *namespace.History) *world 
 func often(t *testing.T, property func(*rapid.T)) {
 	t.Helper()
 	for i := range 3 {
-		t.Run(fmt.Sprint(i), rapid.MakeCheck(property))
+		t.Run(fmt.Sprint(i), rapid.MakeCheck(func(t *rapid.T) {
+			for range i { // with a fixed seed, the rounds would otherwise be equal
+				rapid.Uint64().Draw(t, "skipped")
+			}
+			property(t)
+		}))
 	}
 }
 
-// Joins and planned leaves do not lose, duplicate or reorder messages, if the network is
+// Joins, planned leaves and standbys do not lose, duplicate or reorder messages, if the network is
 // faster than the timeouts.
 func TestPlannedChangesLoseNothing(t *testing.T) {
 	often(t, func(t *rapid.T) {
 		w := start(t)
-		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), false, w.leave, w.join)
+		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), false, w.leave, w.join, w.toggleStore)
 		w.quiesce()
 		w.checkAtMostOnce()
 		for _, m := range w.sent {
@@ -269,12 +297,27 @@ func TestPlannedChangesLoseNothing(t *testing.T) {
 	})
 }
 
+// An edge that reconnects at once misses nothing, even while topics move. Only its own publishes can fail.
+func TestBrokenStreamsOfEdgesLoseNothing(t *testing.T) {
+	often(t, func(t *rapid.T) {
+		w := start(t)
+		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), false, w.leave, w.join, w.cutEdge)
+		w.quiesce()
+		for _, m := range w.sent {
+			if !m.failed || w.routers[m.publisher] != nil {
+				w.checkArrived(m)
+			}
+		}
+		w.stable()
+	})
+}
+
 // After crashes, broken links and delays, no subscriber receives a message twice and
 // every publish is answered. When the fleet is stable again, all guarantees hold.
 func TestAtMostOnceAfterFailures(t *testing.T) {
 	often(t, func(t *rapid.T) {
 		w := start(t)
-		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), true, w.leave, w.join, w.crash, w.cut)
+		w.run(rapid.IntRange(50, 600).Draw(t, "steps"), true, w.leave, w.join, w.crash, w.cut, w.cutEdge, w.toggleStore)
 		w.quiesce()
 		w.checkAtMostOnce()
 		for _, m := range w.sent {

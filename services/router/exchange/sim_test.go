@@ -11,6 +11,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 // world runs routers and edges in one goroutine. Each stream consists of two pipes. A
@@ -42,6 +44,7 @@ type message struct {
 type pipe struct {
 	items  []item
 	broken bool
+	to     *router // that reads it as a stream; nil for edges and gossip
 }
 
 type item struct {
@@ -60,6 +63,9 @@ func (p *pipe) breakOff() { p.broken, p.items = true, nil }
 func (p *pipe) carry(n int) {
 	batch := slices.Clone(p.items[:min(n, len(p.items))])
 	p.items = p.items[len(batch):]
+	if p.to != nil {
+		p.to.x.Received()
+	}
 	slices.SortStableFunc(batch, func(a, b item) int { return a.class - b.class })
 	for _, it := range batch {
 		if !p.broken {
@@ -80,8 +86,10 @@ func newWorld(t *rapid.T, routers, edges int, limits func(string) *namespace.His
 	return w
 }
 
-func (w *world) pipe() *pipe {
-	p := &pipe{}
+func (w *world) pipe() *pipe { return w.pipeTo(nil) }
+
+func (w *world) pipeTo(r *router) *pipe {
+	p := &pipe{to: r}
 	w.pipes = append(w.pipes, p)
 	return p
 }
@@ -106,6 +114,11 @@ func (w *world) step() bool {
 // tick advances the time by 20 ms. It reports whether a router still waits for a timeout.
 func (w *world) tick() (waits bool) {
 	w.now = w.now.Add(exchange.TickInterval)
+	for _, p := range w.pipes {
+		if p.to != nil && w.now.Nanosecond() == 0 {
+			p.push(0, func() {}) // a heartbeat
+		}
+	}
 	for _, r := range w.alive() {
 		waits = r.x.Tick() || waits
 		waits = r.advance() || waits
@@ -198,7 +211,8 @@ type router struct {
 	streams   []*stream
 	inbound   []*link
 	startTime time.Time
-	state     meshv1.State
+	status    *ownership.Status
+	reach     ownership.Reach
 	leaving   time.Time
 	dead      bool
 	backend   *backend
@@ -208,15 +222,21 @@ func (w *world) addRouter() *router {
 	w.serial++
 	r := &router{
 		w: w, id: fmt.Sprintf("router-%d", w.serial), incarnation: w.serial, links: map[string]*link{}, startTime: w.now,
-		state: meshv1.State_STATE_JOINING,
 	}
-	r.x = exchange.New(exchange.Options{ID: r.id, Now: func() time.Time { return w.now }, History: w.limits})
+	if w.limits == nil { // other topics than the simulated ones have their histories in a store
+		r.reach = ownership.Reach{Needed: true, Percent: 100}
+	}
+	r.status = &ownership.Status{Reach: func() ownership.Reach { return r.reach }}
+	r.x = exchange.New(exchange.Options{
+		ID: r.id, Now: func() time.Time { return w.now }, Parallel: true, Status: r.status,
+		History: w.limits, HistoryBytes: 1 << 30, HistoryRules: &meshv1.HistoryRules{},
+	})
 	r.gossip = w.pipe()
 	r.backend = &backend{w: w, r: r, pending: map[uint64]*message{}, got: map[string][]string{}}
 	r.backend.subscribe()
 	w.routers[r.id] = r
 	w.members = append(slices.Clone(w.members), &meshv1.Member{
-		Id: r.id, Incarnation: w.serial, Role: meshv1.Role_ROLE_ROUTER, State: r.state, Address: r.id,
+		Id: r.id, Incarnation: w.serial, Role: meshv1.Role_ROLE_ROUTER, State: joining, Address: r.id,
 	})
 	r.take(slices.Clone(w.members)) // a router lists itself immediately
 	w.gossip()
@@ -245,24 +265,42 @@ func (r *router) take(members []*meshv1.Member) {
 	}
 }
 
-// advance changes the state of the router: from joining to ready, or from leaving to
-// stopped. It reports whether such a change is still in progress.
+// advance takes the next step of the life cycle. It reports whether the router is still joining or leaving.
 func (r *router) advance() bool {
-	switch {
-	case r.state == meshv1.State_STATE_JOINING && len(r.gossip.items) == 0 &&
-		(r.x.Prepared() || r.w.now.Sub(r.startTime) > 3*time.Second):
-		r.state = meshv1.State_STATE_READY
-		r.w.setState(r.id, r.state)
-	case r.state == meshv1.State_STATE_LEAVING && (r.x.CanLeave() && len(r.backend.pending) == 0 || r.w.now.Sub(r.leaving) > 5*time.Second):
-		r.stop()
-		r.w.forget(r.id)
+	state, due := r.status.State(), ownership.StateReady
+	if r.status.StandsBy() {
+		due = ownership.StateStandby
 	}
-	return !r.dead && r.state != meshv1.State_STATE_READY
+	switch state {
+	case ownership.StateJoining:
+		if len(r.gossip.items) > 0 || !r.x.Prepared() && r.w.now.Sub(r.startTime) <= 3*time.Second {
+			return true
+		}
+	case ownership.StateLeaving:
+		if r.x.CanLeave() && len(r.backend.pending) == 0 || r.w.now.Sub(r.leaving) > 5*time.Second {
+			r.stop()
+			r.w.forget(r.id)
+		}
+		return !r.dead
+	case ownership.StateReady, ownership.StateStandby:
+	}
+	if state != due {
+		r.become(due)
+	}
+	return false
+}
+
+func (r *router) become(s ownership.State) {
+	listed := map[ownership.State]meshv1.State{
+		ownership.StateJoining: joining, ownership.StateStandby: joining,
+		ownership.StateReady: ready, ownership.StateLeaving: leaving,
+	}
+	r.status.Enter(s)
+	r.w.setState(r.id, listed[s])
 }
 
 func (r *router) leave() {
-	r.state = meshv1.State_STATE_LEAVING
-	r.w.setState(r.id, r.state)
+	r.become(ownership.StateLeaving)
 	for len(r.gossip.items) > 0 { // a router lists itself immediately
 		r.gossip.carry(1)
 	}
@@ -292,11 +330,14 @@ type link struct {
 	in       *exchange.Inbound
 	live     bool // LinkUp was called
 	over     bool
+
+	deliver func(*meshv1.Broadcast) // set with in
+	joining bool                    // of the latest acknowledgement
 }
 
 func (r *router) dial(id string) {
 	to := r.w.routers[id]
-	l := &link{from: r, to: to, up: r.w.pipe(), down: r.w.pipe()}
+	l := &link{from: r, to: to, up: r.w.pipeTo(to), down: r.w.pipeTo(r)}
 	r.links[id] = l
 	if to.dead {
 		l.breakOff()
@@ -304,7 +345,10 @@ func (r *router) dial(id string) {
 	}
 	to.inbound = append(to.inbound, l)
 	l.up.push(1, func() {
-		l.in, _, _ = to.x.Accept(&meshv1.Hello{Id: r.id, Incarnation: r.incarnation}, replies{l})
+		l.in, _, _ = to.x.Accept(&meshv1.Hello{
+			Id: r.id, Incarnation: r.incarnation, Histories: r.x.HistoryRules(),
+			Chains: true, KeepsInterests: true, Cuts: true,
+		}, replies{l})
 		l.down.push(1, func() {
 			l.live = true
 			r.x.LinkUp(id, l)
@@ -347,7 +391,7 @@ func (l *link) Forward(p *meshv1.Publish) bool {
 }
 
 func (l *link) Deliver(b *meshv1.Broadcast) bool {
-	l.up.push(6, func() { l.to.x.DeliverFromPeer(b) })
+	l.up.push(6, func() { l.deliver(b) })
 	return true
 }
 
@@ -360,7 +404,11 @@ func (l *link) Control(m *meshv1.PeerRequest) {
 			break
 		}
 		defer l.up.push(9, func() {
-			l.down.push(2, func() { l.from.x.SubscriptionsDone(l.to.id, l, m.GetSubscriptions().GetSeq()) })
+			state := l.to.status.State()
+			l.down.push(2, func() {
+				l.joining = state == ownership.StateJoining
+				l.from.x.SubscriptionsDone(l.to.id, l, m.GetSubscriptions().GetSeq())
+			})
 		})
 	case m.GetInterests() != nil:
 		class = 4
@@ -371,7 +419,16 @@ func (l *link) Control(m *meshv1.PeerRequest) {
 	l.up.push(class, func() { l.to.x.HandlePeerState(l.in, m) })
 }
 
+func (l *link) Served() (served, known bool) { return !l.joining, true }
+
+var (
+	_ fanout.Acknowledger = (*link)(nil)
+	_ fanout.Source       = replies{}
+)
+
 type replies struct{ l *link }
+
+func (r replies) DeliverWith(deliver func(*meshv1.Broadcast)) { r.l.deliver = deliver }
 
 func (r replies) Done(seq uint64, o exchange.Outcome) {
 	l := r.l

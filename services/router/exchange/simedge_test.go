@@ -42,6 +42,7 @@ type stream struct {
 	seq      uint64    // of the last interest step
 	publish  uint64    // of the last publish
 	pending  map[uint64]*message
+	unread   []*meshv1.Broadcast // deliveries that the next stream would repeat
 	over     bool
 }
 
@@ -60,7 +61,7 @@ func (e *edge) dial(r *router) {
 	if r.dead || e.streams[r.id] != nil {
 		return
 	}
-	s := &stream{e: e, r: r, up: e.w.pipe(), down: e.w.pipe(), pending: map[uint64]*message{}}
+	s := &stream{e: e, r: r, up: e.w.pipeTo(r), down: e.w.pipe(), pending: map[uint64]*message{}}
 	e.streams[r.id] = s
 	r.streams = append(r.streams, s)
 	s.up.push(1, func() {
@@ -80,8 +81,10 @@ func (s *stream) breakOff() {
 	s.down.breakOff()
 	s.e.w.pipe().push(0, func() {
 		if s.attached != nil && !s.r.dead {
-			s.r.x.Detach(s.attached)
+			s.r.x.StreamLost(s.attached)
 		}
+	})
+	s.e.w.pipe().push(0, func() { // either end may notice it first
 		if s.e.streams[s.r.id] == s {
 			delete(s.e.streams, s.r.id)
 		}
@@ -95,14 +98,28 @@ func (s *stream) breakOff() {
 }
 
 // These methods implement [exchange.EdgeStream].
-func (*stream) Continue(exchange.EdgeStream) {}
+func (s *stream) Continue(earlier exchange.EdgeStream) {
+	if old, ok := earlier.(*stream); ok {
+		for _, b := range old.unread {
+			s.queue(b)
+		}
+	}
+}
 
 func (s *stream) Deliver(b *meshv1.Broadcast) bool {
 	if b.GetEvent() != "" && (b.GetOffset()+uint64(len(s.e.got)))%20 == 19 && b.GetEpoch() != 0 {
 		return false // the queue is full
 	}
-	s.down.push(3, func() { s.e.deliver(b) })
+	s.queue(b)
 	return true
+}
+
+func (s *stream) queue(b *meshv1.Broadcast) {
+	s.unread = append(s.unread, b)
+	s.down.push(3, func() {
+		s.unread = s.unread[1:]
+		s.e.deliver(b)
+	})
 }
 
 func (s *stream) Done(seq uint64, o exchange.Outcome) {
