@@ -184,6 +184,26 @@ func TestHostsUnderFaults(t *testing.T) {
 	})
 }
 
+func TestBackendsWithoutCursorsLearnOfALostHost(t *testing.T) {
+	p := startPrograms(t)
+	for _, stores := range [][]string{oneSite, withRedis} {
+		p.runHosts(t, 3, stores, *firstSeed, func(hs *hosts) {
+			lost := hs.all[0]
+			hs.lose(lost)
+			for _, patterns := range [][]string{rooms, {"room:*"}} {
+				b := hs.newStream("backend", rooms)
+				hs.network.cut(b.host, lost.router.host, true)
+				b.patterns = patterns
+				b.useClient()
+			}
+			hs.world.verify()
+			hs.sendThrough(lost)
+			hs.powerOff(lost)
+			hs.boot("new", false)
+		})
+	}
+}
+
 // Only one router has noticed the loss, and it is gone before the lost host reboots.
 func TestRoutersThatStartLearnOfALostHost(t *testing.T) {
 	startPrograms(t).runHosts(t, 3, oneSite, *firstSeed, func(hs *hosts) {

@@ -218,7 +218,7 @@ func (p *eventPage) listen(ctx context.Context, query string) error {
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	const request = "GET /socket/sse?%s HTTP/1.1\r\nHost: skein\r\nAccept: text/event-stream\r\nLast-Event-ID: %s\r\n\r\n"
 	fmt.Fprintf(conn, request, query, p.lastID)
-	response, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // the connection closes
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (p *eventPage) dispatch(fields map[string]string) {
 		Topic, Event string
 		Payload      struct {
 			N      int
-			Binary []byte `json:"_skein_b64"`
+			Binary []byte `json:"_skein_b64"` //nolint:tagliatelle // Skein's name
 		}
 	}
 	if json.Unmarshal([]byte(fields["data"]), &data) != nil {

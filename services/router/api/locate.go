@@ -46,7 +46,7 @@ func (s *source) locate(ctx context.Context) error {
 			return errCrowded
 		}
 	} else if turns.Acquire(optional, int64(len(feeds))) != nil {
-		return nil //nolint:nilerr // no head is required
+		return nil // no head is required
 	}
 	for _, f := range feeds {
 		reads.Go(func() error {

@@ -67,5 +67,5 @@ func (x *Exchange) SiteInterrupted(group int) {
 	defer x.mu.Unlock()
 	x.logs.Interrupt(group)
 	x.audience.Edges.Interrupt(group, x.logs.Has)
-	x.audience.Interrupt(group, func(topic string) bool { return x.opts.Store != nil && x.logs.Has(topic) })
+	x.audience.Interrupt(group, x.logs.Stored)
 }

@@ -89,13 +89,7 @@ func (a Audience) Needs(group int) bool {
 // Interrupt ends the subscriptions of backends that may miss messages of a group, unless the log of
 // their topic has these messages.
 func (a Audience) Interrupt(group int, logged func(topic string) bool) {
-	a.Backends.inGroup(group, func(f Filter, s *Subscription) {
-		if !f.Prefix && logged(f.Name) {
-			a.Backends.announce(s, f.Name, channel.Position{})
-		} else {
-			a.Backends.interrupt(f, s)
-		}
-	})
+	a.Backends.doubtGroup(group, logged)
 	missed := map[string]bool{}
 	a.Routers.inGroup(group, func(f Filter, r *router) {
 		if !f.Prefix && logged(f.Name) {

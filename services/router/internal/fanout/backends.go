@@ -202,6 +202,24 @@ func (bs *Backends) Interrupt() {
 	}
 }
 
+// Doubt reports that a router which is not connected may have accepted messages of any topic. It ends the
+// subscriptions, except for those that name a topic whose log has these messages.
+func (bs *Backends) Doubt(logged func(topic string) bool) {
+	for group := range bs.topics {
+		bs.doubtGroup(group, logged)
+	}
+}
+
+func (bs *Backends) doubtGroup(group int, logged func(topic string) bool) {
+	bs.inGroup(group, func(f Filter, s *Subscription) {
+		if !f.Prefix && logged(f.Name) {
+			bs.announce(s, f.Name, channel.Position{})
+		} else {
+			bs.interrupt(f, s)
+		}
+	})
+}
+
 func (bs *Backends) interrupt(_ Filter, s *Subscription) {
 	if _, waits := bs.waiting[s]; !waits {
 		s.sink.Interrupted()
