@@ -17,10 +17,9 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/sites"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 // MemoryStore is the history-store that keeps histories in the memory of the routers.
@@ -44,13 +43,13 @@ var _ completeStore = redisStore{}
 // redisStore is a store with the data that it shares with the rest of the router.
 type redisStore struct {
 	*redisstore.Store
-	writers *writers.List
-	link    *storelink.Link
+	writers *historystore.Writers
+	link    *historystore.Link
 	wait    int // the option history-wait
 }
 
 // Writers implements [topiclog.Registry].
-func (s redisStore) Writers() *writers.List { return s.writers }
+func (s redisStore) Writers() *historystore.Writers { return s.writers }
 
 // AppendGathering implements [topiclog.Gatherer].
 func (s redisStore) AppendGathering(
@@ -75,7 +74,7 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store,
 	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
 		options.Cluster = c.Cluster
 	}
-	options.Writers, options.Link = writers.New(c.Site), new(storelink.Link)
+	options.Writers, options.Link = historystore.NewWriters(c.Site), new(historystore.Link)
 	store, err := redisstore.Open(options)
 	if err != nil {
 		return nil, fmt.Errorf("history-store: %w", err)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/services/router/history"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 // known is the result of the latest call for a history.
@@ -20,9 +20,9 @@ type known struct {
 
 // moment says for how long the result of a call stays true.
 type moment struct {
-	generation uint64      // while it lasts, the history names the right server
-	era        writers.Era // while it lasts, no other router of this site has appended
-	micros     int64       // since 1970
+	generation uint64           // while it lasts, the history names the right server
+	era        historystore.Era // while it lasts, no other router of this site has appended
+	micros     int64            // since 1970
 }
 
 // heads has what is known about topics, until they were not used for [history.PositionTTL].

@@ -14,7 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	"github.com/skein-mesh/skein/services/router/history"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 )
 
 // The lease of an idle router must not lapse, even if a registration fails.
-const _ = uint64(writers.Lease - idleTicks*writers.Interval - 2*callTimeout)
+const _ = uint64(historystore.Lease - idleTicks*historystore.RegisterInterval - 2*callTimeout)
 
 var (
 	//go:embed register.lua
@@ -40,7 +40,7 @@ func (s *Store) keepRegistered(ctx context.Context) {
 	var latest string // id of the previous registration
 	var failed bool
 	var logged []string
-	ticker := time.NewTicker(writers.Interval)
+	ticker := time.NewTicker(historystore.RegisterInterval)
 	defer ticker.Stop()
 	for skipped := idleTicks; ; {
 		select {
@@ -51,7 +51,7 @@ func (s *Store) keepRegistered(ctx context.Context) {
 		case <-list.Began:
 			skipped = idleTicks
 		}
-		due := s.appended.Swap(false) || skipped >= idleTicks || failed || list.Era() == writers.Contested
+		due := s.appended.Swap(false) || skipped >= idleTicks || failed || list.Era() == historystore.Contested
 		if self, writes := list.Self(); due && writes && s.conn.Load() != nil {
 			skipped = 0
 			id, err := s.register(ctx, self, latest)
@@ -71,12 +71,12 @@ func (s *Store) keepRegistered(ctx context.Context) {
 }
 
 // register adds a registration and returns its id. It records those of others that follow the previous one.
-func (s *Store) register(ctx context.Context, self writers.Writer, previous string) (id string, err error) {
+func (s *Store) register(ctx context.Context, self historystore.Writer, previous string) (id string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	keys := []string{s.root("0") + ":writers:" + s.options.Cluster}
 	values, err := registerScript.Exec(ctx, s.conn.Load().client, keys, []string{
-		maxRegistrations, decimal(history.PositionTTL), previous, decimal(writers.Lease),
+		maxRegistrations, decimal(history.PositionTTL), previous, decimal(historystore.Lease),
 		"id", self.ID, "incarnation", strconv.FormatUint(self.Incarnation, 10), "site", self.Site,
 	}).ToArray()
 	if err != nil {
@@ -94,12 +94,12 @@ func (s *Store) register(ctx context.Context, self writers.Writer, previous stri
 	return id, nil
 }
 
-func othersIn(entries []rueidis.XRangeEntry, self writers.Writer) (others []writers.Writer) {
+func othersIn(entries []rueidis.XRangeEntry, self historystore.Writer) (others []historystore.Writer) {
 	for _, e := range entries {
 		incarnation, _ := strconv.ParseUint(e.FieldValues["incarnation"], 10, 64) // otherwise it is a stranger
 		member := ring.Member{ID: e.FieldValues["id"], Incarnation: incarnation}
 		if member != self.Member {
-			others = append(others, writers.Writer{Member: member, Site: e.FieldValues["site"]})
+			others = append(others, historystore.Writer{Member: member, Site: e.FieldValues["site"]})
 		}
 	}
 	return others

@@ -9,14 +9,14 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
 // alone lets a router compare its list with a fleet in which it is the only one.
-func alone(l *writers.List, id string) {
+func alone(l *historystore.Writers, id string) {
 	unlisted := func(ring.Member) meshv1.State { return meshv1.State_STATE_UNSPECIFIED }
-	l.Compare(writers.Fleet{Self: ring.Member{ID: id, Incarnation: 1}, State: unlisted}, time.Now())
+	l.Compare(historystore.Fleet{Self: ring.Member{ID: id, Incarnation: 1}, State: unlisted}, time.Now())
 }
 
 func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
@@ -31,9 +31,9 @@ func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
 			routers := map[string]redisstore.Options{
 				"a": {}, "b": {}, "other fleet": {Fleet: "staging"}, "other cluster": {Cluster: "staging"},
 			}
-			server, lists := address(t), map[string]*writers.List{}
+			server, lists := address(t), map[string]*historystore.Writers{}
 			for id, o := range routers {
-				lists[id] = writers.New("")
+				lists[id] = historystore.NewWriters("")
 				o.Address, o.Writers = server, lists[id]
 				open(t, o)
 			}
@@ -43,7 +43,7 @@ func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
 				}
 				return slices.Equal(lists["a"].Strangers(), []string{"b"}) && slices.Equal(lists["b"].Strangers(), []string{"a"})
 			})
-			if lists["other fleet"].Era() == writers.Contested || lists["other cluster"].Era() == writers.Contested {
+			if lists["other fleet"].Era() == historystore.Contested || lists["other cluster"].Era() == historystore.Contested {
 				t.Error("a router with histories of its own has found a stranger")
 			}
 		})
@@ -52,21 +52,23 @@ func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
 
 func TestPositionIsAProofOnlyInItsEra(t *testing.T) {
 	t.Parallel()
-	settle := func(l *writers.List, settled bool) { l.Compare(writers.Fleet{Unsettled: !settled}, time.Now()) }
+	settle := func(l *historystore.Writers, settled bool) {
+		l.Compare(historystore.Fleet{Unsettled: !settled}, time.Now())
+	}
 	for _, c := range []struct {
 		name      string
-		meanwhile func(l *writers.List, readHead func())
+		meanwhile func(l *historystore.Writers, readHead func())
 		continues bool
 	}{
-		{"nothing happens", func(*writers.List, func()) {}, true},
-		{"the view changes unplanned", func(l *writers.List, _ func()) { l.Interrupt() }, false},
-		{"read during a contest", func(l *writers.List, read func()) { settle(l, false); read() }, false},
-		{"read before its end", func(l *writers.List, read func()) { settle(l, false); read(); settle(l, true) }, false},
-		{"read after its end", func(l *writers.List, read func()) { settle(l, false); settle(l, true); read() }, true},
+		{"nothing happens", func(*historystore.Writers, func()) {}, true},
+		{"the view changes unplanned", func(l *historystore.Writers, _ func()) { l.Interrupt() }, false},
+		{"read during a contest", func(l *historystore.Writers, read func()) { settle(l, false); read() }, false},
+		{"read before its end", func(l *historystore.Writers, read func()) { settle(l, false); read(); settle(l, true) }, false},
+		{"read after its end", func(l *historystore.Writers, read func()) { settle(l, false); settle(l, true); read() }, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s, list := redistest.Start(t), writers.New("")
+			s, list := redistest.Start(t), historystore.NewWriters("")
 			store := open(t, redisstore.Options{Address: s.Address(), Writers: list})
 			before := add(t, store, publish("a", ""))
 			c.meanwhile(list, func() {
@@ -89,7 +91,7 @@ func TestContestedPositionContinuesOnlyOnAReplica(t *testing.T) {
 	for name, promoted := range map[string]bool{"failover": true, "restart": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			primary, endpoint, list := redistest.Start(t), &redistest.Endpoint{}, writers.New("")
+			primary, endpoint, list := redistest.Start(t), &redistest.Endpoint{}, historystore.NewWriters("")
 			replica := primary.Replica(t)
 			endpoint.Store(primary)
 			store := open(t, redisstore.Options{Address: primary.Address(), Dialer: endpoint, Replicas: 1, Writers: list})

@@ -14,8 +14,8 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ledger"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 var (
@@ -113,7 +113,7 @@ const (
 
 // proof returns what the known head of a call proves.
 func (s *Store) proof(c *scriptCall) string {
-	contested := c.when.era != c.sent.era || c.sent.era == writers.Contested
+	contested := c.when.era != c.sent.era || c.sent.era == historystore.Contested
 	switch {
 	case s.options.Replicas == 0 && (contested || s.options.Shared):
 		return provesOwn

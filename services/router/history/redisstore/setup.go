@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/skein-mesh/skein/services/router/internal/storehealth"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 // inspection has what the store has learned about the setup of Redis since it connected. A command that Redis
 // has refused is not sent again, because it would only fill the ACL log.
 type inspection struct {
-	setup                       storehealth.Setup
+	setup                       historystore.Setup
 	noMemoryInfo, noReplicaInfo bool
 	counted                     time.Time // by WAIT
 	noWait                      bool

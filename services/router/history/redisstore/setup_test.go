@@ -14,8 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/storehealth"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -79,7 +78,7 @@ func TestReplicasOfEachPrimaryOfAClusterCount(t *testing.T) {
 }
 
 // checks returns the checks of doctor that a store fails, with the texts of the findings.
-func checks(h *storehealth.Health, wait int) string {
+func checks(h *historystore.Health, wait int) string {
 	var list []string
 	for _, f := range h.Findings(wait) {
 		list = append(list, f.GetCheck()+": "+f.GetText())
@@ -111,8 +110,8 @@ func TestDoctorNamesUnsafeSettings(t *testing.T) {
 				server.Replica(t)
 			}
 			options := restricted(t, server, c.rules)
-			options.Link = new(storelink.Link)
-			options.Link.Health.SetSetup(storehealth.Setup{Eviction: "not inspected"})
+			options.Link = new(historystore.Link)
+			options.Link.Health.SetSetup(historystore.Setup{Eviction: "not inspected"})
 			open(t, options)
 			eventually(t, "the setup is inspected", func() bool {
 				got := checks(&options.Link.Health, c.wait)
@@ -127,7 +126,7 @@ func TestDoctorNamesUnsafeSettings(t *testing.T) {
 
 func TestFindingEndsWhenThePolicyIsCorrected(t *testing.T) {
 	t.Parallel()
-	server, link := redistest.Start(t, "--maxmemory-policy", "allkeys-lru"), new(storelink.Link)
+	server, link := redistest.Start(t, "--maxmemory-policy", "allkeys-lru"), new(historystore.Link)
 	health := &link.Health
 	open(t, redisstore.Options{Address: server.Address(), Link: link})
 	eventually(t, "doctor names the policy", func() bool { return checks(health, 0) != "" })

@@ -11,7 +11,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -218,7 +218,7 @@ func TestDoctorAdvisesNoWaitThatWouldFail(t *testing.T) {
 	} {
 		for _, p := range providers {
 			options := newProxy(p, server).options()
-			options.Link = new(storelink.Link)
+			options.Link = new(historystore.Link)
 			open(t, options)
 			eventually(t, "doctor says "+want, func() bool {
 				found := options.Link.Health.Findings(0)

@@ -12,7 +12,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -86,7 +86,7 @@ func TestFaultInOneShardLeavesTheOthersAlone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			both, address := shards(t, 20)
-			faulty, healthy, link := both[0], both[1], new(storelink.Link)
+			faulty, healthy, link := both[0], both[1], new(historystore.Link)
 			store := open(t, redisstore.Options{Address: address, Replicas: c.wait, Link: link})
 			appendTo(t, store, healthy.topics[0])
 			c.server(faulty).Signal(t, syscall.SIGSTOP)

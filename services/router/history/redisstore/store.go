@@ -20,9 +20,8 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ledger"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 const (
@@ -61,9 +60,9 @@ type Options struct {
 	Shared bool
 	Dialer redis.Dialer // nil for TCP
 	// Writers is set by the router. Without it, the store assumes that nobody else appends to its topics.
-	Writers *writers.List
+	Writers *historystore.Writers
 	// Link is set by the router, and may be nil.
-	Link *storelink.Link
+	Link *historystore.Link
 }
 
 // Store implements [history.Store].
@@ -107,8 +106,8 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
-	o.Writers = cmp.Or(o.Writers, writers.New(""))
-	o.Link = cmp.Or(o.Link, new(storelink.Link))
+	o.Writers = cmp.Or(o.Writers, historystore.NewWriters(""))
+	o.Link = cmp.Or(o.Link, new(historystore.Link))
 	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), process: rand.Text()}
 	s.serverMark, s.ledger = s.root("0")+":mark:"+s.process+":all", ledger.New(ledgerTopics)
 	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*call{}}

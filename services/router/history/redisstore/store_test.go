@@ -15,7 +15,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/storelink"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -219,7 +219,7 @@ func TestReusedKeysActAsInMemory(t *testing.T) {
 
 func TestAppendTakesThePublishesThatHaveJoinedIt(t *testing.T) {
 	t.Parallel()
-	link := new(storelink.Link)
+	link := new(historystore.Link)
 	open(t, redisstore.Options{Address: redistest.Start(t).Address(), Link: link})
 	for _, want := range []uint64{2, 4} { // the second append uses the short script
 		result := make(chan []history.Appended, 1)

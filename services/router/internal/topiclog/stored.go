@@ -9,8 +9,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 // Failover is implemented by stores that can lose their latest messages.
@@ -22,13 +22,13 @@ type Failover interface {
 }
 
 // Registry is implemented by stores in which the routers that append register.
-type Registry interface{ Writers() *writers.List }
+type Registry interface{ Writers() *historystore.Writers }
 
-func writersOf(s history.Store) *writers.List {
+func writersOf(s history.Store) *historystore.Writers {
 	if r, ok := s.(Registry); ok {
 		return r.Writers()
 	}
-	return writers.New("")
+	return historystore.NewWriters("")
 }
 
 // stored implements [Log] with a store. The store decides the order, and the owner delivers what
@@ -38,7 +38,7 @@ type stored struct {
 	c       *Config
 	heads   *heads
 	bypass  *bypass
-	writers *writers.List
+	writers *historystore.Writers
 	groups  [ring.Groups]map[string]*calls
 
 	checks     atomic.Int64 // in progress

@@ -7,7 +7,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 const (
@@ -98,7 +98,7 @@ func (s *stored) retryChecks() {
 
 func (s *stored) compareWriters(now time.Time) {
 	members, owners := s.c.Members, s.c.Owners
-	fleet := writers.Fleet{Unsettled: s.unsettled(now), State: func(m ring.Member) meshv1.State {
+	fleet := historystore.Fleet{Unsettled: s.unsettled(now), State: func(m ring.Member) meshv1.State {
 		if listed := members.Router(m.ID); listed.GetIncarnation() == m.Incarnation {
 			return listed.GetState()
 		}

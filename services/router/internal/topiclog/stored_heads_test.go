@@ -4,26 +4,26 @@ import (
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/ring"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 // registry is a store in which routers register.
 type registry struct {
 	*store
 
-	list *writers.List
+	list *historystore.Writers
 }
 
-func (r registry) Writers() *writers.List { return r.list }
+func (r registry) Writers() *historystore.Writers { return r.list }
 
 func TestAnotherProcessWithAListedIDIsAStranger(t *testing.T) {
 	for incarnation, stranger := range map[uint64]bool{0: false, 1: true} {
-		list := writers.New("")
+		list := historystore.NewWriters("")
 		f := newFleet(Config{Limits: all, Store: registry{&store{}, list}})
 		f.run(unreleasedTime)
-		list.Record([]writers.Writer{{Member: ring.Member{ID: "0", Incarnation: incarnation}}}, f.now)
+		list.Record([]historystore.Writer{{Member: ring.Member{ID: "0", Incarnation: incarnation}}}, f.now)
 		f.run(tick)
-		if got := list.Era() == writers.Contested; got != stranger {
+		if got := list.Era() == historystore.Contested; got != stranger {
 			t.Errorf("gossip lists incarnation 0, and %d writes: contested=%v, want %v", incarnation, got, stranger)
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/route"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
-	"github.com/skein-mesh/skein/services/router/internal/writers"
 )
 
 // These are the relations that docs/decisions/recovery-guarantee.md relies on.
@@ -44,7 +44,7 @@ func TestRelationsBetweenTimes(t *testing.T) {
 		"the heads are read until a previous owner's appends have ended": {
 			longestAppend, topiclog.UnreleasedTime,
 		},
-		"a lease outlasts a failed registration": {2 * (writers.Interval + redis.CallTimeout), writers.Lease},
+		"a lease outlasts a failed registration": {2 * (historystore.RegisterInterval + redis.CallTimeout), historystore.Lease},
 	} {
 		if r.first > r.second {
 			t.Errorf("%s: that needs %v to be at most %v", reason, r.first, r.second)

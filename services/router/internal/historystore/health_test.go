@@ -1,4 +1,4 @@
-package storehealth
+package historystore
 
 import (
 	"strings"

@@ -1,8 +1,4 @@
-// Package writers tells a router whether others may append to the histories that it owns.
-//
-// Gossip cannot say that: it does not know the other side of a split, or another fleet. But all of
-// them use the same store. So each owner registers there once per [Interval], and reads who else has.
-package writers
+package historystore
 
 import (
 	"maps"
@@ -15,11 +11,16 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
+// This file tells a router whether others may append to the histories that it owns.
+//
+// Gossip cannot say that: it does not know the other side of a split, or another fleet. But all of
+// them use the same store. So each owner registers there once per [RegisterInterval], and reads who else has.
+
 const (
-	// Interval is the time between two registrations of a router.
-	Interval = time.Second
+	// RegisterInterval is the time between two registrations of a router.
+	RegisterInterval = time.Second
 	// Lease is the time after its last registration for which a router may still append.
-	Lease = 5 * Interval
+	Lease = 5 * RegisterInterval
 	// A stranger is reported after so many registrations. It has then not just crashed or left.
 	reportAfter = 3
 	// The pause between two readings of all heads is this fraction of the age of a contest, up to Lease.
@@ -45,8 +46,8 @@ type Era uint64
 // Contested is the era of all times in which others may append.
 const Contested Era = 0
 
-// List has the routers that have registered lately. All methods may be called concurrently.
-type List struct {
+// Writers has the routers that have registered lately. All methods may be called concurrently.
+type Writers struct {
 	Began chan struct{} // receives when this router begins to write, and must register at once
 
 	site string
@@ -69,23 +70,23 @@ type other struct {
 	strange int  // registrations since gossip last listed it
 }
 
-// New returns the list of a router in a site, which is "" without sites.
-func New(site string) *List {
-	l := &List{Began: make(chan struct{}, 1), site: site, others: map[ring.Member]*other{}}
+// NewWriters returns the list of a router in a site, which is "" without sites.
+func NewWriters(site string) *Writers {
+	l := &Writers{Began: make(chan struct{}, 1), site: site, others: map[ring.Member]*other{}}
 	l.begin()
 	return l
 }
 
-func (l *List) begin() {
+func (l *Writers) begin() {
 	l.eras++
 	l.era.Store(l.eras)
 }
 
 // Era returns the current era. A head that was read in another one may not be the latest.
-func (l *List) Era() Era { return Era(l.era.Load()) }
+func (l *Writers) Era() Era { return Era(l.era.Load()) }
 
 // Self returns what this router must register, if anything.
-func (l *List) Self() (self Writer, writes bool) {
+func (l *Writers) Self() (self Writer, writes bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return Writer{l.self, l.site}, l.self != ring.Member{}
@@ -93,7 +94,7 @@ func (l *List) Self() (self Writer, writes bool) {
 
 // Record adds the registrations since the previous call. Other sites are no strangers, because the bridge
 // reports their messages.
-func (l *List) Record(registered []Writer, now time.Time) {
+func (l *Writers) Record(registered []Writer, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recorded = now
@@ -111,7 +112,7 @@ func (l *List) Record(registered []Writer, now time.Time) {
 
 // Compare looks for strangers: writers that gossip does not list. A stranger stays one until the store
 // confirms that its lease has ended, so also during an outage of the store.
-func (l *List) Compare(f Fleet, now time.Time) {
+func (l *Writers) Compare(f Fleet, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.self == (ring.Member{}) && f.Self != l.self && len(l.Began) == 0 {
@@ -143,7 +144,7 @@ func (l *List) Compare(f Fleet, now time.Time) {
 }
 
 // Interrupt ends the current era, because others may have appended in it.
-func (l *List) Interrupt() {
+func (l *Writers) Interrupt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.contested.IsZero() {
@@ -153,7 +154,7 @@ func (l *List) Interrupt() {
 
 // Reread reports whether the caller must now read all heads again. That is so while a stranger
 // registers, and once more after a contest.
-func (l *List) Reread(now time.Time) bool {
+func (l *Writers) Reread(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	early := !l.contested.IsZero() && now.Sub(l.reread) < min(now.Sub(l.contested)/pauseFraction, Lease)
@@ -165,7 +166,7 @@ func (l *List) Reread(now time.Time) bool {
 }
 
 // Strangers returns the sorted ids of the strangers that keep registering.
-func (l *List) Strangers() (ids []string) {
+func (l *Writers) Strangers() (ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for m, o := range l.others {

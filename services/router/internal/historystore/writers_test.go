@@ -1,4 +1,4 @@
-package writers
+package historystore
 
 import (
 	"slices"
@@ -59,9 +59,9 @@ func TestOtherRouter(t *testing.T) {
 			"111111",
 			"......"},
 	} {
-		l, now, era, effect := New("eu"), time.Unix(1, 0), "", ""
+		l, now, era, effect := NewWriters("eu"), time.Unix(1, 0), "", ""
 		for i := range c.store {
-			now = now.Add(Interval)
+			now = now.Add(RegisterInterval)
 			switch c.store[i] {
 			case 'r':
 				l.Record([]Writer{{ring.Member{ID: "other", Incarnation: 1}, c.site}}, now)
@@ -89,7 +89,7 @@ func TestOtherRouter(t *testing.T) {
 }
 
 func TestInterruptionEndsAnEraButNoContest(t *testing.T) {
-	l := New("")
+	l := NewWriters("")
 	before := l.Era()
 	if l.Interrupt(); l.Era() == before || l.Era() == Contested {
 		t.Errorf("era %d follows %d", l.Era(), before)

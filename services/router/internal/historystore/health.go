@@ -1,5 +1,4 @@
-// Package storehealth passes what the checks of Redis have found to the rest of the router, and to skein doctor.
-package storehealth
+package historystore
 
 import (
 	"fmt"
@@ -7,6 +6,8 @@ import (
 
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
+
+// This file passes what the checks of Redis have found to the rest of the router, and to skein doctor.
 
 // Setup describes the primaries of the store. If they differ, it describes the least safe one.
 type Setup struct {

@@ -1,17 +1,15 @@
-// Package storelink has the state that a router shares with its store in Redis.
-package storelink
+package historystore
 
 import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
-	"github.com/skein-mesh/skein/services/router/internal/storehealth"
 )
 
 // Link connects a router with its store. The zero value is ready for use.
 type Link struct {
 	// Health receives the results of the store's checks.
-	Health storehealth.Health
+	Health Health
 	// Append is set by the store. It is the store's Append for publishes that others can join while they wait for
 	// their turn. The store then calls joined, and appends these too.
 	Append func(
