@@ -21,7 +21,7 @@ const absenceAdvice = "Bring its machine back, or power it off and then start on
 
 // absence returns the routers because of which clients refetch. Only histories in memory are affected.
 func (r *Router) absence() ownership.Notice {
-	if r.deps.Histories != nil || r.topics().HistoryLimits() == nil {
+	if r.deps.store != nil || r.topics().HistoryLimits() == nil {
 		return ownership.Notice{}
 	}
 	return r.status.Absence()

@@ -10,6 +10,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
@@ -72,7 +73,7 @@ func TestOperatorsLearnOfAnAbsenceAndOfEachRefetch(t *testing.T) {
 func TestAbsenceMattersOnlyToHistoriesInMemory(t *testing.T) {
 	without, _ := withHistory(t, namespace.History{})
 	stored, _ := withHistory(t, someHistory)
-	stored.deps.Histories = redisStore{}
+	stored.deps.store = &historystore.Store{}
 	for _, r := range []*Router{without, stored} {
 		r.status.Set(ownership.Notice{Routers: []string{"x"}, Next: time.Now()}, false)
 		if got := r.absenceFindings(); got != nil {

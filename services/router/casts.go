@@ -17,7 +17,6 @@ var (
 	_ publish.RefusalWatcher    = (*sites.Sites)(nil)
 	_ publish.RepetitionWatcher = spans{}
 	_ seeker                    = (*serf.Serf)(nil)
-	_ sharded                   = redisStore{}
 	_ topiclog.Sites            = (*sites.Sites)(nil)
 	_ topiclog.Trace            = spans{}
 )

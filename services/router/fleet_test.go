@@ -23,6 +23,7 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router"
+	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
@@ -32,6 +33,7 @@ type fleet struct {
 	registry *cluster.Registry
 	config   router.Config
 	security rpc.Security
+	store    history.Store
 	started  uint64
 	nodes    []*node
 
@@ -96,7 +98,10 @@ func (f *fleet) add() *node {
 	member := f.registry.Member(cluster.Member{
 		ID: id, Incarnation: f.started, Role: cluster.RoleRouter, State: cluster.StateJoining, Address: id, Version: "test",
 	})
-	r, err := router.New(f.config, router.Deps{Listener: listener, Membership: member, Dial: f.dial, Handlers: f.handlers(), Security: f.security, Telemetry: telemetry.Nop()})
+	r, err := router.New(f.config, router.Deps{
+		Listener: listener, Membership: member, Dial: f.dial, Handlers: f.handlers(), Security: f.security,
+		Histories: f.store, Telemetry: telemetry.Nop(),
+	})
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/resources"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/internal/sites"
 )
 
 // exchangeOptions returns the options of the exchange that follow from the namespaces.
@@ -54,8 +53,8 @@ const (
 // The rules of other sites, which may share the store, are unknown.
 func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) error {
 	current := r.topics()
-	store, ok := r.deps.Histories.(sites.Store)
-	if !ok || r.sites != nil || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
+	store := r.deps.invalidator()
+	if store == nil || r.sites != nil || next.HistoryLimits() == nil || next.HistoryTopics() == current.HistoryTopics() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)
@@ -88,8 +87,8 @@ func (r *Router) invalidateLeftovers(ctx context.Context, next *namespace.Set) e
 // it back by a restart would continue them.
 func (r *Router) invalidateRemoved(ctx context.Context, before *namespace.Set) {
 	current := r.topics()
-	store, ok := r.deps.Histories.(sites.Store)
-	if !ok || before.HistoryLimits() == nil || before.HistoryTopics() == current.HistoryTopics() {
+	store := r.deps.invalidator()
+	if store == nil || before.HistoryLimits() == nil || before.HistoryTopics() == current.HistoryTopics() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, invalidateTime)

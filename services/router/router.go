@@ -40,6 +40,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/attach"
 	"github.com/skein-mesh/skein/services/router/internal/handlers"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/mesh"
 	"github.com/skein-mesh/skein/services/router/presence"
@@ -66,7 +67,8 @@ type Deps struct {
 	DialRedis func(ctx context.Context, address string) (net.Conn, error)
 
 	// Set by New.
-	backends *api.Server // publishes the broadcasts of handlers
+	store    *historystore.Store // nil for histories in memory
+	backends *api.Server         // publishes the broadcasts of handlers
 	edges    *attach.Server
 	routes   func() *handlers.Routes
 }
@@ -120,7 +122,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: newCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
-	options := cfg.exchangeOptions(first.topics, deps.Histories != nil)
+	options := cfg.exchangeOptions(first.topics, deps.store != nil)
 	counted, err := newCounts(tel.Meter)
 	if err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
@@ -212,10 +214,10 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.Share("history-store", cfg.storeName())
 	process.Share("site", cfg.Site)
 	process.Share("supabase", strconv.FormatBool(cfg.Supabase))
-	if deps.Histories != nil {
+	if deps.store != nil {
 		process.Share("history-wait", strconv.Itoa(cfg.HistoryWait))
 	}
-	if deps.Histories != nil || cfg.Bridge != "" {
+	if deps.store != nil || cfg.Bridge != "" {
 		process.Share("redis-fleet", cfg.Fleet)
 	}
 	process.Warn(conf.Warnings(&cfg))
@@ -231,13 +233,13 @@ func (r *Router) newNode(cfg Config) *node.Node {
 		process.AddFindings(r.sites.findings)
 		process.AddCertificates(r.sites.bridge.Certificates)
 	}
-	if store, ok := deps.Histories.(certified); ok {
-		process.AddCertificates(store.Certificates)
+	if deps.store != nil {
+		process.AddCertificates(deps.store.Certificates)
 	}
 	process.AddCertificates(r.handlers.Certificates)
-	if deps.Histories != nil {
-		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.Histories) })
-		process.AddFindings(func() []*adminv1.Finding { return writerFindings(deps.Histories) })
+	if deps.store != nil {
+		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.store) })
+		process.AddFindings(func() []*adminv1.Finding { return writerFindings(deps.store) })
 	}
 	return process
 }
@@ -253,13 +255,14 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 	if d.Register == nil {
 		d.Register = func(grpc.ServiceRegistrar) {}
 	}
-	if d.Histories == nil {
-		if d.Histories, err = cfg.openStore(d.Telemetry.Log, d.redisDialer()); err != nil {
+	d.store = historystore.Adapt(d.Histories)
+	if d.store == nil {
+		if d.store, err = cfg.openStore(d.Telemetry.Log, d.redisDialer()); err != nil {
 			return d, err
 		}
 	}
-	if d.Histories != nil {
-		err = observeStore(d.Telemetry.Meter, d.Histories)
+	if d.store != nil {
+		err = observeStore(d.Telemetry.Meter, d.store)
 	}
 	return d, err
 }
@@ -304,8 +307,8 @@ func (r *Router) Run(ctx context.Context) error {
 	} else {
 		components = append(components, r.split)
 	}
-	if r.deps.Histories != nil {
-		components = append(components, lifecycle.Func(r.deps.Histories.Run))
+	if r.deps.store != nil {
+		components = append(components, lifecycle.Func(r.deps.store.Run))
 	}
 	// This stops before the store, which can take seconds. A router that has left is not isolated.
 	components = append(components, lifecycle.Func(r.logIsolation))

@@ -72,7 +72,7 @@ func (r *Router) Reload(ctx context.Context, cfg Config) error {
 		return err
 	}
 	before := r.settings.Swap(next)
-	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.Histories != nil))
+	r.exchange.SetHistories(next.topics.HistoryLimits(), cfg.historyRules(next.topics, r.deps.store != nil))
 	r.edges.SetRestriction(topicrules.Restriction(next.topics.All()))
 	replaceKeys()
 	r.node.Share(sharedHistories, next.topics.HistoryTopics())

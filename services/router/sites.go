@@ -31,7 +31,9 @@ func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchang
 	o.Now = time.Now
 	o.BufferBytes = int(cfg.BufferBytes)
 	o.Suspended = suspended
-	o.Store = deps.Histories
+	if deps.store != nil {
+		o.Store = deps.store
+	}
 	b, err := bridge.New(bridge.Config{Options: cfg.Options, Service: "site", Process: sites.Process(self), Log: tel.Log, Meter: tel.Meter, Dialer: deps.redisDialer()})
 	if err != nil {
 		return nil, nil, err
@@ -40,9 +42,8 @@ func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchang
 		return exchange.New(o), nil, nil
 	}
 	s := &otherSites{bridge: b}
-	store, _ := deps.Histories.(sites.Store) // a store without these methods must be shared by all sites
 	s.state = sites.New(sites.Config{
-		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: store, Log: tel.Log,
+		Site: cfg.Site, Members: deps.Membership, Bridge: b, Router: s, Store: deps.invalidator(), Log: tel.Log,
 		HasHistory: r.hasHistory, Rules: func() string { return r.settings.Load().summary },
 	})
 	o.Bridge = struct {

@@ -64,7 +64,7 @@ func (r *Router) latePublishes() *solo.Late {
 	accepts := func(ctx context.Context, stored bool) bool {
 		return stored && r.deps.Membership.Self().State != cluster.StateLeaving || stop.waitsFor(ctx, r.handlers)
 	}
-	return &solo.Late{Store: r.deps.Histories != nil, Accepts: accepts}
+	return &solo.Late{Store: r.deps.store != nil, Accepts: accepts}
 }
 
 // closePort gives gRPC backends a short time to disconnect, and then closes their connections.

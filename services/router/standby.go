@@ -7,26 +7,15 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
-// sharded is a store with several primaries, which can fail separately.
-type sharded interface {
-	// Reach returns how many of them respond to this router. It does not wait.
-	Reach() (reached, primaries int)
-}
-
 // storeReach returns how much of the history store this router can use.
 func (r *Router) storeReach() ownership.Reach {
-	store := r.deps.Histories
+	store := r.deps.store
 	if store == nil || r.topics().HistoryLimits() == nil {
 		return ownership.Reach{}
 	}
-	reach := ownership.Reach{Needed: true}
-	if s, ok := store.(sharded); ok {
-		reached, primaries := s.Reach()
-		reach.Percent = uint32(100 * reached / max(primaries, 1)) //nolint:gosec // at most 100
-	} else if store.Problem() == "" {
-		reach.Percent = 100
-	}
-	return reach
+	reached, primaries := store.Reach()
+	percent := uint32(100 * reached / max(primaries, 1)) //nolint:gosec // at most 100
+	return ownership.Reach{Needed: true, Percent: percent}
 }
 
 // dueState returns the state in which a router that has joined should be.
@@ -51,7 +40,7 @@ func (r *Router) logStandby(ctx context.Context, next ownership.State) {
 	case next == was:
 	case next == ownership.StateStandby:
 		log.WarnContext(ctx, "other routers reach the history store better than this one, leaving the topics to them",
-			"problem", r.deps.Histories.Problem())
+			"problem", r.deps.store.Problem())
 	case was == ownership.StateStandby:
 		log.InfoContext(ctx, "no other router reaches the history store better, taking topics again")
 	}

@@ -10,63 +10,22 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
-	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/redis"
-	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
-	"github.com/skein-mesh/skein/services/router/internal/sites"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
 // MemoryStore is the history-store that keeps histories in the memory of the routers.
 const MemoryStore = "memory"
 
-// certified is a store that connects with certificates.
-type certified interface{ Certificates() []tlsfiles.Expiry }
-
-// completeStore has all methods that the router looks for, so that Redis cannot lose one unnoticed.
-type completeStore interface {
-	history.Store
-	topiclog.Failover
-	topiclog.Registry
-	topiclog.Gatherer
-	sites.Store
-	certified
-}
-
-var _ completeStore = redisStore{}
-
-// redisStore is a store with the data that it shares with the rest of the router.
-type redisStore struct {
-	*redisstore.Store
-	writers *historystore.Writers
-	link    *historystore.Link
-	wait    int // the option history-wait
-}
-
-// Writers implements [topiclog.Registry].
-func (s redisStore) Writers() *historystore.Writers { return s.writers }
-
-// AppendGathering implements [topiclog.Gatherer].
-func (s redisStore) AppendGathering(
-	topic string, limits namespace.History, publishes []*meshv1.Publish,
-	joined func() []*meshv1.Publish, done func([]history.Appended, error),
-) {
-	s.link.Append(topic, limits, publishes, joined, done)
-}
-
-// Reach returns how many primaries of Redis this router can use.
-func (s redisStore) Reach() (reached, primaries int) { return s.link.Health.Reach() }
-
 // Redis executes no append after its timeout. This compiles only while the router waits for longer.
 const _ = uint64(topiclog.LateTime - redis.CallTimeout)
 
 // openStore returns nil for [MemoryStore].
-func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store, error) {
+func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (*historystore.Store, error) {
 	if c.HistoryStore == MemoryStore || c.HistoryStore == "" {
 		return nil, nil
 	}
@@ -74,12 +33,16 @@ func (c Config) openStore(log *slog.Logger, dialer redis.Dialer) (history.Store,
 	if c.Fleet == "" && c.Site == "" { // the sites of one fleet can have different clusters
 		options.Cluster = c.Cluster
 	}
-	options.Writers, options.Link = historystore.NewWriters(c.Site), new(historystore.Link)
+	options.Writers = historystore.NewWriters(c.Site)
 	store, err := redisstore.Open(options)
 	if err != nil {
 		return nil, fmt.Errorf("history-store: %w", err)
 	}
-	return redisStore{store, options.Writers, options.Link, c.HistoryWait}, nil
+	return &historystore.Store{
+		Store: store, AppendGathering: store.AppendGathering, Identity: store.Identity, Invalidator: store,
+		Failover: store, Writers: options.Writers,
+		Reach: store.Reach, SetupFindings: store.SetupFindings, Certificates: store.Certificates,
+	}, nil
 }
 
 // redisWarnings lists the options that have no effect without Redis.
@@ -110,15 +73,21 @@ func (d Deps) redisDialer() redis.Dialer {
 	return dialFunc(d.DialRedis)
 }
 
+// invalidator returns nil for histories in memory, and for a store that cannot invalidate cursors.
+func (d Deps) invalidator() historystore.Invalidator {
+	if d.store == nil {
+		return nil
+	}
+	return d.store.Invalidator
+}
+
 // storeFindings describes the problem and the unsafe settings of a store for skein doctor.
-func storeFindings(s history.Store) (findings []*adminv1.Finding) {
+func storeFindings(s *historystore.Store) (findings []*adminv1.Finding) {
 	text := "the history store is unusable: "
-	if r, ok := s.(redisStore); ok {
-		findings = r.link.Health.Findings(r.wait)
-		if reached, primaries := r.Reach(); 0 < reached && reached < primaries {
-			text = fmt.Sprintf("the history store is unusable for the topics of %d of its %d primaries: ",
-				primaries-reached, primaries)
-		}
+	findings = s.SetupFindings()
+	if reached, primaries := s.Reach(); 0 < reached && reached < primaries {
+		text = fmt.Sprintf("the history store is unusable for the topics of %d of its %d primaries: ",
+			primaries-reached, primaries)
 	}
 	problem := s.Problem()
 	if problem == "" {
@@ -134,12 +103,8 @@ func storeFindings(s history.Store) (findings []*adminv1.Finding) {
 }
 
 // writerFindings names the routers that write to the same histories, although gossip does not list them.
-func writerFindings(s history.Store) []*adminv1.Finding {
-	registry, ok := s.(topiclog.Registry)
-	if !ok {
-		return nil
-	}
-	strangers := registry.Writers().Strangers()
+func writerFindings(s *historystore.Store) []*adminv1.Finding {
+	strangers := s.Writers.Strangers()
 	if len(strangers) == 0 {
 		return nil
 	}

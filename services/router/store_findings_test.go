@@ -18,7 +18,7 @@ func TestDoctorSaysHowMuchOfTheStoreIsUnusable(t *testing.T) {
 		2: "the history store is unusable for the topics of 1 of its 3 primaries: ",
 		3: "the history store is unusable: ", // as when it is full
 	} {
-		store.(redisStore).link.Health.SetReach(reached, 3)
+		store.Reach = func() (int, int) { return reached, 3 }
 		if got := storeFindings(store); len(got) != 1 || !strings.HasPrefix(got[0].GetText(), want) {
 			t.Errorf("%d of 3 primaries respond: got %v, want one finding that begins with %q", reached, got, want)
 		}

@@ -19,11 +19,12 @@ import (
 func (s *Store) Append(
 	topic string, limits namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error),
 ) {
-	s.append(topic, limits, publishes, nil, done)
+	s.AppendGathering(topic, limits, publishes, nil, done)
 }
 
-// append also adds the publishes that joined returns when the turn of the call has come. joined may be nil.
-func (s *Store) append(
+// AppendGathering is like Append, and also adds the publishes that joined returns when the turn of the call has come.
+// joined may be nil, and is not called if the append fails before its turn.
+func (s *Store) AppendGathering(
 	topic string, limits namespace.History, publishes []*meshv1.Publish,
 	joined func() []*meshv1.Publish, done func([]history.Appended, error),
 ) {

@@ -19,7 +19,7 @@ import (
 
 // check appends to a history on each primary, as a publish does. After a problem, it connects again.
 func (ch *checker) check(ctx context.Context, replicas int) error {
-	defer func() { ch.options.Link.Health.SetReach(ch.reached, len(ch.probes)) }()
+	defer func() { ch.health.SetReach(ch.reached, len(ch.probes)) }()
 	if err := ch.reconnect(ctx); err != nil {
 		return ch.explain(err)
 	}

@@ -358,7 +358,7 @@ func TestInspectionRepeatsOnlyWhatCanChange(t *testing.T) {
 }
 
 func (s *scene) findings() (all string) {
-	for _, f := range s.store.options.Link.Health.Findings(0) {
+	for _, f := range s.store.health.Findings(0) {
 		all += f.GetCheck() + " " + f.GetAdvice()
 	}
 	return all

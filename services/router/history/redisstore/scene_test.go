@@ -147,7 +147,7 @@ func (s *scene) wantLogged(text string, want int) {
 func (s *scene) wantProblem(want string, wantReached int) {
 	s.t.Helper()
 	got := s.store.Problem()
-	reached, _ := s.store.options.Link.Health.Reach()
+	reached, _ := s.store.health.Reach()
 	if !strings.Contains(got, want) || want == "" && got != "" || reached != wantReached {
 		s.t.Errorf("got the problem %q with %d primaries reached, want %q with %d", got, reached, want, wantReached)
 	}

@@ -36,7 +36,7 @@ func (ch *checker) inspect(ctx context.Context, client rueidis.Client, keys []st
 	defer cancel()
 	ch.inspectEviction(ctx, client, keys)
 	ch.inspectReplicas(ctx, client, keys)
-	ch.options.Link.Health.SetSetup(ch.inspection.setup)
+	ch.health.SetSetup(ch.inspection.setup)
 }
 
 func (ch *checker) inspectEviction(ctx context.Context, client rueidis.Client, keys []string) {

@@ -126,12 +126,11 @@ func TestDoctorNamesUnsafeSettings(t *testing.T) {
 
 func TestFindingEndsWhenThePolicyIsCorrected(t *testing.T) {
 	t.Parallel()
-	server, link := redistest.Start(t, "--maxmemory-policy", "allkeys-lru"), new(historystore.Link)
-	health := &link.Health
-	open(t, redisstore.Options{Address: server.Address(), Link: link})
-	eventually(t, "doctor names the policy", func() bool { return checks(health, 0) != "" })
+	server := redistest.Start(t, "--maxmemory-policy", "allkeys-lru")
+	store := open(t, redisstore.Options{Address: server.Address()})
+	eventually(t, "doctor names the policy", func() bool { return len(store.SetupFindings()) == 1 })
 	server.Do(t, "CONFIG SET maxmemory-policy noeviction")
-	eventually(t, "doctor finds nothing", func() bool { return checks(health, 0) == "" })
+	eventually(t, "doctor finds nothing", func() bool { return len(store.SetupFindings()) == 0 })
 }
 
 func TestLogSaysThatReplicasCannotBeCounted(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -218,10 +217,9 @@ func TestDoctorAdvisesNoWaitThatWouldFail(t *testing.T) {
 	} {
 		for _, p := range providers {
 			options := newProxy(p, server).options()
-			options.Link = new(historystore.Link)
-			open(t, options)
+			store := open(t, options)
 			eventually(t, "doctor says "+want, func() bool {
-				found := options.Link.Health.Findings(0)
+				found := store.SetupFindings()
 				return len(found) == 1 && strings.HasPrefix(found[0].GetCheck()+": "+found[0].GetAdvice(), want)
 			})
 		}

@@ -12,7 +12,6 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
-	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
@@ -86,8 +85,8 @@ func TestFaultInOneShardLeavesTheOthersAlone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			both, address := shards(t, 20)
-			faulty, healthy, link := both[0], both[1], new(historystore.Link)
-			store := open(t, redisstore.Options{Address: address, Replicas: c.wait, Link: link})
+			faulty, healthy := both[0], both[1]
+			store := open(t, redisstore.Options{Address: address, Replicas: c.wait})
 			appendTo(t, store, healthy.topics[0])
 			c.server(faulty).Signal(t, syscall.SIGSTOP)
 			// A busy machine can delay any call. Calls that waited for the faulty shard would never come first.
@@ -109,7 +108,7 @@ func TestFaultInOneShardLeavesTheOthersAlone(t *testing.T) {
 			eventually(t, "the store has a problem", func() bool { return store.Problem() != "" })
 			eventually(t, "the healthy shard still responds first", overtakes)
 			eventually(t, "the reach is reported", func() bool {
-				reached, primaries := link.Health.Reach()
+				reached, primaries := store.Reach()
 				return reached == c.reached && primaries == 2
 			})
 			c.server(faulty).Signal(t, syscall.SIGCONT)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/redis"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ledger"
 )
@@ -61,7 +62,9 @@ type Options struct {
 	Dialer redis.Dialer // nil for TCP
 	// Writers is set by the router. Without it, the store assumes that nobody else appends to its topics.
 	Writers *historystore.Writers
-	// Link is set by the router, and may be nil.
+	// Link may be nil.
+	//
+	// Deprecated: Call [Store.AppendGathering], [Store.Reach] and [Store.SetupFindings].
 	Link *historystore.Link
 }
 
@@ -92,6 +95,7 @@ type Store struct {
 	// Only the checker changes these.
 	conn       atomic.Pointer[conn] // nil until Run has connected
 	tried      chan struct{}        // closed when its first attempt has ended
+	health     *historystore.Health
 	layout     atomic.Pointer[layout]
 	problem    atomic.Pointer[string]
 	identity   atomic.Pointer[string]
@@ -107,11 +111,13 @@ func Open(o Options) (*Store, error) {
 	}
 	o.Fleet, o.Cluster = url.QueryEscape(o.Fleet), url.QueryEscape(cmp.Or(o.Cluster, defaultCluster))
 	o.Writers = cmp.Or(o.Writers, historystore.NewWriters(""))
-	o.Link = cmp.Or(o.Link, new(historystore.Link))
 	s := &Store{options: o, server: server, hosts: strings.Join(options.InitAddress, ","), process: rand.Text()}
 	s.serverMark, s.ledger = s.root("0")+":mark:"+s.process+":all", ledger.New(ledgerTopics)
 	s.queues = queues{store: s, running: map[queueID]*queue{}, topics: map[string][]*call{}}
-	o.Link.Append = s.append
+	s.health = new(historystore.Health)
+	if o.Link != nil {
+		s.health, o.Link.Append = &o.Link.Health, s.AppendGathering
+	}
 	s.tried = make(chan struct{})
 	s.layout.Store(&layout{})
 	s.now, s.redial = time.Now, redialInterval
@@ -125,6 +131,12 @@ func (s *Store) Certificates() []tlsfiles.Expiry { return s.server.Certificates(
 
 // Problem implements [history.Store].
 func (s *Store) Problem() string { return *s.problem.Load() }
+
+// Reach returns how many primaries of Redis respond. Both numbers are 0 until the store has connected.
+func (s *Store) Reach() (reached, primaries int) { return s.health.Reach() }
+
+// SetupFindings describes the unsafe settings that the latest check of Redis has found.
+func (s *Store) SetupFindings() []*adminv1.Finding { return s.health.Findings(s.options.Replicas) }
 
 // Generation changes when histories may have changed without a call: after an outage, a
 // restart, a failover or a loss of all data.

@@ -75,7 +75,7 @@ func (v *verifier) run(ctx context.Context) {
 	v.renewed, v.dialed = time.Now(), time.Now()
 	pause := retryInterval
 	for wait.Sleep(ctx, pause) {
-		if reached, _ := v.options.Link.Health.Reach(); reached == 0 {
+		if reached, _ := v.health.Reach(); reached == 0 {
 			continue
 		}
 		err := errors.Join(v.visitWitness(), v.verify(ctx))

@@ -6,7 +6,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// Link connects a router with its store. The zero value is ready for use.
+// Link is the type of a deprecated option of the store for Redis. The zero value is ready for use.
 type Link struct {
 	// Health receives the results of the store's checks.
 	Health Health

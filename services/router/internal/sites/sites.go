@@ -22,6 +22,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/ring"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
 const tickInterval = 250 * time.Millisecond
@@ -58,7 +59,7 @@ type Config struct {
 	Members Members
 	Bridge  Bridge
 	Router  Router
-	Store   Store // nil for histories in memory
+	Store   historystore.Invalidator // nil for histories in memory
 	Log     *slog.Logger
 
 	HasHistory func(topic string) bool

@@ -13,14 +13,6 @@ import (
 // retryTime is the time between two attempts to invalidate histories.
 const retryTime = 2 * time.Second
 
-// Store keeps histories outside of the routers.
-type Store interface {
-	// Identity is equal for stores with the same histories, or "" while it is unknown.
-	Identity() string
-	// Invalidate ends the recovery of all existing cursors of some topics.
-	Invalidate(ctx context.Context, match func(topic string) bool) error
-}
-
 // stored tracks gaps in the histories of a store. A store that all sites share has no gaps,
 // because each site appends its own publishes. Any other store outlives the router that
 // notices a gap, so the router must write the gap into it.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
 
@@ -85,10 +84,10 @@ func (b *bypass) breaks(note *meshv1.HistoryNote) bool {
 }
 
 func (b *bypass) identity() string {
-	if s, ok := b.c.Store.(history.Identified); ok {
-		return s.Identity()
+	if b.c.Store == nil {
+		return ""
 	}
-	return ""
+	return b.c.Store.Identity()
 }
 
 func (c *Config) note(to string, n *meshv1.HistoryNote) {

@@ -127,7 +127,10 @@ func (f *fleet) run(d time.Duration) {
 			r.Transfer.Converge(f.now)
 			for r.Logs.Announce() {
 			}
-			if s, ok := r.c.Store.(*store); ok {
+			if r.c.Store == nil {
+				continue
+			}
+			if s, ok := r.c.Store.Store.(*store); ok {
 				s.respond()
 			}
 		}

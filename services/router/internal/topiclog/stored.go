@@ -8,28 +8,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
-
-// Failover is implemented by stores that can lose their latest messages.
-type Failover interface {
-	// Generation changes when heads may have changed without an append.
-	Generation() uint64
-	// Forget discards what the store knows about the heads of some topics.
-	Forget(matches func(topic string) bool)
-}
-
-// Registry is implemented by stores in which the routers that append register.
-type Registry interface{ Writers() *historystore.Writers }
-
-func writersOf(s history.Store) *historystore.Writers {
-	if r, ok := s.(Registry); ok {
-		return r.Writers()
-	}
-	return historystore.NewWriters("")
-}
 
 // stored implements [Log] with a store. The store decides the order, and the owner delivers what
 // it has added. If two routers both act as the owner for a moment, each delivers only a part,
@@ -118,9 +99,7 @@ func (s *stored) Reassign() {
 		s.writers.Interrupt()
 	}
 	s.compareWriters(s.c.Now())
-	if f, ok := s.c.Store.(Failover); ok {
-		f.Forget(func(topic string) bool { return view.Owner(topic) != self })
-	}
+	s.c.Store.Failover.Forget(func(topic string) bool { return view.Owner(topic) != self })
 	s.each(func(t *calls) {
 		if view.Owner(t.topic) != self { // this router may stop before the store works again
 			s.reportDoubt(t)
@@ -139,8 +118,8 @@ func (s *stored) each(do func(*calls)) {
 
 // Tick implements [Log].
 func (s *stored) Tick(now time.Time) {
-	if f, ok := s.c.Store.(Failover); ok && f.Generation() != s.generation {
-		s.generation = f.Generation()
+	if generation := s.c.Store.Failover.Generation(); generation != s.generation {
+		s.generation = generation
 		s.heads.outdateAll()
 	}
 	if now.Sub(s.round) < checkInterval {

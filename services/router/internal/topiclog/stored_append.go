@@ -64,9 +64,9 @@ func (s *stored) begin(t *calls, b *batch) {
 	}
 	t.appending, t.batch = true, b
 	done := s.then(t, func(results []history.Appended, err error) { s.appended(t, b.requests, results, err) })
-	if store, ok := s.c.Store.(Gatherer); ok {
+	if s.c.Store.AppendGathering != nil {
 		b.open = true
-		store.AppendGathering(t.topic, t.limits, publishes, b.close, done)
+		s.c.Store.AppendGathering(t.topic, t.limits, publishes, b.close, done)
 	} else {
 		s.c.Store.Append(t.topic, t.limits, publishes, done)
 	}

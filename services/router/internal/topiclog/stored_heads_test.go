@@ -7,19 +7,10 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 )
 
-// registry is a store in which routers register.
-type registry struct {
-	*store
-
-	list *historystore.Writers
-}
-
-func (r registry) Writers() *historystore.Writers { return r.list }
-
 func TestAnotherProcessWithAListedIDIsAStranger(t *testing.T) {
 	for incarnation, stranger := range map[uint64]bool{0: false, 1: true} {
-		list := historystore.NewWriters("")
-		f := newFleet(Config{Limits: all, Store: registry{&store{}, list}})
+		f := newFleet(Config{Limits: all, Store: historystore.Adapt(&store{})})
+		list := f.routers[0].c.Store.Writers
 		f.run(unreleasedTime)
 		list.Record([]historystore.Writer{{Member: ring.Member{ID: "0", Incarnation: incarnation}}}, f.now)
 		f.run(tick)

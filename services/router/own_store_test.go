@@ -1,0 +1,110 @@
+package router_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/namespace"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
+	"github.com/skein-mesh/skein/services/router/history"
+	"github.com/skein-mesh/skein/services/router/history/redisstore"
+)
+
+// ownStore has one history, and only the five methods of [history.Store].
+type ownStore struct {
+	mu       sync.Mutex // guards the fields below
+	messages []*meshv1.Broadcast
+	problem  string
+}
+
+func (s *ownStore) Append(
+	_ string, _ namespace.History, publishes []*meshv1.Publish, done func([]history.Appended, error),
+) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	results := make([]history.Appended, len(publishes))
+	for i, p := range publishes {
+		results[i].Position = channel.Position{Epoch: 1, Offset: uint64(len(s.messages)) + 1}
+		s.messages = append(s.messages, history.Stamp(p.GetBroadcast(), results[i].Position))
+	}
+	go done(results, nil)
+}
+
+func (s *ownStore) Read(
+	_ context.Context, _ string, _ namespace.History, req *meshv1.ReadHistoryRequest,
+) (*meshv1.ReadHistoryResponse, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &meshv1.ReadHistoryResponse{
+		Epoch: 1, Offset: uint64(len(s.messages)), Complete: true, Messages: s.messages[req.GetOffset():],
+	}, nil
+}
+
+func (s *ownStore) Last(_ string, _ namespace.History, done func(channel.Position, error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	go done(channel.Position{Epoch: 1, Offset: uint64(len(s.messages))}, nil)
+}
+
+func (s *ownStore) Problem() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.problem
+}
+
+func (*ownStore) Run(ctx context.Context) error {
+	<-ctx.Done()
+	return nil
+}
+
+// inherited has the methods of Redis at a greater depth than those of a store beside it, which thus replace them.
+type inherited struct{ *redisstore.Store }
+
+func TestRoutersUseTheStoreOfAProgram(t *testing.T) {
+	redis, err := redisstore.Open(redisstore.Options{Address: "redis://127.0.0.1:1", Log: telemetry.Nop().Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, wrap := range map[string]func(*ownStore) history.Store{
+		"with five methods": func(s *ownStore) history.Store { return s },
+		"that replaces five methods of Redis": func(s *ownStore) history.Store {
+			return struct {
+				*ownStore
+				inherited
+			}{s, inherited{redis}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, 0, func(t *testing.T, f *fleet) {
+				store := &ownStore{}
+				f.store = wrap(store)
+				f.config.Namespaces = []namespace.Namespace{{Topics: "*", History: namespace.History{Size: 100}}}
+				f.config.Namespaces[0].SetDefaults()
+				first, second := f.add(), f.add()
+				f.converge()
+				first.publishKeyed(t, "room", "a", "")
+				f.stop(first)
+				second.publishKeyed(t, "room", "b", "")
+				got := eventsOf(second.history(t, &routerv1.HistoryRequest{Topic: "room"}).GetMessages())
+				if !slices.Equal(got, []string{"a", "b"}) {
+					t.Errorf("the history has %v, want a and b", got)
+				}
+
+				store.mu.Lock()
+				store.problem = "the disk is full"
+				store.mu.Unlock()
+				const want = "the history store is unusable: the disk is full"
+				resp, err := second.admin().GetNode(t.Context(), &adminv1.GetNodeRequest{})
+				if found := resp.GetNode().GetFindings(); len(found) != 1 || found[0].GetText() != want {
+					t.Errorf("got the findings %v and %v, want %q", found, err, want)
+				}
+			})
+		})
+	}
+}
