@@ -24,7 +24,7 @@ type group struct {
 // OtherGroups calls the configured addresses that are not those of the known routers. It returns the ids of each group
 // of routers that knows none of them. Addresses without a response and routers of other sites do not count.
 func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]string) {
-	addresses := c.resolved(ctx)
+	addresses := c.resolved(ctx, net.DefaultResolver.LookupHost)
 	unknown := func(address string) bool {
 		return !slices.ContainsFunc(known, func(p Process) bool { return p.Address == address })
 	}
@@ -64,7 +64,7 @@ func IDs(all []Process) (ids []string) {
 }
 
 // resolved returns the configured addresses of routers, and those behind each name that has several.
-func (c *Client) resolved(ctx context.Context) []string {
+func (c *Client) resolved(ctx context.Context, lookup func(context.Context, string) ([]string, error)) []string {
 	ctx, cancel := context.WithTimeout(ctx, groupTimeout)
 	defer cancel()
 	all := slices.Clone(c.Routers)
@@ -73,7 +73,7 @@ func (c *Client) resolved(ctx context.Context) []string {
 		if err != nil { // another kind of gRPC target
 			continue
 		}
-		if ips, err := net.DefaultResolver.LookupHost(ctx, host); err == nil && len(ips) > 1 {
+		if ips, err := lookup(ctx, host); err == nil && len(ips) > 1 {
 			for _, ip := range ips {
 				all = append(all, net.JoinHostPort(ip, port))
 			}
