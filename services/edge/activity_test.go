@@ -8,6 +8,18 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
+func TestCountsOfOneReasonAddUp(t *testing.T) {
+	var all reasonCounts
+	all.add("kicked", 1)
+	all.add("idle", 0)
+	all.add("slow", 2)
+	all.add("kicked", 4)
+	want := &fleetv1.Activity{Closed: reasonCounts{{Reason: "kicked", Count: 5}, {Reason: "slow", Count: 2}}}
+	if got := (&fleetv1.Activity{Closed: all}); !proto.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestClosedConnectionsByReason(t *testing.T) {
 	e := serving(t)
 	kicked := connect(t, e)

@@ -7,10 +7,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/protobuf/proto"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -232,4 +235,23 @@ func TestDrainEndsPolls(t *testing.T) {
 	if e.clients.opened() != 1 || e.clients.count() != 0 {
 		t.Errorf("%d of %d connections are left", e.clients.count(), e.clients.opened())
 	}
+}
+
+func TestAgentChecksAreCounted(t *testing.T) {
+	reader := sdkmetric.NewManualReader()
+	e := servingWith(t, func(_ *Config, d *Deps) {
+		d.Telemetry.Meter = sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test")
+	})
+	agentLine(t, e)
+	agentLine(t, e)
+	eventually(t, "the metric has two checks", func() bool {
+		var all metricdata.ResourceMetrics
+		if err := reader.Collect(t.Context(), &all); err != nil {
+			t.Fatal(err)
+		}
+		return slices.ContainsFunc(all.ScopeMetrics[0].Metrics, func(m metricdata.Metrics) bool {
+			sum, _ := m.Data.(metricdata.Sum[int64])
+			return m.Name == "skein.edge.agent.checks" && sum.DataPoints[0].Value == 2
+		})
+	})
 }

@@ -114,18 +114,43 @@ func TestDisconnect(t *testing.T) {
 	}
 }
 
+func TestDisconnectReachesAClientThatIsStillConnecting(t *testing.T) {
+	e := serving(t)
+	for topic, want := range map[string]bool{"": true, "room:1": false} {
+		began := e.disconnects.Mark()
+		calls{e}.disconnect(&meshv1.Disconnect{Topic: topic, Connection: &meshv1.Connection{Edge: "e1", Id: 7}})
+		if _, got := e.disconnects.Since(began, session.Client{}, 7); got != want {
+			t.Errorf("with the topic %q, the client is rejected: %t, want %t", topic, got, want)
+		}
+	}
+}
+
 func TestDisconnectFindsAClosedSessionByItsConnection(t *testing.T) {
+	t.Run("of a socket", func(t *testing.T) {
+		disconnectClosedSession(t, func(m *mountServer) *session.Shared { return m.sessions })
+	})
+	t.Run("of a broadcast over HTTP", func(t *testing.T) {
+		disconnectClosedSession(t, func(m *mountServer) *session.Shared { return m.requests })
+	})
+}
+
+func disconnectClosedSession(t *testing.T, sessions func(*mountServer) *session.Shared) {
+	t.Helper()
 	e := servingWith(t, func(cfg *Config, _ *Deps) {
-		cfg.Namespaces = []namespace.Namespace{{Topics: "*", Join: namespace.JoinHandler, Handler: "app:1", Timeout: time.Minute}}
+		cfg.Namespaces = []namespace.Namespace{{Topics: "t", Join: namespace.JoinHandler, Handler: "app:1", Timeout: time.Minute}}
 		cfg.Namespaces[0].SetDefaults()
+		cfg.Supabase = true
 	})
 	message := func(event string) phx.Message {
 		return phx.Message{JoinRef: `"1"`, Ref: `"1"`, Topic: `"t"`, Event: phx.Text(event), Payload: []byte("{}"), Object: true}
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // the session continues, and its join waits for a router
-	if err := e.clients.mounts[0].sessions.Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
+	if err := sessions(e.clients.mounts[0]).Request(ctx, 7, session.Client{}, message("phx_join"), message("say")); err == nil {
 		t.Fatal("the request was handled without a router")
+	}
+	if n := len(e.finishing()); n != 1 {
+		t.Fatalf("%d sessions are finishing, want 1", n)
 	}
 	for _, c := range []struct {
 		connection uint64

@@ -37,3 +37,19 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnusedOptionIsMinorUnlessItSeemsToProtect(t *testing.T) {
+	for option, minor := range map[string]bool{
+		"connect-handler=app:1": false, "token-issuer=me": false, "token-audience=chat": false,
+		"token-require-exp": false, "supabase-keys=sb_1": false, "proxy-protocol-from=10.0.0.0/8": false,
+
+		"connect-timeout=1s": true, "explain-rejections": true, "token-user-claim=id": true, "token-leeway=1s": true,
+		"token-volatile-claims=fva": true, "longpoll-window=7s": true, "longpoll-binary": true, "loops=2": true,
+	} {
+		cfg, args := Default(), []string{"--websocket-only", "--engine=portable", "--" + option}
+		err := conf.Load(&cfg, conf.Source{Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: args})
+		if got := cfg.Warnings(); err != nil || len(got) != 1 || got[0].Minor != minor {
+			t.Errorf("%s: got %#v and %v, want one warning that is minor: %t", option, got, err, minor)
+		}
+	}
+}

@@ -2,7 +2,12 @@ package callout
 
 import (
 	"bytes"
+	"context"
+	"slices"
 	"testing"
+	"time"
+
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/tracing"
@@ -35,6 +40,36 @@ func TestCallIsNotSampledAgain(t *testing.T) {
 				t.Errorf("%s: decided is %v", o.Label, got)
 			}
 			cancel()
+		}
+	})
+}
+
+func TestOnlyAQueuedCallHasASpanForItsWait(t *testing.T) {
+	cfg := defaults()
+	cfg.Calls = 1
+	inWorld(t, cfg, func(t *testing.T, w *world) {
+		sampling, err := telemetry.NewSampling(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		spans := tracetest.NewSpanRecorder()
+		w.tracer = telemetry.NewTracer(sampling, spans)
+		w.serve("r1", &router{before: func(context.Context, string) error {
+			time.Sleep(100 * time.Millisecond) // virtual time
+			return nil
+		}})
+		parent := telemetry.FromTraceparent(t.Context(), "00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01")
+		ns, who := room("room:*"), session.Caller{Topic: "room:1", Trace: telemetry.Bytes(parent)}
+		for range 2 {
+			w.Join(ns, who, session.Payload{Data: []byte("{}")}, func(session.JoinResponse, error) {})
+		}
+		time.Sleep(time.Second) // virtual time
+		var got []string
+		for _, s := range spans.Ended() {
+			got = append(got, s.Name()+" "+s.EndTime().Sub(s.StartTime()).String())
+		}
+		if want := []string{"edge await handler 100ms"}; !slices.Equal(got, want) {
+			t.Errorf("got the spans %q, want %q", got, want)
 		}
 	})
 }

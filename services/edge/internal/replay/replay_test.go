@@ -214,3 +214,29 @@ func TestFewPagesGrowAtTheSameTime(t *testing.T) {
 		}
 	}
 }
+
+// tracedOwner records the trace of each call.
+type tracedOwner struct {
+	owner
+
+	traces []string
+}
+
+func (o *tracedOwner) ReadHistoryWithin(
+	trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error),
+) {
+	o.traces = append(o.traces, string(trace))
+	o.ReadHistory(req, done)
+}
+
+func TestCombinedReadsContinueTheirFirstTrace(t *testing.T) {
+	o := &tracedOwner{owner: owner{last: 10, oldest: 1, page: 100}}
+	r := replay.New(o, decode)
+	for _, trace := range [][]byte{[]byte("alone"), nil, []byte("first"), []byte("second")} {
+		r.ReadWithin(trace, "room", at(5), 0, func(*hub.Page, error) {})
+	}
+	o.respond()
+	if want := []string{"alone", "first"}; !slices.Equal(o.traces, want) {
+		t.Errorf("got the traces %q, want %q", o.traces, want)
+	}
+}

@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,5 +20,38 @@ func TestOnlyTheFirstRouterMustBeCompatible(t *testing.T) {
 	running := &receiver{link: &link{uplink: u, target: target{id: "r1"}}, stream: newRouterStream(false, 1<<20, nil)}
 	if err := running.greet(hello); err != nil {
 		t.Errorf("an edge that runs: %v", err)
+	}
+}
+
+// receiving begins a stream to the only router, and returns the function that handles its messages.
+func receiving(t *testing.T, u *Uplink, local Local) func(*meshv1.AttachResponse) {
+	t.Helper()
+	r := &receiver{
+		link:   &link{target: target{id: "r1"}, uplink: u, local: local},
+		stream: newRouterStream(false, 1<<20, nil), accepted: func(string) {},
+	}
+	receive := func(m *meshv1.AttachResponse) {
+		if err := r.handle(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	receive(&meshv1.AttachResponse{Hello: &meshv1.Hello{Id: "r1", Incarnation: 1}, View: viewOf("r1")})
+	return receive
+}
+
+func TestEachFlushEndsOnceWithItsDelivery(t *testing.T) {
+	u, _ := traced(t, 0)
+	h := &hub{}
+	receive := receiving(t, u, h)
+	receive(&meshv1.AttachResponse{Next: &meshv1.Position{Session: 7, Number: 1}})
+	var got []int
+	for _, last := range []uint64{1, 3} {
+		u.FlushUntil([]string{"r1"}, &meshv1.Position{Session: 7, Number: last}, func() { got = append(got, len(h.got)) })
+	}
+	for range 4 {
+		receive(&meshv1.AttachResponse{Deliveries: []*meshv1.Broadcast{{Topic: "room:1"}}})
+	}
+	if want := []int{1, 3}; !slices.Equal(got, want) {
+		t.Errorf("the flushes ended after %v deliveries, want %v", got, want)
 	}
 }

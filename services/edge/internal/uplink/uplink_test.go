@@ -1,0 +1,35 @@
+package uplink
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/skein-mesh/skein/pkg/channel"
+)
+
+func TestConfigNeedsAnIDAndAQueue(t *testing.T) {
+	for want, cfg := range map[string]Config{
+		"<nil>":                          {ID: "e1", QueueBytes: 1},
+		"the id of the edge is empty":    {QueueBytes: 1},
+		"uplink-bytes: must be positive": {ID: "e1"},
+	} {
+		if got := fmt.Sprint(cfg.Validate()); !strings.Contains(got, want) {
+			t.Errorf("%+v: got %s, want %s", cfg, got, want)
+		}
+	}
+}
+
+func TestBroadcastReturnsAsItWasPublished(t *testing.T) {
+	for _, want := range []channel.Broadcast{
+		{Topic: "room:1", Event: "text", Payload: []byte("{}"), SkipHistory: true, Trace: []byte("trace")},
+		{Topic: "room:1", Event: "bytes", Payload: []byte{0xFF}, Binary: true},
+		{Topic: "room:1", Except: channel.Connection{Edge: "e1", Incarnation: 2, ID: 3}, ExceptUser: "ada"},
+	} {
+		if got := Decode(newPublish(want, nil, time.Time{}).message.GetBroadcast()); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
