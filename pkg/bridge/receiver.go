@@ -23,10 +23,11 @@ const (
 
 // receiver is the subscription of one group.
 type receiver struct {
-	bridge  *Bridge
-	to      Receiver
-	group   int
-	senders map[sender]latest
+	bridge   *Bridge
+	to       Receiver
+	reporter Reporter // may be nil
+	group    int
+	senders  map[sender]latest
 }
 
 type sender struct{ site, process string }
@@ -88,7 +89,7 @@ func (r *receiver) take(raw rueidis.PubSubMessage) {
 		r.interrupted()
 		return
 	}
-	if reporter, ok := r.to.(Reporter); ok && m.GetStatus() != nil && reporter.ReceiveStatus(m) {
+	if r.reporter != nil && m.GetStatus() != nil && r.reporter.ReceiveStatus(m) {
 		b.statusDue.Store(true)
 		wait.Wake(b.wake)
 	}

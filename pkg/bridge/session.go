@@ -51,6 +51,7 @@ type session struct {
 
 	client    rueidis.Client
 	to        Receiver
+	reporter  Reporter // nil unless to is one
 	fail      context.CancelCauseFunc
 	receivers sync.WaitGroup
 	begun     [ring.Groups]bool // groups with a receiver
@@ -72,6 +73,7 @@ func (b *Bridge) connect(ctx context.Context, to Receiver) error {
 	defer client.Close()
 	alive, fail := context.WithCancelCause(context.WithoutCancel(ctx))
 	s := &session{Bridge: b, client: client, to: to, fail: fail}
+	s.reporter, _ = to.(Reporter)
 	if err = s.open(alive); err == nil {
 		b.setProblem(ctx, nil)
 		err = s.serve(alive, ctx.Done())
@@ -115,7 +117,7 @@ func (s *session) subscribe(ctx context.Context) {
 	for i := range s.groups {
 		if !s.begun[i] && s.groups[i].wanted.Load() {
 			s.begun[i] = true
-			r := &receiver{bridge: s.Bridge, to: s.to, group: i, senders: map[sender]latest{}}
+			r := &receiver{bridge: s.Bridge, to: s.to, reporter: s.reporter, group: i, senders: map[sender]latest{}}
 			s.receivers.Go(func() { s.fail(r.run(ctx, s.client)) })
 		}
 	}
@@ -189,8 +191,8 @@ func (s *session) sendStatus(ctx context.Context, last bool) error {
 			return err
 		}
 	}
-	if r, ok := s.to.(Reporter); ok {
-		return s.publish(ctx, s.outbox.status(r.Status(last)))
+	if s.reporter != nil {
+		return s.publish(ctx, s.outbox.status(s.reporter.Status(last)))
 	}
 	return nil
 }

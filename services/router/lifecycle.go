@@ -12,6 +12,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
+	"github.com/skein-mesh/skein/pkg/cluster/serf"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -80,6 +81,11 @@ type seeker interface {
 type leaver interface {
 	Leave(ctx context.Context) error
 }
+
+var (
+	_ seeker = (*serf.Serf)(nil)
+	_ leaver = (*serf.Serf)(nil)
+)
 
 // join returns when this router can deliver to all edges, as far as it can know.
 //

@@ -12,6 +12,7 @@ import (
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/mesh"
 )
 
@@ -26,6 +27,8 @@ type historyReader struct {
 	mesh     *mesh.Mesh
 	has      func(topic string) bool
 }
+
+var _ fanout.ResumeCounter = (*historyReader)(nil)
 
 // Has implements [api.Histories].
 func (r *historyReader) Has(topic string) bool { return r.has(topic) }

@@ -13,7 +13,9 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
 	"github.com/skein-mesh/skein/services/router/internal/sites"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
 // otherSites connects the exchange with the bridge. It implements [sites.Router].
@@ -23,6 +25,12 @@ type otherSites struct {
 	bridge *bridge.Bridge
 	state  *sites.Sites
 }
+
+var (
+	_ bridge.Reporter        = (*sites.Sites)(nil)
+	_ publish.RefusalWatcher = (*sites.Sites)(nil)
+	_ topiclog.Sites         = (*sites.Sites)(nil)
+)
 
 // newExchange returns an exchange, and its connection to other sites if there are any.
 func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchange.Exchange, *otherSites, error) {

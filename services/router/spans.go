@@ -11,6 +11,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
 )
 
 // spans traces broadcasts through the exchange. It creates one span for forwarding to the
@@ -22,6 +24,11 @@ type spans struct {
 	tracer telemetry.Tracer
 	counts *counts
 }
+
+var (
+	_ publish.RepetitionWatcher = spans{}
+	_ topiclog.Trace            = spans{}
+)
 
 func newSpans(cfg Config, tracer telemetry.Tracer, counted *counts) spans {
 	return spans{storeSpans{tracer, cfg.storeAttributes()}, tracer, counted}

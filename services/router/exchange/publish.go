@@ -4,7 +4,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
@@ -45,8 +44,8 @@ func (x *Exchange) order(r publish.Request) {
 	}
 	b := r.GetBroadcast()
 	admitted := x.audience.Edges.Admits(r.Group, b)
-	if bridge, ok := x.opts.Bridge.(fanout.Limited); ok && admitted && r.GetSite() == "" {
-		admitted = bridge.Admits(b)
+	if x.capacity != nil && admitted && r.GetSite() == "" {
+		admitted = x.capacity.Admits(b)
 	}
 	if admitted || r.GetSite() != "" || r.Sent || channel.ServerOwns(b.GetEvent(), false) {
 		x.logs.Append(r)

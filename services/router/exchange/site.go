@@ -33,11 +33,11 @@ func (x *Exchange) PublishFromSite(m *meshv1.Publish) {
 // a publish of another site is a gap, even if a peer forwarded it and will try again: its key
 // now counts as a repetition.
 func (x *Exchange) notDelivered(r publish.Request, o publish.Outcome) {
-	if sites, ok := x.opts.Bridge.(publish.RefusalWatcher); ok && r.GetSite() != "" && o.Error != publish.Accepted {
-		sites.Refused(r.Group)
+	if x.refusals != nil && r.GetSite() != "" && o.Error != publish.Accepted {
+		x.refusals.Refused(r.Group)
 	}
-	if w, ok := x.opts.Trace.(publish.RepetitionWatcher); ok && o.Repeated && r.GetSite() == "" { // sites repeat their publishes by design
-		w.Repeated(r.GetBroadcast(), o.Position)
+	if x.repetitions != nil && o.Repeated && r.GetSite() == "" { // sites repeat their publishes by design
+		x.repetitions.Repeated(r.GetBroadcast(), o.Position)
 	}
 	x.acknowledge(r, o)
 }

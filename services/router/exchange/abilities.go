@@ -1,0 +1,29 @@
+package exchange
+
+import (
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/publish"
+	"github.com/skein-mesh/skein/services/router/internal/topiclog"
+)
+
+// abilities are the further methods of [Options.Bridge] and [Options.Trace], whose interfaces cannot grow because
+// programs implement them. A field is nil if its methods are missing.
+type abilities struct {
+	// Of the bridge.
+	sites    topiclog.Sites
+	capacity fanout.Limited
+	refusals publish.RefusalWatcher
+
+	// Of the trace.
+	storeTrace  topiclog.Trace
+	repetitions publish.RepetitionWatcher
+}
+
+func abilitiesOf(o Options) (a abilities) {
+	a.sites, _ = o.Bridge.(topiclog.Sites)
+	a.capacity, _ = o.Bridge.(fanout.Limited)
+	a.refusals, _ = o.Bridge.(publish.RefusalWatcher)
+	a.storeTrace, _ = o.Trace.(topiclog.Trace)
+	a.repetitions, _ = o.Trace.(publish.RepetitionWatcher)
+	return a
+}
