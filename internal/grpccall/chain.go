@@ -1,7 +1,6 @@
 package grpccall
 
 import (
-	"context"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -52,7 +51,7 @@ func NewChain(options ...grpc.ServerOption) (Chain, error) {
 	for i, option := range options {
 		l, ok := option.(link)
 		if !ok {
-			return Chain{}, fmt.Errorf("option %d would miss the HTTP API: make it a link of package callchain", i+1)
+			return Chain{}, fmt.Errorf("option %d would miss the HTTP API: make it a link of package grpccall", i+1)
 		}
 		c.links = append(c.links, l)
 	}
@@ -75,24 +74,4 @@ func (c Chain) Gateway() (options []grpc.ServerOption) {
 		}
 	}
 	return options
-}
-
-// Direct returns the interceptor for calls of the service as a function. Such a call passes server
-// first, which does what a gRPC server does besides its options.
-func (c Chain) Direct(server grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
-	all := server
-	for _, l := range c.links {
-		if l.unary != nil {
-			all = nest(all, l.unary)
-		}
-	}
-	return all
-}
-
-func nest(outer, inner grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
-			return inner(ctx, req, info, handle)
-		})
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/skein-mesh/skein/internal/grpccall"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 )
 
 // callServer makes one unary call of a server with the options.
@@ -65,10 +66,10 @@ func TestEachEntranceHasTheLinksInOrder(t *testing.T) {
 	expect("gateway", "key", "audit", "wait")
 
 	echo := func(_ context.Context, req any) (any, error) { return req, nil }
-	if got, err := chain.Direct(noting("server"))(t.Context(), 7, &grpc.UnaryServerInfo{}, echo); got != 7 || err != nil {
+	if got, err := chain.Direct(telemetry.Nop())(t.Context(), 7, &grpc.UnaryServerInfo{}, echo); got != 7 || err != nil {
 		t.Errorf("the function returned %v and %v, want 7", got, err)
 	}
-	expect("function", "server", "key", "audit", "wait")
+	expect("function", "key", "audit", "wait")
 }
 
 func TestAnOptionOfGRPCIsNoLink(t *testing.T) {

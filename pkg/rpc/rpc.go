@@ -17,14 +17,12 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/stats"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -84,7 +82,7 @@ func NewServerWithHealth(tel *telemetry.Telemetry, log *slog.Logger, extra ...gr
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 20 * time.Second, Timeout: time.Minute}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 500 * time.Millisecond, PermitWithoutStream: true}),
 		grpc.StatsHandler(otelgrpc.NewServerHandler(instrumentation(tel)...)),
-		grpc.ChainUnaryInterceptor(logUnary(log)),
+		grpc.ChainUnaryInterceptor(grpccall.LogErrors(log)),
 	}, extra...)...)
 	checks := health.NewServer()
 	healthv1.RegisterHealthServer(grpccall.NewBudget(0).Registrar(server), healthByService{checks, server})
@@ -183,16 +181,4 @@ func unary(method string) bool {
 	}
 	m, ok := descriptor.(protoreflect.MethodDescriptor)
 	return ok && !m.IsStreamingClient() && !m.IsStreamingServer()
-}
-
-// logUnary logs calls that failed because of an error in the server.
-func logUnary(log *slog.Logger) grpc.UnaryServerInterceptor {
-	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		resp, err := handler(ctx, req)
-		switch status.Code(err) { //nolint:exhaustive // other codes are not errors of the server
-		case codes.Internal, codes.Unknown, codes.DataLoss:
-			log.ErrorContext(ctx, "call failed", "method", info.FullMethod, "error", err)
-		}
-		return resp, err
-	}
 }

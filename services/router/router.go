@@ -193,8 +193,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...); err != nil {
 			return nil, err
 		}
-		measured := rpc.Security{}.Direct(nil, tel) // only metrics and the log of errors; the chain has the checks
-		r.http.PublishDirectly(chain.Direct(measured))
+		r.http.PublishDirectly(chain.Direct(tel))
 	}
 	deps.Register(public)
 	return r, nil

@@ -1,0 +1,55 @@
+package grpccall
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/tracing"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+)
+
+// Direct returns the interceptor for calls of the service as a function. Like a gRPC server, it measures each call
+// and logs its errors. The context needs the incoming metadata and the peer. The caller records the span.
+func (c Chain) Direct(tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
+	measure := tracing.Calls(trace.SpanKindServer, tel.WithoutCallSpans())
+	all := LogErrors(tel.Log)
+	for _, l := range c.links {
+		if l.unary != nil {
+			all = nest(all, l.unary)
+		}
+	}
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		began := time.Now()
+		resp, err := all(ctx, req, info, handle)
+		ctx = measure.TagRPC(ctx, &stats.RPCTagInfo{FullMethodName: info.FullMethod})
+		measure.HandleRPC(ctx, &stats.End{BeginTime: began, EndTime: time.Now(), Error: err})
+		return resp, err
+	}
+}
+
+func nest(outer, inner grpc.UnaryServerInterceptor) grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		return outer(ctx, req, info, func(ctx context.Context, req any) (any, error) {
+			return inner(ctx, req, info, handle)
+		})
+	}
+}
+
+// LogErrors logs calls that failed because of an error in the server.
+func LogErrors(log *slog.Logger) grpc.UnaryServerInterceptor {
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		resp, err := handler(ctx, req)
+		switch status.Code(err) { //nolint:exhaustive // other codes are not errors of the server
+		case codes.Internal, codes.Unknown, codes.DataLoss:
+			log.ErrorContext(ctx, "call failed", "method", info.FullMethod, "error", err)
+		}
+		return resp, err
+	}
+}
