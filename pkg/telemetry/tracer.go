@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
@@ -132,12 +131,4 @@ func FromHeader(ctx context.Context, header http.Header) context.Context {
 // FromTraceparent is [FromHeader] for the value of the header.
 func FromTraceparent(ctx context.Context, value string) context.Context {
 	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{traceparent: value})
-}
-
-// Fail records the error of a span. Both may be nil.
-func Fail(span trace.Span, err error) {
-	if span != nil && err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, err.Error())
-	}
 }
