@@ -3,74 +3,58 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"net"
-	"net/http"
 	"os"
-	"slices"
 
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
-	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/reload"
-	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
-	"github.com/skein-mesh/skein/pkg/descriptors"
-	"github.com/skein-mesh/skein/pkg/healthcheck"
-	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/rpc"
-	"github.com/skein-mesh/skein/pkg/telemetry"
-	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
 	"github.com/skein-mesh/skein/services/edge"
-	"github.com/skein-mesh/skein/services/edge/report"
 	"github.com/skein-mesh/skein/web"
 )
 
-func main() {
-	rpc.LogFatalOnly(os.Getenv, os.Stderr)
-	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
-	err := run(ctx, os.Args[1:], os.Getenv, stderr)
-	if err != nil && !errors.Is(err, conf.ErrHelp) {
-		fmt.Fprintln(stderr, "skein-edge:", err)
-	}
-	stderr.Flush()
-	os.Exit(conf.ExitCode(err))
-}
+const name = "skein-edge"
+
+func main() { os.Exit(assembly.Main(context.Background(), name, run)) }
 
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
-	hangups := reload.Hangups()
-	args, check := healthcheck.CutCommand(args)
-	args, validate := reload.CutCheck(args)
-	args, request := reload.CutRequest(args)
-	reloader, cfg, err := reload.Load(edge.Default, conf.Source{
-		Name: "skein-edge", About: "Accepts client connections and exchanges their messages with the routers.",
+	program := assembly.Program[edge.Config, *edge.Config]{
+		Defaults: edge.Default, Check: edge.CheckSecrets, Serve: serve,
+		Own:   func(c edge.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} },
+		Admin: func(c edge.Config) string { return c.Admin },
+	}
+	return program.Run(ctx, conf.Source{
+		Name: name, About: "Accepts client connections and exchanges their messages with the routers.",
 		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
-	}, func(c edge.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config} })
+	})
+}
+
+func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
+	cfg := start.Config.Running()
+	p, err := assembly.New(ctx, assembly.Options{
+		Name: name, ID: cfg.ID, Telemetry: cfg.Config,
+		Security: rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster},
+	}, start.Stderr)
 	if err != nil {
 		return err
 	}
-	if validate {
-		return reloader.Check(ctx, edge.CheckSecrets)
-	}
-	if request {
-		return reload.Request(ctx, getenv, cfg.Admin)
-	}
-	if check {
-		return healthcheck.Check(ctx, cfg.Admin)
-	}
-	if cfg.ID == "" {
-		cfg.ID = cluster.NewID()
-	}
-	tel, err := telemetry.New(ctx, cfg.Config, telemetry.Identity{Service: "skein-edge", ID: cfg.ID, Version: version.Version}, stderr)
+	cfg.ID = p.ID
+	deps, err := edge.NewDeps(cfg, p.Telemetry, p.Security)
 	if err != nil {
 		return err
 	}
-	deps, err := listen(ctx, cfg, tel)
+	if cfg.Demo {
+		deps.Page = web.Handler(func() web.Info { return web.Info{Edge: p.ID, Version: version.Version} })
+	}
+	err = p.Listen(ctx,
+		assembly.Port{For: assembly.Clients, Option: "listen", Address: cfg.Listen, Listener: &deps.Clients},
+		assembly.Port{For: assembly.Monitors, Option: "admin", Address: cfg.Admin, Listener: &deps.Admin},
+		assembly.Port{For: assembly.Monitors, Option: "agent", Address: cfg.Agent, Listener: &deps.Agent},
+	)
 	if err != nil {
 		return err
 	}
@@ -78,67 +62,11 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	if err != nil {
 		return err
 	}
-	if err := reloader.Attach(tel, reload.Whole[edge.Config](e)); err != nil {
+	reloads, err := start.Reloads(p.Telemetry, e.Ready, reload.Whole[edge.Config](e))
+	if err != nil {
 		return err
 	}
-	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
-	tel.Log.InfoContext(ctx, "edge starts", "listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
-	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), tel, reloads, e, reloader.Notifier(e.Ready))
-}
-
-// listen opens the edge's ports. An address that is empty opens none.
-func listen(ctx context.Context, cfg edge.Config, tel *telemetry.Telemetry) (edge.Deps, error) {
-	usage, err := report.Process()
-	if err != nil {
-		return edge.Deps{}, err
-	}
-	security, err := rpc.Secure(rpc.SecuritySettings{TLS: cfg.TLS, Insecure: cfg.Insecure, Cluster: cfg.Cluster}, tel)
-	if err != nil {
-		return edge.Deps{}, err
-	}
-	deps := edge.Deps{
-		Dial:      security.Dialer(tel),
-		Probe:     security.ProbeDialer(),
-		Resolve:   net.DefaultResolver.LookupHost,
-		Usage:     usage,
-		Memory:    resources.MemoryLimit(),
-		CPUs:      resources.CPUs(),
-		Budget:    descriptors.Available,
-		Telemetry: tel,
-
-		Certificates: security.Certificates,
-		Refusals:     security.Refusals(),
-	}
-	resources.LimitHeap(deps.Memory)
-	if cfg.Demo {
-		deps.Page = page(cfg.ID)
-	}
-	if deps.Clients, err = cluster.ListenForClients(ctx, "listen", cfg.Listen); err != nil {
-		return edge.Deps{}, err
-	}
-	for _, l := range []struct {
-		to            *net.Listener
-		name, address string
-	}{{&deps.Admin, "admin", cfg.Admin}, {&deps.Agent, "agent", cfg.Agent}} {
-		if l.address == "" {
-			continue
-		}
-		if *l.to, err = cluster.Listen(ctx, l.name, l.address); err != nil {
-			return edge.Deps{}, err
-		}
-	}
-	if cfg.Public.Enabled() {
-		files, err := tlsfiles.LoadPublic(cfg.Public, tel.Log)
-		if err != nil {
-			return edge.Deps{}, err
-		}
-		deps.TLS = files.PublicConfig()
-		deps.Certificates = func() []tlsfiles.Expiry { return slices.Concat(security.Certificates(), files.Expiries()) }
-		return deps, files.Observe(tel.Meter)
-	}
-	return deps, nil
-}
-
-func page(id string) http.Handler {
-	return web.Handler(func() web.Info { return web.Info{Edge: id, Version: version.Version} })
+	p.Telemetry.Log.InfoContext(ctx, "edge starts",
+		"listen", deps.Clients.Addr().String(), "routers", cfg.Routers, "version", version.Version)
+	return p.Run(ctx, e, reloads)
 }

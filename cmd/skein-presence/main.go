@@ -13,14 +13,12 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // certificate authorities for systems without them, such as containers
 
 	"github.com/skein-mesh/skein/dashboard"
-	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/daemon"
-	"github.com/skein-mesh/skein/pkg/healthcheck"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/services/presence"
 	"github.com/skein-mesh/skein/services/presence/kubernetes/costs"
 	"github.com/skein-mesh/skein/services/presence/xds"
@@ -28,38 +26,23 @@ import (
 
 const name = "skein-presence"
 
-func main() {
-	rpc.LogFatalOnly(os.Getenv, os.Stderr)
-	ctx := lifecycle.UntilSignal(context.Background())
-	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
-	err := run(ctx, os.Args[1:], os.Getenv, stderr)
-	if err != nil && !errors.Is(err, conf.ErrHelp) {
-		fmt.Fprintf(stderr, "%s: %v\n", name, err)
-	}
-	stderr.Flush()
-	os.Exit(conf.ExitCode(err))
-}
+func main() { os.Exit(assembly.Main(context.Background(), name, run)) }
 
 func run(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error {
-	hangups := reload.Hangups()
-	args, check := healthcheck.CutCommand(args)
-	args, validate := reload.CutCheck(args)
-	args, request := reload.CutRequest(args)
-	src := conf.Source{Name: name, About: "Tracks online users and rebalances the client connections of the edges.", Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr}
-	reloader, cfg, err := reload.Load(presence.Default, src, func(c presence.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} })
-	if err != nil {
-		return err
+	program := assembly.Program[presence.Config, *presence.Config]{
+		Defaults: presence.Default, Check: presence.CheckSecrets, Serve: serve,
+		Own:   func(c presence.Config) reload.Own { return reload.Own{Loaded: c.Loaded, Config: c.Config.Config} },
+		Admin: func(c presence.Config) string { return c.Admin },
 	}
-	if validate {
-		return reloader.Check(ctx, presence.CheckSecrets)
-	}
-	if request {
-		return reload.Request(ctx, getenv, cfg.Admin)
-	}
-	if check {
-		return healthcheck.Check(ctx, cfg.Admin)
-	}
-	d, err := daemon.New(ctx, cfg.Config, cluster.RolePresence, name, stderr)
+	return program.Run(ctx, conf.Source{
+		Name: name, About: "Tracks online users and rebalances the client connections of the edges.",
+		Args: args, Getenv: getenv, Environ: os.Environ(), Stderr: stderr,
+	})
+}
+
+func serve(ctx context.Context, start assembly.Start[presence.Config]) error {
+	cfg := start.Config.Running()
+	d, err := daemon.New(ctx, cfg.Config, cluster.RolePresence, name, start.Stderr)
 	if err != nil {
 		return err
 	}
@@ -70,18 +53,18 @@ func run(ctx context.Context, args []string, getenv func(string) string, stderr 
 	if err != nil {
 		return err
 	}
-	if err := reloader.Attach(d.Telemetry, reload.Whole[presence.Config](s)); err != nil {
+	reloads, err := start.Reloads(d.Telemetry, s.Ready, reload.Whole[presence.Config](s))
+	if err != nil {
 		return err
 	}
-	reloads := lifecycle.Func(func(ctx context.Context) error { return reloader.Run(ctx, hangups) })
 	if options := cfg.Dashboard; options.Address == "" {
-		return d.Run(ctx, daemon.With(s, reloads, reloader.Notifier(s.Ready)))
+		return d.Run(ctx, daemon.With(s, reloads))
 	}
 	page, err := newDashboard(ctx, cfg, d)
 	if err != nil {
 		return err
 	}
-	return d.Run(ctx, daemon.With(s, page, reloads, reloader.Notifier(s.Ready)))
+	return d.Run(ctx, daemon.With(s, page, reloads))
 }
 
 func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (lifecycle.Component, error) {

@@ -1,5 +1,4 @@
-// Package daemon contains the common parts of router and presence processes: listeners,
-// gossip, telemetry and an admin port.
+// Package daemon is a process that takes part in gossip: a router or a presence instance.
 package daemon
 
 import (
@@ -8,12 +7,11 @@ import (
 	"io"
 	"net"
 
-	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/serf"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -27,8 +25,9 @@ type Daemon struct {
 	Telemetry *telemetry.Telemetry
 	Security  rpc.Security
 
-	admin  net.Listener
-	gossip string
+	process *assembly.Process
+	admin   net.Listener
+	gossip  string
 }
 
 // Service is the service that a daemon runs.
@@ -41,24 +40,17 @@ type Service interface {
 // New opens the ports of a process. name is the name of the program, for telemetry. cfg
 // must be valid. If its id is empty, New generates one.
 func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr io.Writer) (*Daemon, error) {
-	if cfg.ID == "" {
-		cfg.ID = cluster.NewID()
-	}
-	tel, err := telemetry.New(ctx, cfg.Config, telemetry.Identity{Service: name, ID: cfg.ID, Version: version.Version}, stderr)
+	options := assembly.Options{Name: name, ID: cfg.ID, Telemetry: cfg.Config, Security: cfg.security()}
+	p, err := assembly.New(ctx, options, stderr)
 	if err != nil {
 		return nil, err
 	}
-	security, err := rpc.Secure(cfg.security(), tel)
-	if err != nil {
-		return nil, err
-	}
-	services, err := cluster.Listen(ctx, "grpc", cfg.GRPC)
-	if err != nil {
-		return nil, err
-	}
-	resources.LimitHeap(resources.MemoryLimit())
-	limiter := descriptors.NewLimiter(descriptors.Available, security.Refusals())
-	admin, err := cluster.Listen(ctx, "admin", cfg.Admin)
+	tel, security := p.Telemetry, p.Security
+	var services, admin net.Listener
+	err = p.Listen(ctx,
+		assembly.Port{For: assembly.Callers, Option: "grpc", Address: cfg.GRPC, Listener: &services},
+		assembly.Port{For: assembly.Monitors, Option: "admin", Address: cfg.Admin, Listener: &admin},
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +68,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 	members, err := serf.New(serf.Config{
 		Settings: cfg.Settings,
 		Self: cluster.Member{
-			ID: cfg.ID, Incarnation: cluster.NewIncarnation(), Role: role,
+			ID: p.ID, Incarnation: cluster.NewIncarnation(), Role: role,
 			State: cluster.StateJoining, Address: address, Version: version.Version,
 		},
 		Log: tel.Log, Meter: tel.Meter, Refusals: security.Refusals(), Tracker: tracker,
@@ -85,9 +77,16 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 		return nil, err
 	}
 	return &Daemon{
-		Services: limiter.Listen(services), Limiter: limiter, Members: members, Telemetry: tel, Security: security,
-		admin: admin, gossip: cfg.Gossip,
+		Services: services, Limiter: p.Limiter, Members: members, Telemetry: tel, Security: security,
+		process: p, admin: admin, gossip: cfg.Gossip,
 	}, nil
+}
+
+// Listen opens the port of a further option, whose connections the limiter counts. It returns nil for an empty address.
+func (d *Daemon) Listen(ctx context.Context, option, address string) (net.Listener, error) {
+	var listener net.Listener
+	err := d.process.Listen(ctx, assembly.Port{For: assembly.Callers, Option: option, Address: address, Listener: &listener})
+	return listener, err
 }
 
 // Run runs s until ctx ends. It starts telemetry, gossip and the admin port before s, and
@@ -95,7 +94,7 @@ func New(ctx context.Context, cfg Config, role cluster.Role, name string, stderr
 func (d *Daemon) Run(ctx context.Context, s Service) error {
 	d.Telemetry.Log.InfoContext(ctx, "starting", "version", version.Version,
 		"grpc", d.Members.Self().Address, "gossip", d.gossip, "admin", d.admin.Addr().String())
-	return lifecycle.Run(ctx, lifecycle.Func(proc.ReclaimMemory), d.Telemetry, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
+	return d.process.Run(ctx, d.Members, d.Telemetry.Admin(d.admin, s.Ready), s)
 }
 
 // With returns a service that also runs further components. They start after s, and stop before it.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +26,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/refusal"
+	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/ring"
+	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/token"
@@ -80,6 +83,30 @@ type Deps struct {
 
 	// Solo is nil unless all services are in this process.
 	Solo *solo.Process
+}
+
+// NewDeps returns the dependencies of an edge on this machine, and reads its public certificate. The caller adds
+// the listeners. security protects the connections to other services.
+func NewDeps(cfg Config, tel *telemetry.Telemetry, security rpc.Security) (Deps, error) {
+	usage, err := report.Process()
+	if err != nil {
+		return Deps{}, err
+	}
+	deps := Deps{
+		Dial: security.Dialer(tel), Probe: security.ProbeDialer(), Resolve: net.DefaultResolver.LookupHost,
+		Usage: usage, Memory: resources.MemoryLimit(), CPUs: resources.CPUs(), Budget: descriptors.Available,
+		Telemetry: tel, Certificates: security.Certificates, Refusals: security.Refusals(),
+	}
+	if !cfg.Public.Enabled() {
+		return deps, nil
+	}
+	files, err := tlsfiles.LoadPublic(cfg.Public, tel.Log)
+	if err != nil {
+		return Deps{}, err
+	}
+	deps.TLS = files.PublicConfig()
+	deps.Certificates = func() []tlsfiles.Expiry { return slices.Concat(security.Certificates(), files.Expiries()) }
+	return deps, files.Observe(tel.Meter)
 }
 
 // Edge is one edge. All methods may be called concurrently. Run must be called only once.

@@ -1,0 +1,84 @@
+package assembly
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/reload"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/healthcheck"
+	"github.com/skein-mesh/skein/pkg/lifecycle"
+	"github.com/skein-mesh/skein/pkg/rpc"
+	"github.com/skein-mesh/skein/pkg/telemetry"
+)
+
+// MainFunc is a program, with the arguments, the environment and the log of its process.
+type MainFunc func(ctx context.Context, args []string, getenv func(string) string, stderr io.Writer) error
+
+// Main runs the program of one service until a signal stops it, and returns its exit code.
+func Main(ctx context.Context, name string, run MainFunc) int {
+	rpc.LogFatalOnly(os.Getenv, os.Stderr)
+	ctx = lifecycle.UntilSignal(ctx)
+	stderr := proc.OpenOutput(proc.Destination(os.Args[1:]))
+	defer stderr.Flush()
+	err := run(ctx, os.Args[1:], os.Getenv, stderr)
+	if err != nil && !errors.Is(err, conf.ErrHelp) {
+		fmt.Fprintf(stderr, "%s: %v\n", name, err)
+	}
+	return conf.ExitCode(err)
+}
+
+// Program describes a server whose options have the type C.
+type Program[C any, P reload.Config[C]] struct {
+	Defaults func() C
+	Own      func(C) reload.Own
+	Admin    func(C) string                 // returns the address of the admin port
+	Check    func(context.Context, C) error // reads the files that the options name
+	Serve    func(context.Context, Start[C]) error
+}
+
+// Run reads the configuration, with the errors of [conf.Load]. It then serves, unless the first argument is one of
+// the commands healthcheck, check and reload.
+func (p Program[C, P]) Run(ctx context.Context, src conf.Source) error {
+	hangups := reload.Hangups()
+	args, probe := healthcheck.CutCommand(src.Args)
+	args, check := reload.CutCheck(args)
+	args, request := reload.CutRequest(args)
+	src.Args = args
+	reloader, cfg, err := reload.Load[C, P](p.Defaults, src, p.Own)
+	switch {
+	case err != nil:
+		return err
+	case probe:
+		return healthcheck.Check(ctx, p.Admin(cfg))
+	case check:
+		return reloader.Check(ctx, p.Check)
+	case request:
+		return reload.Request(ctx, src.Getenv, p.Admin(cfg))
+	}
+	return p.Serve(ctx, Start[C]{Config: reloader, Hangups: hangups, Stderr: src.Stderr})
+}
+
+// Start is what a server begins with.
+type Start[C any] struct {
+	Config  *reload.Reloader[C]
+	Hangups <-chan os.Signal
+	Stderr  io.Writer
+}
+
+// Reloads returns the component that gives new configurations to the services, in this order, and reports to
+// systemd. ready is the check of /readyz. Start it last, so that systemd learns of a stop before the drain.
+func (s Start[C]) Reloads(
+	tel *telemetry.Telemetry, ready func() error, services ...reload.Target[C],
+) (lifecycle.Func, error) {
+	if err := s.Config.Attach(tel, services...); err != nil {
+		return nil, err
+	}
+	reloads := lifecycle.Func(func(ctx context.Context) error { return s.Config.Run(ctx, s.Hangups) })
+	notifier := s.Config.Notifier(ready)
+	return func(ctx context.Context) error { return lifecycle.Run(ctx, reloads, notifier) }, nil
+}
