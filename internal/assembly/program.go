@@ -51,16 +51,28 @@ func (p Program[C, P]) Run(ctx context.Context, src conf.Source) error {
 	src.Args = args
 	reloader, cfg, err := reload.Load[C, P](p.Defaults, src, p.Own)
 	switch {
+	case probe && !errors.Is(err, conf.ErrHelp):
+		return p.probe(ctx, cfg, args, err)
 	case err != nil:
 		return err
-	case probe:
-		return healthcheck.Check(ctx, p.Admin(cfg))
 	case check:
 		return reloader.Check(ctx, p.Check)
 	case request:
 		return reload.Request(ctx, src.Getenv, p.Admin(cfg))
 	}
 	return p.Serve(ctx, Start[C]{Config: reloader, Hangups: hangups, Stderr: src.Stderr})
+}
+
+// probe returns nil if the server is ready. A server outlives a faulty edit of its file, so
+// such a file must not make it unhealthy: proxies would stop sending clients to the container.
+func (p Program[C, P]) probe(ctx context.Context, cfg C, args []string, invalid error) error {
+	if invalid != nil && conf.Flags(P(&cfg)).Parse(args) != nil {
+		return invalid
+	}
+	if err := healthcheck.Check(ctx, p.Admin(cfg)); err != nil {
+		return errors.Join(err, invalid)
+	}
+	return nil
 }
 
 // Start is what a server begins with.

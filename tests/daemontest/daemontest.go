@@ -27,6 +27,7 @@ func Test(t *testing.T, run Program) {
 	t.Run("starts and stops", func(t *testing.T) { startsAndStops(t, run) })
 	t.Run("invalid configuration returns exit code 2", func(t *testing.T) { rejectsInvalidConfiguration(t, run) })
 	t.Run("reloads a changed file", func(t *testing.T) { reloads(t, run) })
+	t.Run("stays healthy with a faulty file", func(t *testing.T) { outlivesAFaultyFile(t, run) })
 	t.Run("help", func(t *testing.T) { printsHelp(t, run) })
 }
 
@@ -49,6 +50,23 @@ func reloads(t *testing.T, run Program) {
 			t.Error("the process has not applied the file")
 		}
 	})
+}
+
+func outlivesAFaultyFile(t *testing.T, run Program) {
+	path := filepath.Join(t.TempDir(), "skein.yaml")
+	if err := os.WriteFile(path, []byte("nonsense: true\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var args []string
+	whileReady(t, run, nil, func(admin string) {
+		args = []string{"healthcheck", "--config", path, "--admin", admin}
+		if err := run(t.Context(), args, none, io.Discard); err != nil {
+			t.Errorf("the check of a ready process failed: %v", err)
+		}
+	})
+	if err := run(t.Context(), args, none, io.Discard); err == nil || !strings.Contains(err.Error(), "nonsense") {
+		t.Errorf("the check of a stopped process returned %v, want the problem of its file", err)
+	}
 }
 
 // whileReady runs the program with further arguments, and calls test with its admin address.
