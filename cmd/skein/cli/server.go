@@ -13,12 +13,11 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/server"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/conf"
-	"github.com/skein-mesh/skein/pkg/healthcheck"
 )
 
 func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.Default()
-	return serverCommand(out, env, serverMode{&cfg, &cfg.Admin, server.Load}, &cobra.Command{
+	return serverCommand(out, env, serverMode{&cfg, server.Dev}, &cobra.Command{
 		Use:   "dev",
 		Short: "Run Skein for development and tests, with a demo page",
 		Long:  "Runs Skein for development and tests. It opens only the port for clients, unless you enable more ports.",
@@ -32,7 +31,7 @@ func devCommand(out *output.Printer, env *command.Env) *cobra.Command {
 
 func serveCommand(out *output.Printer, env *command.Env) *cobra.Command {
 	cfg := server.DefaultProduction()
-	return serverCommand(out, env, serverMode{&cfg, &cfg.Admin, server.LoadProduction}, &cobra.Command{
+	return serverCommand(out, env, serverMode{&cfg, server.Serve}, &cobra.Command{
 		Use:   "serve",
 		Short: "Run Skein in one process, for one production server",
 		Long: "Runs Skein with defaults for production. Clients can join only the topics of your namespaces, and other machines\n" +
@@ -46,9 +45,8 @@ func serveCommand(out *output.Printer, env *command.Env) *cobra.Command {
 
 // serverMode is what differs between skein dev and skein serve.
 type serverMode struct {
-	cfg   conf.Config // with its defaults
-	admin *string     // a field of cfg
-	load  func(conf.Source) (*server.Reloading, error)
+	cfg conf.Config // with its defaults
+	run func(context.Context, conf.Source, server.Runner) error
 }
 
 // serverCommand completes a command that runs all services.
@@ -63,32 +61,26 @@ func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *
 		return flags, cobra.ShellCompDirectiveDefault
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		hangups := reload.Hangups()
-		args, probe := healthcheck.CutCommand(args)
-		args, check := reload.CutCheck(args)
-		args, request := reload.CutRequest(args)
 		source := conf.Source{
 			Name: cmd.CommandPath(), About: cmd.Long + "\n\nExamples:\n" + cmd.Example, Args: args, Getenv: env.Getenv, Environ: env.Environ, Alone: true,
 			Stderr: out.Stdout, // receives the help
 		}
-		if check {
+		if _, check := reload.CutCheck(args); check {
 			source.Stderr = out.Stderr // receives the warnings
 		}
-		if probe {
-			return probeServer(cmd.Context(), mode.cfg, mode.admin, source)
-		}
-		fleet, err := mode.load(source)
-		switch {
-		case errors.Is(err, conf.ErrHelp):
-			return nil
-		case err != nil:
+		if err := mode.run(cmd.Context(), source, printingTo(out)); !errors.Is(err, conf.ErrHelp) {
 			return err
-		case check:
-			return fleet.Check(cmd.Context())
-		case request:
-			return reload.Request(cmd.Context(), env.Getenv, fleet.Admin())
 		}
-		ctx, stop := context.WithCancel(cmd.Context())
+		return nil
+	}
+	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { env.HelpError = cmd.RunE(cmd, []string{"--help"}) })
+	return cmd
+}
+
+// printingTo runs a server with the outputs of the command line, which may be a terminal.
+func printingTo(out *output.Printer) server.Runner {
+	return func(ctx context.Context, fleet *server.Reloading, hangups <-chan os.Signal) error {
+		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		if output.Terminal(out.Stdout) {
 			hangups = whileTerminalIsOpen(ctx, hangups, out.Stdout, stop)
@@ -96,24 +88,6 @@ func serverCommand(out *output.Printer, env *command.Env, mode serverMode, cmd *
 		out.Detach()
 		return fleet.Run(ctx, hangups, out.Stdout, out.Stderr)
 	}
-	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { env.HelpError = cmd.RunE(cmd, []string{"--help"}) })
-	return cmd
-}
-
-// probeServer returns nil if the server is ready. A server outlives a faulty edit of its file, so
-// such a file must not make it unhealthy: proxies would stop sending clients to the container.
-func probeServer(ctx context.Context, cfg conf.Config, admin *string, source conf.Source) error {
-	invalid := conf.Load(cfg, source)
-	switch {
-	case errors.Is(invalid, conf.ErrHelp):
-		return nil
-	case invalid != nil && conf.Flags(cfg).Parse(source.Args) != nil:
-		return invalid
-	}
-	if err := healthcheck.Check(ctx, *admin); err != nil {
-		return errors.Join(err, invalid)
-	}
-	return nil
 }
 
 // whileTerminalIsOpen passes signals on. A terminal sends SIGHUP when its window closes; that one

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -19,35 +20,22 @@ type network struct {
 	admin, http, dashboard net.Listener // nil for none
 	router, presence       *port
 	traced                 grpc.DialOption
-	opened                 []net.Listener
 }
 
-func (n *network) listen(ctx context.Context, p *plan) error {
-	var err error
-	n.clients, err = cluster.ListenForClients(ctx, "listen", p.Listen)
-	if err != nil {
-		return err
-	}
-	n.opened = append(n.opened, n.clients)
+// listen opens the ports of a plan.
+func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, error) {
+	n := &network{traced: rpc.Traced(process.Telemetry)}
 	var routerPort, presencePort net.Listener
-	for _, l := range []struct {
-		to              *net.Listener
-		option, address string
-	}{
-		{&n.admin, "admin", p.Admin},
-		{&n.http, "http", p.HTTP},
-		{&routerPort, "grpc", p.GRPC},
-		{&presencePort, "presence-grpc", p.PresenceGRPC},
-		{&n.dashboard, "dashboard", p.dashboardAddress()},
-	} {
-		if l.address == "" {
-			continue
-		}
-		*l.to, err = cluster.Listen(ctx, l.option, l.address)
-		if err != nil {
-			return err
-		}
-		n.opened = append(n.opened, *l.to)
+	err := process.Listen(ctx, []assembly.Port{
+		{For: assembly.Clients, Option: "listen", Address: p.Listen, Listener: &n.clients},
+		{For: assembly.Monitors, Option: "admin", Address: p.Admin, Listener: &n.admin},
+		{For: assembly.Monitors, Option: "http", Address: p.HTTP, Listener: &n.http},
+		{For: assembly.Monitors, Option: "grpc", Address: p.GRPC, Listener: &routerPort},
+		{For: assembly.Monitors, Option: "presence-grpc", Address: p.PresenceGRPC, Listener: &presencePort},
+		{For: assembly.Monitors, Option: "dashboard", Address: p.dashboardAddress(), Listener: &n.dashboard},
+	}...)
+	if err != nil {
+		return nil, err
 	}
 	if presencePort != nil { // presence stops last, when its callers have nothing left to learn
 		presencePort = newAbruptListener(ctx, presencePort, 0)
@@ -56,14 +44,7 @@ func (n *network) listen(ctx context.Context, p *plan) error {
 		n.admin = newAbruptListener(ctx, n.admin, p.process().Patience)
 	}
 	n.router, n.presence = newPort(p.id("router"), routerPort, p.production), newPort(p.id("presence"), presencePort, p.production)
-	return nil
-}
-
-// close releases the ports after a failed start. Otherwise, the services close them.
-func (n *network) close() {
-	for _, l := range n.opened {
-		_ = l.Close() // it has no connections yet
-	}
+	return n, nil
 }
 
 // local reports whether only this machine can reach the public port.

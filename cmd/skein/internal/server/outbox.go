@@ -30,7 +30,7 @@ func (s *server) addOutbox(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.tel, Embedded: true}
+	deps := outbox.Deps{Routers: []*grpc.ClientConn{conn}, Timeout: outboxTimeout, Telemetry: s.Telemetry, Embedded: true}
 	if s.plan.production {
 		deps.Persistent, deps.Delay = true, returnTime
 	}

@@ -79,11 +79,11 @@ func (s *server) dashboardSharesPort() bool { return !s.plan.production && s.net
 // addDashboard adds the dashboard, if it is on.
 func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) error {
 	p, n := s.plan, s.network
-	deps := dashboard.Deps{Fleet: dashboard.FleetOf(members, n.dial), Name: p.command(), Hosts: p.AllowedHosts, Log: s.tel.Log}
+	deps := dashboard.Deps{Fleet: dashboard.FleetOf(members, n.dial), Name: p.command(), Hosts: p.AllowedHosts, Log: s.Telemetry.Log}
 	var options settings.Dashboard
 	switch {
 	case n.dashboard != nil:
-		options, deps.Listener, deps.Security = p.presence.Dashboard, n.dashboard, s.security
+		options, deps.Listener, deps.Security = p.presence.Dashboard, n.dashboard, s.Security
 	case s.dashboardSharesPort():
 		memory := rpc.ListenMemory()
 		proxy := dashboard.Proxy(memory)

@@ -57,7 +57,7 @@ func serve(t *testing.T, text string) *served {
 		args = append(args, "--"+option, "127.0.0.1:0")
 	}
 	src := source(t, text, args...)
-	f, err := LoadProduction(src)
+	f, err := read(DefaultProduction, src)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestOtherMachinesNeedAKeyAndTLS(t *testing.T) {
 		`dashboard_url: "https://skein.example"; insecure: true`: "without a login",
 		`dashboard_url: "https://skein.example"; KEYS`:           "",
 	} {
-		_, err := LoadProduction(source(t, words.Replace(text)))
+		_, err := read(DefaultProduction, source(t, words.Replace(text)))
 		if strings.Contains(fmt.Sprint(err), "oidc-issuer, or set insecure") {
 			t.Errorf("%s: the advice does not help: %v", text, err)
 		}
@@ -324,7 +324,7 @@ func TestCheckPrintsWarningsAndReadsFiles(t *testing.T) {
 		var out strings.Builder
 		src := source(t, text)
 		src.Stderr = &out
-		f, err := LoadProduction(src)
+		f, err := read(DefaultProduction, src)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/handleraddr"
-	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
@@ -25,20 +25,28 @@ import (
 type Reloading struct {
 	current func() *plan
 	check   func(context.Context) error
-	attach  func(*server) error
+	reloads func(*server, <-chan os.Signal) (lifecycle.Func, error)
 
 	reloader interface {
-		Run(ctx context.Context, hangups <-chan os.Signal) error
 		Reload(ctx context.Context, by string) *adminv1.ReloadResult
-		Notifier(ready func() error) *proc.Notifier
 	}
+}
+
+// Runner calls [Reloading.Run] with the outputs of a command.
+type Runner func(ctx context.Context, fleet *Reloading, hangups <-chan os.Signal) error
+
+// Dev is [assembly.Program.Run] for skein dev.
+func Dev(ctx context.Context, src conf.Source, run Runner) error {
+	return program(Default, run).Run(ctx, src)
+}
+
+// Serve is [assembly.Program.Run] for skein serve.
+func Serve(ctx context.Context, src conf.Source, run Runner) error {
+	return program(DefaultProduction, run).Run(ctx, src)
 }
 
 // Load reads the configuration of skein dev, with the errors of [conf.Load].
 func Load(src conf.Source) (*Reloading, error) { return read(Default, src) }
-
-// LoadProduction reads the configuration of skein serve, with the errors of [conf.Load].
-func LoadProduction(src conf.Source) (*Reloading, error) { return read(DefaultProduction, src) }
 
 // options points to the options of one of the commands.
 type options[C any] interface {
@@ -46,29 +54,47 @@ type options[C any] interface {
 	plan() *plan
 }
 
+func program[C any, P options[C]](defaults func() C, run Runner) assembly.Program[C, P] {
+	return assembly.Program[C, P]{
+		Defaults: defaults, Own: ownOptions[C, P], Check: checkOptions[C, P],
+		Admin: func(c C) string { return P(&c).plan().Admin },
+		Serve: func(ctx context.Context, start assembly.Start[C]) error {
+			return run(ctx, newReloading[C, P](start.Config), start.Hangups)
+		},
+	}
+}
+
+func ownOptions[C any, P options[C]](c C) reload.Own {
+	p := P(&c).plan()
+	return reload.Own{Loaded: p.Loaded, Config: p.Config.Config}
+}
+
+func checkOptions[C any, P options[C]](ctx context.Context, c C) error {
+	return P(&c).plan().checkFiles(ctx)
+}
+
 func read[C any, P options[C]](defaults func() C, src conf.Source) (*Reloading, error) {
-	planOf := func(c C) *plan { return P(&c).plan() }
-	reloader, _, err := reload.Load[C, P](defaults, src, func(c C) reload.Own {
-		p := planOf(c)
-		return reload.Own{Loaded: p.Loaded, Config: p.Config.Config}
-	})
+	reloader, _, err := reload.Load[C, P](defaults, src, ownOptions[C, P])
 	if err != nil {
 		return nil, err
 	}
+	return newReloading[C, P](reloader), nil
+}
+
+func newReloading[C any, P options[C]](reloader *reload.Reloader[C]) *Reloading {
+	planOf := func(c C) *plan { return P(&c).plan() }
 	return &Reloading{
 		reloader: reloader,
 		current:  func() *plan { return planOf(reloader.Running()) },
-		check: func(ctx context.Context) error {
-			return reloader.Check(ctx, func(ctx context.Context, c C) error { return planOf(c).checkFiles(ctx) })
-		},
-		attach: func(s *server) error {
-			return reloader.Attach(s.tel,
+		check:    func(ctx context.Context) error { return reloader.Check(ctx, checkOptions[C, P]) },
+		reloads: func(s *server, hangups <-chan os.Signal) (lifecycle.Func, error) {
+			return assembly.Start[C]{Config: reloader, Hangups: hangups}.Reloads(s.Telemetry, s.edge.Ready,
 				reload.Part(s.presence, func(c C) presence.Config { return planOf(c).presence }),
 				reload.Part(s.router, func(c C) router.Config { return planOf(c).router }),
 				reload.Part(s.edge, func(c C) edge.Config { return planOf(c).edge }), // last, because it ends channels
 			)
 		},
-	}, nil
+	}
 }
 
 // Run is the function [Run], and reloads for each signal and for changed files.
@@ -77,12 +103,12 @@ func (f *Reloading) Run(ctx context.Context, hangups <-chan os.Signal, out, stde
 	if err != nil {
 		return err
 	}
-	if err := f.attach(s); err != nil {
-		s.network.close()
+	reloads, err := f.reloads(s, hangups)
+	if err != nil {
+		s.Close()
 		return err
 	}
-	reloads := lifecycle.Func(func(ctx context.Context) error { return f.reloader.Run(ctx, hangups) })
-	return s.run(ctx, out, reloads, f.reloader.Notifier(s.edge.Ready))
+	return s.run(ctx, out, reloads)
 }
 
 // Check prints the warnings of the configuration, and reads the files that it names. It starts nothing.

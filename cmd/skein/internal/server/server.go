@@ -13,20 +13,15 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
-	"github.com/skein-mesh/skein/internal/proc"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
-	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
-	"github.com/skein-mesh/skein/pkg/resources"
 	"github.com/skein-mesh/skein/pkg/rpc"
-	"github.com/skein-mesh/skein/pkg/telemetry"
-	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/version"
 	"github.com/skein-mesh/skein/services/edge"
-	"github.com/skein-mesh/skein/services/edge/report"
 	"github.com/skein-mesh/skein/services/presence"
 	"github.com/skein-mesh/skein/services/router"
 )
@@ -43,12 +38,12 @@ func Run(ctx context.Context, cfg *Config, out, stderr io.Writer) error {
 
 // server has the parts of the process.
 type server struct {
-	plan     *plan        // of the start
-	current  func() *plan // after the latest reload
-	tel      *telemetry.Telemetry
-	security rpc.Security
-	network  *network
-	process  *solo.Process
+	*assembly.Process
+
+	plan    *plan        // of the start
+	current func() *plan // after the latest reload
+	network *network
+	solo    *solo.Process
 
 	presence   *presence.Presence
 	router     *router.Router
@@ -60,19 +55,17 @@ type server struct {
 // newServer opens the ports, and puts the services together.
 func newServer(ctx context.Context, current func() *plan, stderr io.Writer) (*server, error) {
 	p := current()
-	tel, err := telemetry.New(ctx, p.Config.Config, telemetry.Identity{Service: "skein-" + p.command(), ID: p.command(), Version: version.Version}, stderr)
+	process, err := assembly.New(ctx, assembly.Options{
+		Name: "skein-" + p.command(), ID: p.command(), Telemetry: p.Config.Config, Guest: !p.production,
+		// Gates recognize the connections of [network.dial]. With a key of its own, presence also calls
+		// the router if backends need keys.
+		Security: rpc.SecuritySettings{TLS: p.router.TLS, Keys: p.router.List, OwnKey: rand.Text()},
+	}, stderr)
 	if err != nil {
 		return nil, err
 	}
-	s := &server{plan: p, current: current, tel: tel, process: p.process()}
-	// Gates recognize the connections of [network.dial]. With a key of its own, presence also calls
-	// the router if backends need keys.
-	s.security, err = rpc.Secure(rpc.SecuritySettings{TLS: p.router.TLS, Keys: p.router.List, OwnKey: rand.Text()}, tel)
-	if err != nil {
-		return nil, err
-	}
-	s.network = &network{traced: rpc.Traced(tel)}
-	err = s.network.listen(ctx, p)
+	s := &server{Process: process, plan: p, current: current, solo: p.process()}
+	s.network, err = listen(ctx, process, p)
 	if err == nil {
 		err = s.assemble()
 	}
@@ -80,7 +73,7 @@ func newServer(ctx context.Context, current func() *plan, stderr io.Writer) (*se
 		err = s.addOutbox(ctx)
 	}
 	if err != nil {
-		s.network.close()
+		s.Close()
 		return nil, err
 	}
 	return s, nil
@@ -95,19 +88,19 @@ func (s *server) assemble() error {
 		})
 	}
 	routers, presences := member(cluster.RoleRouter, n.router), member(cluster.RolePresence, n.presence)
-	s.process.Router, s.process.Presence = n.router.inner(), n.presence.inner()
+	s.solo.Router, s.solo.Presence = n.router.inner(), n.presence.inner()
 	if p.production {
-		s.process.Copies = solo.NewCopies(s.tel.Log)
+		s.solo.Copies = solo.NewCopies(s.Telemetry.Log)
 	}
 	var err error
 	s.presence, err = presence.New(p.presence, presence.Deps{
-		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.security, Telemetry: s.tel, Solo: s.process,
+		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.Security, Telemetry: s.Telemetry, Solo: s.solo,
 	})
 	if err != nil {
 		return err
 	}
 	s.router, err = router.New(p.router, router.Deps{
-		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.security, Telemetry: s.tel, Solo: s.process,
+		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.Security, Telemetry: s.Telemetry, Solo: s.solo,
 	})
 	if err != nil {
 		return err
@@ -122,32 +115,24 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
-	s.components = []lifecycle.Component{s.tel, presences, routers, s.presence, s.router, s.edge, lifecycle.Func(s.stopInOrder)}
+	s.components = []lifecycle.Component{presences, routers, s.presence, s.router, s.edge, lifecycle.Func(s.stopInOrder)}
 	return s.addDashboard(pages, presences)
 }
 
 func (s *server) edgeDeps() (edge.Deps, error) {
-	usage, err := report.Process()
+	// The edge connects only in memory, and the other services report the certificates of the API.
+	deps, err := edge.NewDeps(s.plan.edge, s.Telemetry, rpc.Security{})
 	if err != nil {
 		return edge.Deps{}, err
 	}
 	n := s.network
-	deps := edge.Deps{
-		Clients: n.clients, Admin: n.admin, Dial: n.dial, Seeds: seeds.Static{n.router.address}, Usage: usage,
-		Budget: descriptors.Available, Telemetry: s.tel, Solo: s.process,
+	deps.Clients, deps.Admin, deps.Solo = n.clients, n.admin, s.solo
+	deps.Dial, deps.Seeds = n.dial, seeds.Static{n.router.address}
+	deps.Probe = nil // there is no other router to find
+	if !s.plan.production {
+		deps.Memory, deps.CPUs = 0, 0 // they may belong to the program of a test
 	}
-	if s.plan.production {
-		deps.Memory, deps.CPUs = resources.MemoryLimit(), resources.CPUs()
-	}
-	if !s.plan.edge.Public.Enabled() {
-		return deps, nil
-	}
-	files, err := tlsfiles.LoadPublic(s.plan.edge.Public, s.tel.Log)
-	if err != nil {
-		return edge.Deps{}, err
-	}
-	deps.TLS, deps.Certificates = files.PublicConfig(), files.Expiries
-	return deps, files.Observe(s.tel.Meter)
+	return deps, nil
 }
 
 // run serves until ctx ends. The further components start last.
@@ -157,13 +142,8 @@ func (s *server) run(ctx context.Context, out io.Writer, further ...lifecycle.Co
 		<-ctx.Done()
 		return nil
 	})
-	components := slices.Concat(s.components, []lifecycle.Component{greet}, further)
-	if s.plan.production {
-		resources.LimitHeap(resources.MemoryLimit())
-		return lifecycle.Run(ctx, slices.Insert(components, 0, lifecycle.Component(lifecycle.Func(proc.ReclaimMemory)))...)
-	}
-	err := lifecycle.Run(ctx, components...)
-	if err == nil && s.plan.Output != outputJSON {
+	err := s.Run(ctx, slices.Concat(s.components, []lifecycle.Component{greet}, further)...)
+	if err == nil && !s.plan.production && s.plan.Output != outputJSON {
 		fmt.Fprintln(out, "Stopped.")
 	}
 	return err
@@ -189,10 +169,10 @@ func (s *server) greet(ctx context.Context, out io.Writer) {
 		return
 	}
 	for _, w := range s.plan.unsigned() {
-		s.tel.Log.WarnContext(ctx, "check the configuration", "option", w.Option, "problem", w.Text, "fix", w.Fix)
+		s.Telemetry.Log.WarnContext(ctx, "check the configuration", "option", w.Option, "problem", w.Text, "fix", w.Fix)
 	}
 	a := s.network.addresses(s.plan)
-	s.tel.Log.InfoContext(ctx, "server is ready", "version", version.Version, "addresses", a)
+	s.Telemetry.Log.InfoContext(ctx, "server is ready", "version", version.Version, "addresses", a)
 	switch {
 	case s.plan.Output == outputJSON:
 		fmt.Fprintln(out, a.json())

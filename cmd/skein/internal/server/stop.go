@@ -29,10 +29,10 @@ func (p *plan) process() *solo.Process {
 // run until it returns, and the router then closes the API.
 func (s *server) stopInOrder(ctx context.Context) error {
 	stopping := context.WithoutCancel(ctx)
-	err := s.readOutbox(ctx)        // 1. Later rows wait for the next process.
-	s.process.AwaitCalls()          // 1. Pending pushes and joins finish, while all clients are served.
-	s.process.LimitAPI(stopping)    // 2. From here on, a publish needs a running handler, or a history in Redis.
-	s.process.Disconnect()          // 3. All connections close, and handlers receive the leave calls.
-	s.process.FlushEvents(stopping) // 4. The backend receives the pending events.
+	err := s.readOutbox(ctx)     // 1. Later rows wait for the next process.
+	s.solo.AwaitCalls()          // 1. Pending pushes and joins finish, while all clients are served.
+	s.solo.LimitAPI(stopping)    // 2. From here on, a publish needs a running handler, or a history in Redis.
+	s.solo.Disconnect()          // 3. All connections close, and handlers receive the leave calls.
+	s.solo.FlushEvents(stopping) // 4. The backend receives the pending events.
 	return err
 }

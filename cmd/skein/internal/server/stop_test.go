@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -149,11 +150,14 @@ func TestAStopSendsTheEventsOfClientsThatHaveLeft(t *testing.T) {
 }
 
 func TestThePortOfPresenceEndsASilentCaller(t *testing.T) {
-	var n network
-	if err := n.listen(t.Context(), &plan{Config: Config{Listen: "127.0.0.1:0", PresenceGRPC: "127.0.0.1:0"}}); err != nil {
+	cfg := Default()
+	cfg.Listen, cfg.PresenceGRPC = "127.0.0.1:0", "127.0.0.1:0"
+	s, err := newServer(t.Context(), cfg.plan, io.Discard)
+	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.close()
+	defer s.Close()
+	n := s.network
 	caller, err := net.Dial("tcp", n.presence.Addr().String())
 	if err != nil {
 		t.Fatal(err)
