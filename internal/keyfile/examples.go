@@ -8,10 +8,6 @@ import (
 	"strings"
 )
 
-// ExampleCheck is the kind of the note that skein doctor prints for an example key. A doubtful secret has
-// the same kind, because released doctors fail for a kind that they do not know.
-const ExampleCheck = "example-key"
-
 // ExampleProblem is the text of the warning about an option with an example key.
 const ExampleProblem = "has a public example key from the repository of Skein or of another product"
 

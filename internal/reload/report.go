@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -83,23 +84,23 @@ func (v view[C]) Describe() (*adminv1.Configuration, []*adminv1.Finding) {
 	var findings []*adminv1.Finding
 	if c.GetProblem() != "" {
 		line := OneLine(c.GetProblem())
-		findings = append(findings, &adminv1.Finding{
-			Check: "configuration-rejected", Subject: line, Text: "The changed configuration is rejected: " + line,
+		findings = append(findings, checks.ConfigurationRejected.Finding(checks.Details{
+			Subject: line, Text: "The changed configuration is rejected: " + line,
 			Meaning: "The process keeps its previous settings. After a restart, it would fail or use the faulty file.",
 			Advice:  "Repair the file. Without watch_config, then run skein config reload.",
-		})
+		}))
 	}
 	if keys := strings.Join(s.restart, ", "); keys != "" {
-		findings = append(findings, &adminv1.Finding{
-			Check: "restart-needed", Subject: keys, Text: "These changed options need a restart: " + keys,
+		findings = append(findings, checks.RestartNeeded.Finding(checks.Details{
+			Subject: keys, Text: "These changed options need a restart: " + keys,
 			Meaning: "The process still uses their previous values.", Advice: "Restart the process, or restore the previous values in the file.",
-		})
+		}))
 	}
 	if s.outdated {
-		findings = append(findings, &adminv1.Finding{
-			Check: "reload-needed", Subject: c.GetFile(), Text: c.GetFile() + " has changed, but was not reloaded",
+		findings = append(findings, checks.ReloadNeeded.Finding(checks.Details{
+			Subject: c.GetFile(), Text: c.GetFile() + " has changed, but was not reloaded",
 			Meaning: "The process still uses the previous settings.", Advice: "Run skein config reload, or set watch_config.",
-		})
+		}))
 	}
 	return c, findings
 }

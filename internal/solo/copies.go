@@ -9,12 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
-
-// SecondServer is the kind of the finding about another copy.
-const SecondServer = "second-server"
 
 const (
 	remembered = 10 * time.Minute // how long doctor reports another copy
@@ -75,8 +73,8 @@ func (c *Copies) Findings() []*adminv1.Finding {
 	if c.seen.IsZero() || time.Since(c.seen) > remembered {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: SecondServer, Subject: "serve", Text: copyProblem + " in the last 10 minutes",
+	return checks.SecondServer.Findings(checks.Details{
+		Subject: "serve", Text: copyProblem + " in the last 10 minutes",
 		Meaning: copyEffect, Advice: copyFix,
-	}}
+	})
 }

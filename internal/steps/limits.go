@@ -7,12 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
-
-// LimitReached is the kind of the finding about a [Limit].
-const LimitReached = "limit-reached"
 
 // reached is what a process knows about one limit.
 type reached struct {
@@ -105,5 +103,7 @@ func LimitFinding(l Limit, example string) *adminv1.Finding {
 	if example != "" {
 		text += ": " + example
 	}
-	return &adminv1.Finding{Check: LimitReached, Subject: about.name, Text: text, Meaning: about.effect, Advice: about.fix}
+	return checks.LimitReached.Finding(checks.Details{
+		Subject: about.name, Text: text, Meaning: about.effect, Advice: about.fix,
+	})
 }

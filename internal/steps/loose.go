@@ -7,12 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
-
-// LooseConsent is the kind of the finding about a rule that the option strict turns off.
-const LooseConsent = "loose-consent"
 
 // Loose counts how often such a rule has let a step work. Only the operator knows whether the application
 // meant that. The zero value is ready, and all methods may be called concurrently.
@@ -45,11 +43,11 @@ func (l *Loose) Findings(subject, meaning, advice string) []*adminv1.Finding {
 	if uses == 0 {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: LooseConsent, Subject: subject, Text: l.example,
+	return checks.LooseConsent.Findings(checks.Details{
+		Subject: subject, Text: l.example,
 		Meaning: fmt.Sprintf("%s Cases in the last 10 minutes: %d.", meaning, uses),
 		Advice:  advice + " Then set strict: true.",
-	}}
+	})
 }
 
 // LooseClaims counts a channel that only the loose rule for the claims of a connect handler allows.

@@ -9,12 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
-
-// ClaimChanges is the kind of the finding about claims that keep ending channels or sockets.
-const ClaimChanges = "claim-changes"
 
 // A claim gains points with each renewal that changes it, and loses one with each other. So it is reported if
 // it changes in more than a fifth of the renewals, whether tokens last a minute or an hour, and the real
@@ -104,12 +102,12 @@ func (r *Recent) RenewalFindings() []*adminv1.Finding {
 	if claims == "" {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: ClaimChanges, Subject: claims,
-		Text: "renewed tokens keep ending channels or sockets, because these claims change: " + claims,
+	return checks.ClaimChanges.Findings(checks.Details{
+		Subject: claims,
+		Text:    "renewed tokens keep ending channels or sockets, because these claims change: " + claims,
 		Meaning: "A handler has decided about the old claims, so the client must join or connect again. " +
 			"Without a history, it misses the messages in between.",
 		Advice: "Add the claims on which no handler and no rule depends to token_volatile_claims. " +
 			"Of a claim that is an object, add only such members, as in session.age.",
-	}}
+	})
 }

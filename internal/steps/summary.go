@@ -5,14 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
-)
-
-// Kinds of findings about a step that only fails.
-const (
-	Check   = "step-fails"   // because of the server
-	Refuses = "step-refuses" // and any visitor can cause that
 )
 
 // LoggedOut is the reason for a client that has shown no login. Every correct server refuses it, so it
@@ -142,14 +138,34 @@ func (s *Summary) Finding() *adminv1.Finding {
 	}
 	fix := remedyFor(s.step, cause.Reason)
 	meaning := fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed)
-	check := Check
+	check := checks.StepFails
 	if fix.blame != server {
-		check = Refuses
+		check = checks.StepRefuses
 		meaning += " These refusals may be right, as for a crawler or a user who has logged out. " +
 			"Try it with your own app: one success ends this note."
 	}
-	return &adminv1.Finding{
-		Check: check, Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
+	return check.Finding(checks.Details{
+		Subject: s.Name, Text: fmt.Sprintf("every %s fails: %s", s.Name, cause),
 		Meaning: meaning, Advice: fix.text,
+	})
+}
+
+// Fleet is [doctor.Responses.Fleet] with the steps of messages. The reports of the fleet include
+// the steps that only fail.
+func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
+	fleet := r.Fleet()
+	var processes []Process
+	for _, m := range fleet.Routers {
+		processes = append(processes, Process{ID: m.ID, Router: true, Node: r.Processes[m.ID].Node})
 	}
+	for _, e := range fleet.Edges {
+		processes = append(processes, Process{ID: e.ID, Node: r.Processes[e.ID].Node, Load: e.Report})
+	}
+	all := Sum(processes)
+	for _, step := range all {
+		if f := step.Finding(); f != nil {
+			fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.FindingOf(f)})
+		}
+	}
+	return fleet, all
 }

@@ -62,15 +62,15 @@ func TestOnlyFaultsOfTheServerAreFindings(t *testing.T) {
 		reasons []string // the most frequent first
 		want    string
 	}{
-		{Connect, []string{"origin_refused", "token_invalid", "malformed", "path", "handler_refused"}, Refuses},
-		{Join, []string{"unmatched topic", "closed_internal", "a reason of a later release"}, Refuses},
-		{Push, []string{"push not allowed", "refused by the handler", "closed_too_big", "overloaded"}, Refuses},
-		{Publish, []string{"wrong_port", "Unauthenticated", "PermissionDenied", "NotFound", "Unimplemented"}, Refuses},
-		{Delivery, []string{"binary_unfit"}, Refuses},
-		{Connect, []string{"origin_refused", "handler_unavailable"}, Check},
-		{Connect, []string{"token_unavailable"}, Check},
-		{Join, []string{"unmatched topic", "join crashed"}, Check},
-		{Publish, []string{"Unauthenticated", "no_receiver"}, Check},
+		{Connect, []string{"origin_refused", "token_invalid", "malformed", "path", "handler_refused"}, "step-refuses"},
+		{Join, []string{"unmatched topic", "closed_internal", "a reason of a later release"}, "step-refuses"},
+		{Push, []string{"push not allowed", "refused by the handler", "closed_too_big", "overloaded"}, "step-refuses"},
+		{Publish, []string{"wrong_port", "Unauthenticated", "PermissionDenied", "NotFound", "Unimplemented"}, "step-refuses"},
+		{Delivery, []string{"binary_unfit"}, "step-refuses"},
+		{Connect, []string{"origin_refused", "handler_unavailable"}, "step-fails"},
+		{Connect, []string{"token_unavailable"}, "step-fails"},
+		{Join, []string{"unmatched topic", "join crashed"}, "step-fails"},
+		{Publish, []string{"Unauthenticated", "no_receiver"}, "step-fails"},
 	} {
 		s := Summary{step: c.step}
 		for i, reason := range c.reasons {

@@ -10,19 +10,6 @@ import (
 
 // This file finds the rules that keep clients out, and says what a process allows that lacks them.
 
-// Kinds of findings.
-const (
-	// WithoutRules is reported by an edge that stays unready, because it has the built-in namespaces and its routers
-	// have a [Restriction].
-	WithoutRules = "edge-without-rules"
-	// OpenEdge is reported instead if the edge was already serving.
-	OpenEdge = "edge-open"
-	// Weaker is for processes that allow more than others, but may be meant to.
-	Weaker = "weaker-rules"
-	// Uneven is for other options that should be equal, although an application may not notice the difference.
-	Uneven = "uneven-options"
-)
-
 // Restriction describes one rule that requires a token or a handler, binds a claim or denies something. It
 // returns "" if there is none. A list that merely omits topics has no such rule: routers need only the
 // namespaces with a history or a handler.

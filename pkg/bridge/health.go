@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/redis"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -69,11 +70,11 @@ func (b *Bridge) Findings() (findings []*adminv1.Finding) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.problem != "" {
-		findings = append(findings, &adminv1.Finding{
-			Check: "site-cut-off", Subject: b.hosts, Text: fmt.Sprintf("site %s is cut off from the other sites: %s: %s", b.config.Site, b.hosts, h.problem),
+		findings = append(findings, checks.SiteCutOff.Finding(checks.Details{
+			Subject: b.hosts, Text: fmt.Sprintf("site %s is cut off from the other sites: %s: %s", b.config.Site, b.hosts, h.problem),
 			Meaning: "Clients of this site receive no messages of other sites, and do not see their users.",
 			Advice:  "Check the Redis server in the option bridge, and the network between. Clients that resume are notified when the sites are connected again.",
-		})
+		}))
 	}
 	for _, check := range slices.Sorted(maps.Keys(h.warnings)) {
 		if w := h.warnings[check]; time.Since(w.at) <= warningTime {
@@ -84,18 +85,18 @@ func (b *Bridge) Findings() (findings []*adminv1.Finding) {
 }
 
 func otherDatabase(m *meshv1.SiteMessage, own uint32) *adminv1.Finding {
-	return &adminv1.Finding{
-		Check: "site-other-database", Subject: "bridge",
+	return checks.SiteOtherDatabase.Finding(checks.Details{
+		Subject: "bridge",
 		Text:    fmt.Sprintf("site %q uses database %d of the bridge, and this site uses database %d", m.GetSite(), m.GetDatabase(), own),
 		Meaning: "The sites count as different fleets. Each receives the messages of the other, and discards them.",
 		Advice:  "If they are one fleet, use the same database number in the option bridge. Otherwise give each fleet its own redis-fleet.",
-	}
+	})
 }
 
 func unknownFormat(m *meshv1.SiteMessage) *adminv1.Finding {
-	return &adminv1.Finding{
-		Check: "site-unknown-format", Subject: "bridge", Text: fmt.Sprintf("site %q sends messages in an unknown format", m.GetSite()),
+	return checks.SiteUnknownFormat.Finding(checks.Details{
+		Subject: "bridge", Text: fmt.Sprintf("site %q sends messages in an unknown format", m.GetSite()),
 		Meaning: "Clients of this site do not receive them. Clients that resume are notified.",
 		Advice:  "Upgrade this site, and check that no other program publishes to the channels of Skein.",
-	}
+	})
 }

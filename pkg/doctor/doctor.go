@@ -1,5 +1,5 @@
 // Package doctor finds problems of a fleet. The caller calls the processes of the fleet
-// ([CallMember], [CallEdge]), and combines their responses ([Responses]). [Examine] then
+// ([Survey]), and combines their responses ([Responses]). [Examine] then
 // returns findings with their meaning and a fix. A healthy fleet has no findings.
 //
 // `skein doctor` and every presence instance use this package.
@@ -105,15 +105,6 @@ type Clock struct {
 	Known  bool
 	Offset time.Duration // positive if the clock is ahead
 	Error  time.Duration // maximum error of the offset in both directions
-}
-
-// Finding is one problem.
-type Finding struct {
-	Check   Check  `json:"check"`
-	Subject string `json:"subject"` // affected ids, or "fleet"
-	Text    string `json:"text"`
-	Meaning string `json:"meaning"`
-	Do      string `json:"do"`
 }
 
 // Examine checks the state of a fleet and returns the findings, the most severe first.

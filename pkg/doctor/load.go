@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/stalled"
+	"github.com/skein-mesh/skein/internal/checks"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -20,11 +20,11 @@ const (
 // planners finds edges without a planner.
 func planners(f Fleet) []Finding {
 	if len(f.Presence) == 0 {
-		return []Finding{{
-			NoPlanner, "fleet", "the fleet has no presence instance",
+		return []Finding{newFinding(
+			checks.NoPlanner, "fleet", "the fleet has no presence instance",
 			"Presence lists miss the joins and leaves at other edges, and connections are not rebalanced.",
 			"Start two skein-presence with --join.",
-		}}
+		)}
 	}
 	if !slices.ContainsFunc(f.Presence, func(p Member) bool { return p.Problem == "" && !p.NoReports }) {
 		return nil // the load reports are unknown; another check reports the cause
@@ -41,18 +41,18 @@ func planners(f Fleet) []Finding {
 	}
 	var all []Finding
 	if len(unreported) > 0 {
-		all = append(all, Finding{
-			NoPlanner, strings.Join(unreported, ", "), "edges are connected to routers but do not report to presence: " + strings.Join(unreported, ", "),
+		all = append(all, newFinding(
+			checks.NoPlanner, strings.Join(unreported, ", "), "edges are connected to routers but do not report to presence: "+strings.Join(unreported, ", "),
 			"Their connections are not counted or rebalanced.",
 			"Check that they can reach the gRPC addresses of the presence instances in skein members. Their logs contain the reason.",
-		})
+		))
 	}
 	if len(alone) > 0 {
-		all = append(all, Finding{
-			NoPlanner, strings.Join(alone, ", "), "edges have no planner: " + strings.Join(alone, ", "),
+		all = append(all, newFinding(
+			checks.NoPlanner, strings.Join(alone, ", "), "edges have no planner: "+strings.Join(alone, ", "),
 			"Their load-balancer weight stays at 100 %, and their connections are not rebalanced.",
 			"This is normal for some seconds after an election. If it lasts, check that the edges can reach the planner in skein rebalance status.",
-		})
+		))
 	}
 	return all
 }
@@ -66,26 +66,26 @@ func aboutBalancers(warning string) bool {
 func warnings(f Fleet) []Finding {
 	var all []Finding
 	for _, text := range f.Status.GetWarnings() {
-		isStalled := func(g *fleetv1.Gate) bool { return g.GetName() == stalled.Gate && g.GetReason() == text }
+		isStalled := func(g *fleetv1.Gate) bool { return g.GetName() == checks.StalledGate && g.GetReason() == text }
 		if slices.ContainsFunc(f.Status.GetGates(), isStalled) {
-			all = append(all, Finding{
-				IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", stalled.Advice,
-			})
+			all = append(all, newFinding(
+				checks.IgnoredHints, "balancers", text, "Rebalancing and rollouts have stopped, so that clients do not reconnect in vain.", checks.StalledAdvice,
+			))
 			continue
 		}
 		if aboutBalancers(text) {
-			all = append(all, Finding{
-				IgnoredHints, "balancers", text,
+			all = append(all, newFinding(
+				checks.IgnoredHints, "balancers", text,
 				"New clients do not go to the edges with free capacity, so rebalancing needs more moves and is slower.",
 				"Configure the load balancer to read the weights of the edges (HAProxy: agent-check agent-port 4002 agent-inter 1s). deploy/haproxy has tested files.",
-			})
+			))
 			continue
 		}
-		all = append(all, Finding{
-			PlannerWarning, text, text,
+		all = append(all, newFinding(
+			checks.PlannerWarning, text, text,
 			"Rebalancing does not work as well as it could.",
 			"Run skein rebalance status for the plan and its reasons; docs/rebalancing.md explains them.",
-		})
+		))
 	}
 	return all
 }
@@ -96,11 +96,11 @@ func polls(f Fleet) []Finding {
 	for _, e := range f.Edges {
 		age := time.Duration(min(e.Report.GetPollAgeMs(), 1<<40)) * time.Millisecond
 		if e.Report.GetPolled() && age > pollLate {
-			all = append(all, Finding{
-				IgnoredHints, e.ID, fmt.Sprintf("no load balancer has read the weight of edge %s for %s", e.ID, age.Round(time.Second)),
+			all = append(all, newFinding(
+				checks.IgnoredHints, e.ID, fmt.Sprintf("no load balancer has read the weight of edge %s for %s", e.ID, age.Round(time.Second)),
 				"A load balancer did so before. It continues with the last weight, or has no server entry for the edge any more.",
 				"Check that the load balancer runs, has a server entry for the edge, and can reach its agent port.",
-			})
+			))
 		}
 	}
 	return all
@@ -110,9 +110,9 @@ func polls(f Fleet) []Finding {
 func overrides(f Fleet) []Finding {
 	var all []Finding
 	found := func(subject, text, do string) {
-		all = append(all, Finding{
-			PausedRebalancing, subject, text, "No connections are rebalanced, even if edges start or stop.", do,
-		})
+		all = append(all, newFinding(
+			checks.PausedRebalancing, subject, text, "No connections are rebalanced, even if edges start or stop.", do,
+		))
 	}
 	if f.Status.GetOverrides().GetPaused() {
 		found("fleet", "rebalancing is paused by "+cmp.Or(Operator(f.Status.GetOverrides().GetPausedBy()), "an operator"), "Continue with: skein rebalance resume")
@@ -140,7 +140,7 @@ func Operator(author string) string {
 func overload(f Fleet) []Finding {
 	for _, text := range f.Status.GetWarnings() {
 		if strings.HasPrefix(text, "all edges have a high") {
-			return []Finding{{PlannerWarning, text, "Skein has a high CPU or memory usage", "Messages may be late.", "Give it more CPUs or memory."}}
+			return []Finding{newFinding(checks.PlannerWarning, text, "Skein has a high CPU or memory usage", "Messages may be late.", "Give it more CPUs or memory.")}
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -19,23 +20,23 @@ func reach(f Fleet) []Finding {
 		if r.Problem == "" {
 			continue
 		}
-		all = append(all, Finding{
-			UnreachableOwner, r.ID, fmt.Sprintf("router %s at %s does not respond: %s", r.ID, r.Address, r.Problem),
+		all = append(all, newFinding(
+			checks.UnreachableOwner, r.ID, fmt.Sprintf("router %s at %s does not respond: %s", r.ID, r.Address, r.Problem),
 			"Gossip still lists it as alive. Until gossip removes it, publishes to its topics can fail.",
-			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, " +
+			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, "+
 				"set grpc-advertise of that router. Gossip removes a stopped process within seconds.",
-		})
+		))
 	}
 	for _, p := range f.Presence {
 		if p.Problem == "" {
 			continue
 		}
-		all = append(all, Finding{
-			UnreachablePresence, p.ID, fmt.Sprintf("presence instance %s at %s does not respond: %s", p.ID, p.Address, p.Problem),
+		all = append(all, newFinding(
+			checks.UnreachablePresence, p.ID, fmt.Sprintf("presence instance %s at %s does not respond: %s", p.ID, p.Address, p.Problem),
 			"The presence lists of its topics are not updated. If it is the elected instance, rebalancing stops.",
-			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, " +
+			"Check that the process runs, and that this machine and the edges can reach its gRPC address. If the address is wrong, "+
 				"set grpc-advertise of that instance.",
-		})
+		))
 	}
 	return all
 }
@@ -76,7 +77,7 @@ func disagreement(what string, values map[string]string, meaning, do string) []F
 	if text == "" {
 		return nil
 	}
-	return []Finding{{ViewDisagreement, what, "processes have different " + what + ": " + text, meaning, do}}
+	return []Finding{newFinding(checks.ViewDisagreement, what, "processes have different "+what+": "+text, meaning, do)}
 }
 
 // attachments finds routers that edges cannot reach, and edges that have not registered
@@ -102,20 +103,20 @@ func attachments(f Fleet) []Finding {
 		if len(cutOff) == 1 {
 			edges = "edge "
 		}
-		all = append(all, Finding{
-			UnreachableOwner, r.ID, fmt.Sprintf("%s cannot reach router %s at %s", edges+strings.Join(cutOff, ", "), r.ID, r.Address),
+		all = append(all, newFinding(
+			checks.UnreachableOwner, r.ID, fmt.Sprintf("%s cannot reach router %s at %s", edges+strings.Join(cutOff, ", "), r.ID, r.Address),
 			"Their clients cannot use the topics that this router owns: after 5 s, joins and pushes fail there. All other topics work.",
-			"Check that the edges can open a TCP connection to this address. If it is wrong, set grpc-advertise of the router. " +
+			"Check that the edges can open a TCP connection to this address. If it is wrong, set grpc-advertise of the router. "+
 				"Until they can, stop the router: the remaining routers take over its topics.",
-		})
+		))
 	}
 	for _, e := range f.Edges {
 		if routers := unsynced[e.ID]; len(routers) > 0 {
-			all = append(all, Finding{
-				EdgeNotReady, e.ID, fmt.Sprintf("edge %s has not registered its topics with %s", e.ID, strings.Join(routers, ", ")),
+			all = append(all, newFinding(
+				checks.EdgeNotReady, e.ID, fmt.Sprintf("edge %s has not registered its topics with %s", e.ID, strings.Join(routers, ", ")),
 				"These routers also send it messages that it does not need. No message is lost, but the traffic is higher.",
 				"This is normal for a moment after a router has started or stopped. If it lasts, check the CPU usage of the edge and of these routers with skein top.",
-			})
+			))
 		}
 	}
 	return all
@@ -131,17 +132,17 @@ func readiness(f Fleet) []Finding {
 	var all []Finding
 	for _, e := range f.Edges {
 		if e.Report.GetFull() {
-			all = append(all, Finding{
-				EdgeFull, e.ID, fmt.Sprintf("edge %s is full: it has %d connections and rejects new clients", e.ID, e.Report.GetConnections()),
-				"Its clients stay connected. New clients get status 503" + elsewhere + ".", remedy,
-			})
+			all = append(all, newFinding(
+				checks.EdgeFull, e.ID, fmt.Sprintf("edge %s is full: it has %d connections and rejects new clients", e.ID, e.Report.GetConnections()),
+				"Its clients stay connected. New clients get status 503"+elsewhere+".", remedy,
+			))
 		}
 		if !f.single() && e.Report.GetState() == fleetv1.EdgeState_EDGE_STATE_STARTING {
-			all = append(all, Finding{
-				EdgeNotReady, e.ID + " starting", fmt.Sprintf("edge %s is not ready", e.ID),
+			all = append(all, newFinding(
+				checks.EdgeNotReady, e.ID+" starting", fmt.Sprintf("edge %s is not ready", e.ID),
 				"It is still starting, can reach no router, or lacks their rules. Load balancers should not send clients to it.",
 				"Read /readyz on its admin port, and check that it can reach the gRPC addresses of the routers.",
-			})
+			))
 		}
 	}
 	return all

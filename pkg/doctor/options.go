@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/skein-mesh/skein/internal/topicrules"
+	"github.com/skein-mesh/skein/internal/checks"
 )
 
 // sharedOption says what it means that processes differ in an option that they report by its value.
@@ -56,15 +56,15 @@ func options(f Fleet) []Finding {
 		if text == "" {
 			continue
 		}
-		about, check := sharedOptionNamed(name), MixedOptions
+		about, check := sharedOptionNamed(name), checks.MixedOptions
 		withoutPresence := maps.Clone(f.Options[name]) // An application may have no presence lists.
 		for _, p := range f.Presence {
 			delete(withoutPresence, p.ID)
 		}
 		if about.harmless || differences(withoutPresence, describe) == "" {
-			check = topicrules.Uneven
+			check = checks.UnevenOptions
 		}
-		all = append(all, Finding{check, name, "processes differ in " + name + ": " + text, about.meaning, about.do})
+		all = append(all, newFinding(check, name, "processes differ in "+name+": "+text, about.meaning, about.do))
 	}
 	return all
 }
@@ -102,10 +102,10 @@ func services(f Fleet) []Finding {
 		edges, routers := values["edge"], values["router"]
 		agree := slices.ContainsFunc(edges, func(value string) bool { return slices.Contains(routers, value) })
 		if !agree && len(edges) > 0 && len(routers) > 0 {
-			all = append(all, Finding{
-				topicrules.Uneven, key.text, "edges and routers differ in " + key.text, meaning,
+			all = append(all, newFinding(
+				checks.UnevenOptions, key.text, "edges and routers differ in "+key.text, meaning,
 				"Give edges and routers the same value, usually with the same file.",
-			})
+			))
 		}
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/version"
 )
 
@@ -47,12 +48,12 @@ func clocks(f Fleet) []Finding {
 		if off < 0 {
 			relation = "behind"
 		}
-		all = append(all, Finding{
-			ClockSkew, k.id, fmt.Sprintf("the clock of %s is %s %s the clock of %s (accuracy %s)",
+		all = append(all, newFinding(
+			checks.ClockSkew, k.id, fmt.Sprintf("the clock of %s is %s %s the clock of %s (accuracy %s)",
 				k.id, off.Abs().Round(time.Millisecond), relation, middle.id, doubt.Round(time.Millisecond)),
 			"Tokens expire too early or too late on this process, and its logs and traces have wrong times. The order of messages is not affected.",
 			"Run a time service, such as chrony or systemd-timesyncd, on this machine.",
-		})
+		))
 	}
 	return all
 }
@@ -70,11 +71,11 @@ func versions(f Fleet) []Finding {
 	if text == "" {
 		return nil
 	}
-	return []Finding{{
-		MixedVersions, "fleet", "processes run different versions: " + text,
+	return []Finding{newFinding(
+		checks.MixedVersions, "fleet", "processes run different versions: "+text,
 		"This is normal during an upgrade. New features may not work yet.",
 		"Complete the upgrade, or undo it: first the routers, then the presence instances, then the edges (docs/upgrading.md).",
-	}}
+	)}
 }
 
 // gossip finds members whose gossip is neither encrypted nor limited to this machine.
@@ -88,9 +89,9 @@ func gossip(f Fleet) []Finding {
 	if len(open) == 0 {
 		return nil
 	}
-	return []Finding{{
-		GossipWithoutKey, strings.Join(open, ", "), "gossip is not encrypted: " + strings.Join(open, ", "),
+	return []Finding{newFinding(
+		checks.GossipWithoutKey, strings.Join(open, ", "), "gossip is not encrypted: "+strings.Join(open, ", "),
 		"Any host that can reach these ports can read the list of members, and join the fleet as a router.",
 		"Make a key with skein keys gossip, set --gossip-key-file on all members, and remove --insecure.",
-	}}
+	)}
 }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/skein-mesh/skein/internal/checks"
 )
 
 // Vanished is the prefix of checks that report a missing process. The role of the process
@@ -75,24 +77,24 @@ func redundancy(f Fleet) []Finding {
 		}
 	}
 	if len(routers) == 1 {
-		all = append(all, Finding{
-			SingleRouter, routers[0], fmt.Sprintf("router %s is the only one that runs", routers[0]),
+		all = append(all, newFinding(
+			checks.SingleRouter, routers[0], fmt.Sprintf("router %s is the only one that runs", routers[0]),
 			"When it stops, no message is delivered and no client can join a topic until it runs again.",
 			"Run at least two routers, better three on different machines. If there were more, run skein members to see which of them still run, and read the logs of the stopped ones.",
-		})
+		))
 	}
 	switch len(f.Edges) {
 	case 0:
-		all = append(all, Finding{
-			NoEdge, "fleet", "no edge runs", "No client can connect.",
+		all = append(all, newFinding(
+			checks.NoEdge, "fleet", "no edge runs", "No client can connect.",
 			"Start at least two edges, with the address of a router in --routers.",
-		})
+		))
 	case 1:
-		all = append(all, Finding{
-			SingleEdge, f.Edges[0].ID, fmt.Sprintf("edge %s is the only one that runs", f.Edges[0].ID),
+		all = append(all, newFinding(
+			checks.SingleEdge, f.Edges[0].ID, fmt.Sprintf("edge %s is the only one that runs", f.Edges[0].ID),
 			"When it stops, all clients are disconnected until it runs again.",
 			"Run at least two edges behind a load balancer.",
-		})
+		))
 	}
 	return all
 }

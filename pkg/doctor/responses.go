@@ -134,8 +134,6 @@ func report(f *Fleet, id string, node *adminv1.NodeInfo) {
 		f.Refusals = append(f.Refusals, Refusals{Node: id, Reason: r.GetReason(), Count: r.GetCount(), Example: r.GetExample()})
 	}
 	for _, found := range slices.Concat(node.GetFindings(), node.GetNotes()) {
-		f.Reports = append(f.Reports, Report{From: id, Finding: Finding{
-			Check: Check(found.GetCheck()), Subject: found.GetSubject(), Text: found.GetText(), Meaning: found.GetMeaning(), Do: found.GetAdvice(),
-		}})
+		f.Reports = append(f.Reports, Report{From: id, Finding: FindingOf(found)})
 	}
 }

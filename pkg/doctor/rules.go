@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/topicrules"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -191,13 +192,13 @@ func mixedRules(f Fleet) []Finding {
 			}
 			return w.involves(c)
 		})
-		all = append(all, Finding{
-			MixedRules, strings.Join(c.IDs, ", "), c.String(), allowed.String() + meaning,
+		all = append(all, newFinding(
+			checks.MixedRules, strings.Join(c.IDs, ", "), c.String(), allowed.String()+meaning,
 			"Give these processes the same file and secrets, and run skein config reload. An option in a flag or a variable changes only with a restart.",
-		})
+		))
 	}
 	for _, w := range weak {
-		if slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, topicrules.OpenEdge) }) {
+		if slices.ContainsFunc(w.ids, func(id string) bool { return !f.hasFound(id, checks.EdgeOpen) }) {
 			all = append(all, w.finding())
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/skein-mesh/skein/internal/checks"
 )
 
 func read(t *testing.T, path string) string {
@@ -22,9 +24,9 @@ func TestEveryCheckHasASectionInTheRunbook(t *testing.T) {
 	for _, heading := range regexp.MustCompile(`(?m)^#+ (.+)$`).FindAllStringSubmatch(read(t, "../../docs/runbook.md"), -1) {
 		sections[strings.ReplaceAll(strings.ToLower(heading[1]), " ", "-")] = true
 	}
-	for check, s := range severities {
+	for _, s := range checks.All() {
 		if !sections[s.Runbook] || s.Level == 0 {
-			t.Errorf("%s: level %s, and docs/runbook.md has no section %q", check, s.Level, s.Runbook)
+			t.Errorf("%s: level %s, and docs/runbook.md has no section %q", s.Name, s.Level, s.Runbook)
 		}
 	}
 	if s := Check("of-a-later-version").Severity(); !sections[s.Runbook] || s.Level == 0 {

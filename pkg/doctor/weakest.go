@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/topicrules"
 )
 
@@ -16,15 +17,17 @@ type weakness struct {
 }
 
 // hasFound reports whether a process has found a problem of this kind.
-func (f Fleet) hasFound(id string, check Check) bool {
-	return slices.ContainsFunc(f.Reports, func(r Report) bool { return r.From == id && r.Finding.Check == check })
+func (f Fleet) hasFound(id string, check checks.Row) bool {
+	return slices.ContainsFunc(f.Reports, func(r Report) bool {
+		return r.From == id && string(r.Finding.Check) == check.Name()
+	})
 }
 
 // rulesInEffect omits the edges that stay unready for lack of rules. They allow nothing, and must not outvote
 // the edges that are right.
 func (f Fleet) rulesInEffect() []Rules {
 	return slices.DeleteFunc(slices.Clone(f.Rules), func(r Rules) bool {
-		return f.hasFound(r.ID, topicrules.WithoutRules)
+		return f.hasFound(r.ID, checks.EdgeWithoutRules)
 	})
 }
 
@@ -74,13 +77,13 @@ func (w weakness) sentence() string { return "At " + some(w.ids, 10) + ", " + w.
 // finding describes a weakness that no [MixedRules] explains. Only an omission is certainly a mistake: edges
 // may have another list than their routers, and a group may have other clients.
 func (w weakness) finding() Finding {
-	check := Check(topicrules.Weaker)
+	check := checks.WeakerRules
 	if w.omitted {
-		check = MixedRules
+		check = checks.MixedRules
 	}
-	return Finding{
-		check, strings.Join(w.ids, ", "), "other processes have stricter rules: at " + some(w.ids, 10) + ", " + w.allows,
+	return newFinding(
+		check, strings.Join(w.ids, ", "), "other processes have stricter rules: at "+some(w.ids, 10)+", "+w.allows,
 		"Only edges enforce these rules, and they share all topics. So a topic is only as private as at the weakest edge.",
 		"Unless you intend that, give all edges and routers the same namespaces, and all edges the same connect.",
-	}
+	)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -37,20 +38,20 @@ func unusable(certificates []tlsfiles.Expiry) []*adminv1.Finding {
 	for _, c := range certificates {
 		switch {
 		case c.Rejected != "":
-			all = append(all, &adminv1.Finding{
-				Check: "certificate-rejected", Subject: c.File,
-				Text: strings.ToValidUTF8("a changed certificate file is not in use: "+c.Rejected, "?"),
+			all = append(all, checks.CertificateRejected.Finding(checks.Details{
+				Subject: c.File,
+				Text:    strings.ToValidUTF8("a changed certificate file is not in use: "+c.Rejected, "?"),
 				Meaning: "The process keeps its previous certificates, which expire on " + c.At.UTC().Format("2006-01-02 15:04 MST") +
 					". After a restart it has only the changed files.",
 				Advice: "Repair the file, or restore the previous one. The process reads it again by itself. If the change is " +
 					"intended, restart the process.",
-			})
+			}))
 		case c.Unfit != "":
-			all = append(all, &adminv1.Finding{
-				Check: "certificate-unfit", Subject: c.File, Text: strings.ToValidUTF8(c.Unfit, "?"),
+			all = append(all, checks.CertificateUnfit.Finding(checks.Details{
+				Subject: c.File, Text: strings.ToValidUTF8(c.Unfit, "?"),
 				Meaning: "New connections that need this use of the certificate fail.",
 				Advice:  "Replace the file, for example with skein keys certs. The process reads it again without a restart.",
-			})
+			}))
 		}
 	}
 	return all
@@ -67,14 +68,14 @@ func expiring(certificates []tlsfiles.Expiry, now time.Time) []*adminv1.Finding 
 		if now.After(c.At) {
 			state = "expired"
 		}
-		all = append(all, &adminv1.Finding{
-			Check: "certificate-expires", Subject: c.File,
-			Text: fmt.Sprintf("the certificate in %s %s on %s", c.File, state, c.At.UTC().Format("2006-01-02 15:04 MST")),
+		all = append(all, checks.CertificateExpires.Finding(checks.Details{
+			Subject: c.File,
+			Text:    fmt.Sprintf("the certificate in %s %s on %s", c.File, state, c.At.UTC().Format("2006-01-02 15:04 MST")),
 			Meaning: "New connections fail after this time. Open connections continue, so the failure may only be visible " +
 				"after a restart.",
 			Advice: "Replace the file, for example with skein keys certs. The process reads it again without a restart. If " +
 				"another tool should have renewed the certificate, check its log.",
-		})
+		}))
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -15,13 +16,13 @@ const otherClusterTime = 5 * time.Minute
 func otherCluster(id string, refusals []refusal.Count, now time.Time) []*adminv1.Finding {
 	for _, r := range refusals {
 		if r.Reason == string(refusal.OtherCluster) && now.Sub(r.Latest) < otherClusterTime {
-			return []*adminv1.Finding{{
-				Check: "other-cluster", Subject: id,
+			return checks.OtherCluster.Findings(checks.Details{
+				Subject: id,
 				Text:    id + " has met a process of another cluster: " + strings.ToValidUTF8(r.Example, "?"),
 				Meaning: "They reject each other, and exchange no messages. An edge that finds no router of its own cluster is not ready.",
 				Advice: "Give all processes of a fleet the same cluster, and check routers of the edges. If an address was only reused, " +
 					"this finding disappears after 5 minutes.",
-			}}
+			})
 		}
 	}
 	return nil
@@ -32,9 +33,9 @@ func withoutUDP(addresses string) []*adminv1.Finding {
 	if addresses == "" {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: "gossip-without-udp", Subject: "fleet", Text: "gossip gets responses over TCP, but none in time over UDP: " + addresses,
+	return checks.GossipWithoutUDP.Findings(checks.Details{
+		Subject: "fleet", Text: "gossip gets responses over TCP, but none in time over UDP: " + addresses,
 		Meaning: "Members notice crashes late, take a process that stops for one that has crashed, and cannot rotate the gossip key.",
 		Advice:  "Allow UDP as well as TCP on the gossip ports, between all routers and presence instances.",
-	}}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -78,14 +79,14 @@ func (n *Node) describeConfiguration(info *adminv1.NodeInfo) {
 
 func findingOf(w conf.Warning) *adminv1.Finding {
 	if w.Text == keyfile.ExampleProblem || strings.HasPrefix(w.Text, keyfile.Doubtful) {
-		return &adminv1.Finding{
-			Check: keyfile.ExampleCheck, Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
+		return checks.ExampleKey.Finding(checks.Details{
+			Subject: w.Option, Text: w.Option + " " + w.Text, Advice: w.Fix,
 			Meaning: "A key that others know protects nothing: they can use it as your own backend or servers do.",
-		}
+		})
 	}
 	text := w.Option + ": " + w.Text // also the subject, because one option can have several warnings
-	return &adminv1.Finding{
-		Check: "configuration", Subject: text, Text: text, Advice: w.Fix,
+	return checks.Configuration.Finding(checks.Details{
+		Subject: text, Text: text, Advice: w.Fix,
 		Meaning: "The process runs, but this setting may not do what you expect.",
-	}
+	})
 }

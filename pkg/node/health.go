@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -9,18 +10,18 @@ import (
 func unhealthy(id string, tel *telemetry.Telemetry) []*adminv1.Finding {
 	var all []*adminv1.Finding
 	if err := tel.Loops.Check(); err != nil {
-		all = append(all, &adminv1.Finding{
-			Check: "loop-stuck", Subject: id, Text: id + ": " + err.Error(),
+		all = append(all, checks.LoopStuck.Finding(checks.Details{
+			Subject: id, Text: id + ": " + err.Error(),
 			Meaning: "The process does not serve some or all of its clients. Its /healthz and /readyz fail.",
 			Advice:  "Save /debug/pprof/goroutine?debug=2 of its admin port for a bug report, and restart the process.",
-		})
+		}))
 	}
 	if err := tel.LogProblem(); err != nil {
-		all = append(all, &adminv1.Finding{
-			Check: "log-incomplete", Subject: id, Text: "the log of " + id + " is incomplete: " + err.Error(),
+		all = append(all, checks.LogIncomplete.Finding(checks.Details{
+			Subject: id, Text: "the log of " + id + " is incomplete: " + err.Error(),
 			Meaning: "The process serves as usual, but log lines are late or lost, including those of the audit.",
 			Advice:  "Check the program that reads stderr of this process, and the free space of its disk.",
-		})
+		}))
 	}
 	return all
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,9 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/skein-mesh/skein/internal/solo"
-	"github.com/skein-mesh/skein/internal/steps"
-	"github.com/skein-mesh/skein/internal/topicrules"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -107,11 +104,6 @@ func (n *Node) Share(name, value string) {
 	n.shared[name] = strings.ToValidUTF8(value, "?")
 }
 
-// isNote reports whether a finding is a note that skein doctor 0.7.0 would take for a fault.
-func isNote(f *adminv1.Finding) bool {
-	return slices.Contains([]string{steps.LimitReached, topicrules.Uneven, solo.SecondServer}, f.GetCheck())
-}
-
 // ID of the process.
 func (n *Node) ID() string { return n.id }
 
@@ -128,7 +120,7 @@ func (n *Node) Describe() *adminv1.NodeInfo {
 	}
 	for _, find := range n.findings {
 		for _, f := range find() {
-			if isNote(f) {
+			if checks.Named(f.GetCheck()).Apart {
 				info.Notes = append(info.Notes, f)
 			} else {
 				info.Findings = append(info.Findings, f)

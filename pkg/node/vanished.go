@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -20,19 +21,21 @@ func vanished(members []cluster.Vanished) []*adminv1.Finding {
 // Vanished is the finding about a process that stopped responding without leaving
 // the fleet; role is "edge", "router" or "presence".
 func Vanished(role, id, address string, at time.Time) *adminv1.Finding {
-	f := &adminv1.Finding{
-		Check: "vanished-" + role, Subject: id,
-		Text:   fmt.Sprintf("%s %s at %s stopped responding at %s", role, id, address, at.UTC().Format("15:04:05 MST")),
-		Advice: "If it crashed, check its log and the kernel's, and start it again. This finding disappears after 5 minutes.",
+	f := checks.Details{
+		Subject: id,
+		Text:    fmt.Sprintf("%s %s at %s stopped responding at %s", role, id, address, at.UTC().Format("15:04:05 MST")),
+		Advice:  "If it crashed, check its log and the kernel's, and start it again. This finding disappears after 5 minutes.",
 	}
 	switch role {
 	case "edge":
 		f.Meaning = "Its clients reconnect to the remaining edges. If it has only lost its network, some may still be connected to it."
+		return checks.VanishedEdge.Finding(f)
 	case "router":
 		f.Meaning = "The remaining routers took over its topics. If it has only lost its network, it may still acknowledge publishes."
-		f.Advice = "If it still runs, repair its network first: a restart loses the histories in its memory. " + f.GetAdvice()
-	case "presence":
+		f.Advice = "If it still runs, repair its network first: a restart loses the histories in its memory. " + f.Advice
+		return checks.VanishedRouter.Finding(f)
+	default:
 		f.Meaning = "The remaining presence instances took over its topics; without any, presence lists miss the joins and leaves at other edges."
+		return checks.VanishedPresence.Finding(f)
 	}
-	return f
 }

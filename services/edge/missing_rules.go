@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
-	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -54,15 +54,15 @@ func (e *Edge) conflictFindings() []*adminv1.Finding {
 	if c.Rule == "" || !c.Held && !e.openByOmission.Load() {
 		return nil
 	}
-	check, meaning := topicrules.OpenEdge, "Anybody who can connect to this edge can join, read and push to every topic."
+	check, meaning := checks.EdgeOpen, "Anybody who can connect to this edge can join, read and push to every topic."
 	if c.Held {
-		check = topicrules.WithoutRules
+		check = checks.EdgeWithoutRules
 		meaning = "It stays unready and rejects all clients, because anybody could join every topic there."
 	}
-	return []*adminv1.Finding{{
-		Check: check, Subject: e.cfg.ID, Text: "edge " + e.cfg.ID + " " + describeConflict(c),
+	return check.Findings(checks.Details{
+		Subject: e.cfg.ID, Text: "edge " + e.cfg.ID + " " + describeConflict(c),
 		Meaning: meaning, Advice: conflictFix,
-	}}
+	})
 }
 
 // watchConflict logs a conflict while it lasts.

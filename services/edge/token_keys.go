@@ -3,6 +3,7 @@ package edge
 import (
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -15,10 +16,10 @@ func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
 			text = "a changed token key file is not in use: "
 			meaning = "Skein keeps the previous keys of the file. It rejects tokens of new keys, and accepts those of removed ones."
 		}
-		all = append(all, &adminv1.Finding{
-			Check: "token-key-file", Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
+		all = append(all, checks.TokenKeyFile.Finding(checks.Details{
+			Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
 			Advice: "Repair the file before a restart. Skein reads it again within a second.",
-		})
+		}))
 	}
 	return all
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -70,12 +71,12 @@ func (r *Router) absenceFindings() []*adminv1.Finding {
 		return nil
 	}
 	routers := strings.Join(slices.Sorted(slices.Values(n.Routers)), ", ")
-	return []*adminv1.Finding{{
-		Check: "router-absent", Subject: routers,
+	return checks.RouterAbsent.Findings(checks.Details{
+		Subject: routers,
 		Text: fmt.Sprintf("router %s has been absent for %s, so clients that resume refetch their state; next %s",
 			routers, now.Sub(n.Since).Round(time.Second), nextRefetch(n, now)),
 		Meaning: "It vanished together with an edge, so it may still accept messages that the histories in memory " +
 			"lack. Clients get recovered: false after 30 s, 2 minutes and 8 minutes. The histories keep their messages.",
 		Advice: absenceAdvice,
-	}}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -32,9 +33,9 @@ func (r *Router) isolationFindings() []*adminv1.Finding {
 	if !r.exchange.Isolated() {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: "router-cut-off", Subject: r.deps.Membership.Self().ID, Text: "the router has lost all edges and at least half of the routers",
+	return checks.RouterCutOff.Findings(checks.Details{
+		Subject: r.deps.Membership.Self().ID, Text: "the router has lost all edges and at least half of the routers",
 		Meaning: "It refuses publishes and reads of histories, because the fleet may continue without it.",
 		Advice:  "Repair its network. If the other processes have ended, start an edge or another router.",
-	}}
+	})
 }

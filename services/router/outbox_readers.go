@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
@@ -76,18 +77,18 @@ func (o *outboxReaders) findings() (found []*adminv1.Finding) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Since(o.waiting) < checkInLifetime {
-		found = append(found, &adminv1.Finding{
-			Check: "outbox-waiting", Subject: "outbox", Text: "the outbox waits, because another Skein reads its table",
+		found = append(found, checks.OutboxWaiting.Finding(checks.Details{
+			Subject: "outbox", Text: "the outbox waits, because another Skein reads its table",
 			Meaning: "Only the clients of the other Skein receive the rows.",
 			Advice:  "Give each its own database, or stop the other one. This one then takes over by itself; only skein dev needs a restart.",
-		})
+		}))
 	}
 	if time.Since(o.public) < checkInLifetime {
-		found = append(found, &adminv1.Finding{
-			Check: "outbox-public", Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
+		found = append(found, checks.OutboxPublic.Finding(checks.Details{
+			Subject: "outbox", Text: "public roles of the database have rights on skein_outbox: " + o.roles,
 			Meaning: "Whoever can write the table can publish to every topic and disconnect users. Whoever can read it sees the messages.",
 			Advice:  "Run REVOKE ALL ON skein_outbox FROM these roles, and grant rights only to your backend and to Skein.",
-		})
+		}))
 	}
 	return found
 }

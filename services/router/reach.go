@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/advertise"
+	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -63,11 +64,11 @@ func (r *Router) unknownFindings() []*adminv1.Finding {
 		return nil
 	}
 	self := r.deps.Membership.Self()
-	return []*adminv1.Finding{{
-		Check: "router-unknown", Subject: self.ID,
+	return checks.RouterUnknown.Findings(checks.Details{
+		Subject: self.ID,
 		Text:    "other routers have not connected to the router " + self.ID + " at " + self.Address,
 		Meaning: "It owns no topics until they do. It forwards publishes to the routers that it reaches, or refuses them.",
 		Advice: "Set grpc-advertise to an address that all routers and edges reach, or open its port in the firewall. " +
 			"The gossip ports must allow UDP and TCP.",
-	}}
+	})
 }

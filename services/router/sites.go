@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/topicrules"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -74,20 +74,20 @@ func (s *otherSites) ready() bool { return s == nil || s.state.Ready() }
 // because a site may be set up or changed before the others.
 func (s *otherSites) findings() (all []*adminv1.Finding) {
 	if s.state.Alone() {
-		all = append(all, &adminv1.Finding{
-			Check: topicrules.Uneven, Subject: "bridge", Text: "the bridge works, but no other site uses it",
+		all = append(all, checks.UnevenOptions.Finding(checks.Details{
+			Subject: "bridge", Text: "the bridge works, but no other site uses it",
 			Meaning: "Messages and online users stay in this site.",
 			Advice:  "If another site is running, give all sites the same bridge and the same redis-fleet.",
-		})
+		}))
 	}
 	for _, site := range s.state.WithOtherRules() {
-		all = append(all, &adminv1.Finding{
-			Check: topicrules.Uneven, Subject: "namespaces of " + site,
-			Text: fmt.Sprintf("the routers of site %q have other namespaces than those of this site", site),
+		all = append(all, checks.UnevenOptions.Finding(checks.Details{
+			Subject: "namespaces of " + site,
+			Text:    fmt.Sprintf("the routers of site %q have other namespaces than those of this site", site),
 			Meaning: "All sites share the topics, so a topic is only as private as in the weakest site. " +
 				"Clients can resume only in the sites that give it a history.",
 			Advice: "Give all sites the same namespaces. Only handlers, sizes and times may differ.",
-		})
+		}))
 	}
 	return all
 }

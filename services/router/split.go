@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
@@ -209,10 +210,10 @@ func splitFinding(v *ownership.Verdict) *adminv1.Finding {
 		meaning = "The first group refuses the calls of backends, because clients would miss its messages."
 	}
 	own, other := strings.Join(v.Own, ", "), strings.Join(v.Other, ", ")
-	return &adminv1.Finding{
-		Check: "fleet-split", Subject: min(own, other) + " and " + max(own, other),
-		Text: describeSplit(v), Meaning: meaning, Advice: splitAdvice,
-	}
+	return checks.FleetSplit.Finding(checks.Details{
+		Subject: min(own, other) + " and " + max(own, other),
+		Text:    describeSplit(v), Meaning: meaning, Advice: splitAdvice,
+	})
 }
 
 func (s *splitGuard) findings() []*adminv1.Finding {

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
@@ -52,11 +53,11 @@ func (r *Router) standbyFindings() []*adminv1.Finding {
 		return nil
 	}
 	id := r.deps.Membership.Self().ID
-	return []*adminv1.Finding{{
-		Check: "router-standby", Subject: id,
+	return checks.RouterStandby.Findings(checks.Details{
+		Subject: id,
 		Text:    "router " + id + " has given up its topics, because other routers reach the history store better",
 		Meaning: "Clients and backends are not affected, but the other routers carry its load.",
 		Advice: "Repair its connection to Redis; its log has the error. " +
 			"It takes its topics back by itself, a few seconds later.",
-	}}
+	})
 }

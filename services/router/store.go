@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/redis"
@@ -93,13 +94,13 @@ func storeFindings(s *historystore.Store) (findings []*adminv1.Finding) {
 	if problem == "" {
 		return findings
 	}
-	return append(findings, &adminv1.Finding{
-		Check: "history-store-down", Subject: "history-store", Text: text + problem,
+	return append(findings, checks.HistoryStoreDown.Finding(checks.Details{
+		Subject: "history-store", Text: text + problem,
 		Meaning: "Publishes to topics with a history fail, and clients that resume may be unable to join them. Other topics are not affected. " +
 			"Routers that can use Redis take over the topics of the others after about 10 s.",
 		Advice: "Check that the Redis server runs, has memory left, permits the commands in docs/redis.md, and has as " +
 			"many replicas as history_wait. Skein connects again within seconds.",
-	})
+	}))
 }
 
 // writerFindings names the routers that write to the same histories, although gossip does not list them.
@@ -108,13 +109,13 @@ func writerFindings(s *historystore.Store) []*adminv1.Finding {
 	if len(strangers) == 0 {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: "history-store-shared", Subject: "history-store",
+	return checks.HistoryStoreShared.Findings(checks.Details{
+		Subject: "history-store",
 		Text:    fmt.Sprintf("routers outside this fleet write to the same histories: %q", strangers),
 		Meaning: "In topics with a history, the clients of this fleet also receive the messages of these routers.",
 		Advice: "If they belong to another fleet, give that fleet its own name in redis-fleet. " +
 			"If they belong to this one, repair the network between the routers, or correct their option join.",
-	}}
+	})
 }
 
 func observeStore(meter metric.Meter, s history.Store) error {

@@ -16,7 +16,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/internal/reload"
-	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -102,7 +101,7 @@ func reloadFleet(ctx context.Context, out *output.Printer, api *command.Client, 
 	}
 	for _, phase := range [][]*reloaded{members, edges} {
 		var calls errgroup.Group
-		calls.SetLimit(survey.MaxCalls)
+		calls.SetLimit(command.MaxCalls)
 		for _, p := range phase {
 			calls.Go(func() error {
 				x.reload(ctx, fleet, p)

@@ -11,10 +11,9 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/keyfile"
-	"github.com/skein-mesh/skein/internal/solo"
 	"github.com/skein-mesh/skein/internal/steps"
-	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
@@ -98,32 +97,29 @@ func diagnose(ctx context.Context, api *command.Client, duration time.Duration) 
 	}
 }
 
-// isLoose reports whether f is about a loose rule. Released applications rely on these rules, so it is a note.
-func isLoose(f doctor.Finding) bool { return f.Check == steps.LooseConsent }
-
-// isExample reports whether f is about a public example key. The demo of Compose has such keys on
-// purpose, and scripts wait until doctor succeeds there, so it is a note.
-func isExample(f doctor.Finding) bool { return f.Check == keyfile.ExampleCheck }
+// isNote reports whether f leaves the exit code at 0.
+func isNote(f doctor.Finding) bool { return checks.Named(string(f.Check)).Note }
 
 // isDoubtful reports whether f is about a text that may be no secret. It has the check of example keys.
 func isDoubtful(f doctor.Finding) bool { return strings.Contains(f.Text, keyfile.Doubtful) }
 
-// isWeaker reports whether f is about an edge that was given weaker rules, perhaps on purpose. It is a note.
-func isWeaker(f doctor.Finding) bool { return f.Check == topicrules.Weaker }
-
-// isCopy reports whether f is about another copy of skein serve. Only a client attests to that, so it is a note.
-func isCopy(f doctor.Finding) bool { return f.Check == solo.SecondServer }
-
-// isUnchecked reports whether f only says that Redis forbids a check. Managed services do so, and their users can
-// change nothing about it, so it is a note.
-func isUnchecked(f doctor.Finding) bool { return f.Check == "history-wait-unchecked" }
-
-// isNote reports whether a visitor can cause f on a correct server. Only the operator knows whose
-// clients were refused or sent a burst, so f does not change the exit code.
-func isNote(f doctor.Finding) bool {
-	notes := []doctor.Check{steps.Refuses, "handler-rejects-all", "handler-queues", "handler-saturated"}
-	notes = append(notes, steps.LimitReached, topicrules.Uneven) // Only the operator knows whether they matter.
-	return isCopy(f) || isWeaker(f) || isLoose(f) || isExample(f) || isUnchecked(f) || slices.Contains(notes, f.Check)
+func (d diagnosis) headline() string {
+	switch {
+	case len(d.Findings) > 0:
+		return output.Counted(len(d.Findings), "finding")
+	case len(d.Notes) == 0:
+		return "Nothing is wrong"
+	}
+	for _, c := range checks.All() {
+		if c.Name == checks.ExampleKey.Name() && slices.ContainsFunc(d.Notes, isDoubtful) {
+			return "Nothing has failed, but others may be able to guess a secret"
+		}
+		noted := slices.ContainsFunc(d.Notes, func(f doctor.Finding) bool { return string(f.Check) == c.Name })
+		if noted && c.Headline != "" {
+			return c.Headline
+		}
+	}
+	return "Nothing is wrong, unless a note below concerns your own app"
 }
 
 func (d diagnosis) text() []any {
@@ -131,29 +127,12 @@ func (d diagnosis) text() []any {
 	for i, f := range d.Findings {
 		text = append(text, fmt.Sprintf("%d. %s: %s", i+1, f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do, "")
 	}
-	found := "Nothing is wrong"
-	switch {
-	case len(d.Findings) > 0:
-		found = output.Counted(len(d.Findings), "finding")
-	case slices.ContainsFunc(d.Notes, isCopy):
-		found = "Nothing has failed here, but another copy of skein serve seems to share the clients"
-	case slices.ContainsFunc(d.Notes, isDoubtful):
-		found = "Nothing has failed, but others may be able to guess a secret"
-	case slices.ContainsFunc(d.Notes, isExample):
-		found = "Nothing has failed, but public example keys are in use, so this is not safe for production"
-	case slices.ContainsFunc(d.Notes, isWeaker):
-		found = "Nothing has failed, but some processes allow what others forbid"
-	case slices.ContainsFunc(d.Notes, isLoose):
-		found = "Nothing has failed, but without strict: true, clients may get in by accident"
-	case len(d.Notes) > 0:
-		found += ", unless a note below concerns your own app"
-	}
 	checked := fmt.Sprintf("%s, %s and %s", output.Counted(d.Routers, "router"), output.Counted(d.Presence, "presence instance"), output.Counted(d.Edges, "edge"))
 	refusals := d.Refusals
 	if d.single {
 		checked, refusals = "Skein", ofOneProcess(refusals)
 	}
-	text = append(text, found+": checked "+checked+".")
+	text = append(text, d.headline()+": checked "+checked+".")
 	for _, f := range d.Notes {
 		text = append(text, "", fmt.Sprintf("Note %s: %s", f.Check, f.Text), "   Meaning: "+f.Meaning, "   Fix:     "+f.Do)
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
@@ -24,10 +25,10 @@ func openPresence(f doctor.Fleet, withTLS bool) []doctor.Finding {
 		return nil
 	}
 	ids := strings.Join(open, ", ")
-	return []doctor.Finding{{
-		Check: topicrules.Weaker, Subject: ids,
+	return []doctor.Finding{doctor.FindingOf(checks.WeakerRules.Finding(checks.Details{
+		Subject: ids,
 		Text:    "routers have API keys, but callers of " + ids + " need none (api_keys)",
 		Meaning: "Anybody who can connect to these presence instances can drain edges, and list the online users.",
-		Do:      "Give them the api_keys of the routers, usually with the same --config file.",
-	}}
+		Advice:  "Give them the api_keys of the routers, usually with the same --config file.",
+	}))}
 }

@@ -173,9 +173,9 @@ func TestDoctorSaysWhatTheWeakestProcessAllows(t *testing.T) {
 		return f
 	}
 	r1, e2 := "r1"+private, "e2 --connect=token"+private
-	checkVerdicts(t, "an edge that stays unready", reporting(topicrules.WithoutRules, r1, "e1", e2), nil)
-	checkVerdicts(t, "an open edge that says so itself", reporting(topicrules.OpenEdge, r1, "e1"), nil)
-	checkVerdicts(t, "an open edge beside another", reporting(topicrules.OpenEdge, r1, "e1", e2),
+	checkVerdicts(t, "an edge that stays unready", reporting("edge-without-rules", r1, "e1", e2), nil)
+	checkVerdicts(t, "an open edge that says so itself", reporting("edge-open", r1, "e1"), nil)
+	checkVerdicts(t, "an open edge beside another", reporting("edge-open", r1, "e1", e2),
 		[]string{finding, "At e1, anybody can connect"})
 }
 

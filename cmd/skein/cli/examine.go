@@ -7,7 +7,6 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/internal/steps"
-	"github.com/skein-mesh/skein/internal/survey"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -43,7 +42,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	for _, m := range resp.GetMembers() {
 		members[m.GetId()] = m
 	}
-	all := survey.CallMembers(ctx, members, func(m *adminv1.Member) (*grpc.ClientConn, error) {
+	all := doctor.CallMembers(ctx, members, func(m *adminv1.Member) (*grpc.ClientConn, error) {
 		if m.GetId() == resp.GetSelf() {
 			return first, nil
 		}
@@ -57,7 +56,7 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 		}
 	}
 	all.CallEdges(ctx)
-	fleet, summaries := survey.Combine(x.responses)
+	fleet, summaries := steps.Fleet(x.responses)
 	x.steps = summaries
 	return fleet, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/stalled"
+	"github.com/skein-mesh/skein/internal/checks"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
@@ -18,6 +18,8 @@ const (
 	GateDrain      = "drain"      // an edge drains, or did so recently
 	GateReturn     = "return"     // too few moved clients have reconnected
 	GateWeights    = "weights"    // load balancers may not have the new weights yet
+
+	GateEffect = checks.StalledGate // earlier moves have changed nothing
 )
 
 // steadySamples is the number of samples without a change of the edges before connections
@@ -74,7 +76,7 @@ func (p *Planner) gates(f *fleet) []*fleetv1.Gate {
 		closeGate(GatePaused, "paused by an operator; continue with: skein rebalance resume")
 	}
 	if p.stalled(f) {
-		closeGate(stalled.Gate, "%s", p.progress.stalled)
+		closeGate(GateEffect, "%s", p.progress.stalled)
 	}
 	if other := p.follows(f); other != "" {
 		closeGate(GatePlanner, "the edges follow presence instance %s", other)

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -92,7 +93,7 @@ func title(p *fleetv1.Problem) string {
 		return role + " " + p.GetSubject() + " vanished"
 	}
 	end := ": "
-	if p.GetCheck() == "configuration" { // the text before the colon is only the name of the option
+	if p.GetCheck() == checks.Configuration.Name() { // the text before the colon is only the name of the option
 		end = "; "
 	}
 	text, _, _ := strings.Cut(p.GetText(), end)

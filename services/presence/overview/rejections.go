@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/doctor"
 )
 
@@ -50,11 +51,11 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 	for i, what := range parts {
 		parts[i] = number(counts[what]) + " " + what
 	}
-	return []doctor.Finding{{
-		Check: doctor.ClientsRejected, Subject: "fleet", Text: "edges reject many clients: " + strings.Join(parts, ", "),
+	return []doctor.Finding{doctor.FindingOf(checks.ClientsRejected.Finding(checks.Details{
+		Subject: "fleet", Text: "edges reject many clients: " + strings.Join(parts, ", "),
 		Meaning: fmt.Sprintf("Skein rejected %s attempts in the last minute, while %s connected.", number(total), counted(clients, "client is", "clients are")),
-		Do:      "Run skein doctor for an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
-	}}
+		Advice:  "Run skein doctor for an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
+	}))}
 }
 
 // socketGroup returns the group of a reason for which an edge rejected a socket.

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/skein-mesh/skein/internal/survey"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -104,7 +104,7 @@ func (o *overviews) sample(ctx context.Context) overview.Sample {
 		Members: memberpb.Public(memberpb.Encode(members)), Processes: o.processes, Status: o.plannerStatus(ctx),
 		Loads: map[string]*fleetv1.Fleet{s.fleetState.self: {Edges: edges, Elected: planner}},
 	}
-	fleet, _ := survey.Combine(responses)
+	fleet, _ := steps.Fleet(responses)
 	return overview.Sample{At: time.Now(), Members: members, Planner: planner, Fleet: fleet}
 }
 
@@ -138,7 +138,7 @@ func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 			others[m.ID] = m
 		}
 	}
-	all := survey.CallMembers(ctx, others, s.peers.conn, overviewTimeout, func(err error) string { return meshrpc.Message(status.Convert(err)) })
+	all := doctor.CallMembers(ctx, others, s.peers.conn, overviewTimeout, func(err error) string { return meshrpc.Message(status.Convert(err)) })
 	for _, m := range members {
 		if _, called := others[m.ID]; !called {
 			all.Processes[m.ID] = doctor.Response{Unknown: true}

@@ -6,7 +6,6 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"github.com/skein-mesh/skein/internal/stalled"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/presence/balance"
@@ -15,7 +14,8 @@ import (
 // gates returns the names of all gates.
 func gates() []string {
 	return []string{
-		balance.GateMembership, balance.GateDrain, balance.GateReturn, balance.GateWeights, balance.GatePlanner, balance.GatePaused, stalled.Gate,
+		balance.GateMembership, balance.GateDrain, balance.GateReturn, balance.GateWeights, balance.GatePlanner, balance.GatePaused,
+		balance.GateEffect,
 	}
 }
 

@@ -8,9 +8,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/internal/survey"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
+
+// MaxCalls is the number of processes that a command calls at the same time.
+const MaxCalls = 16
 
 // MaxConns is the maximum page size of ListConnections.
 const MaxConns = 1000
@@ -95,7 +97,7 @@ func AskEach[R any](
 ) ([]R, []error) {
 	responses, errs := make([]R, len(all)), make([]error, len(all))
 	var group errgroup.Group
-	group.SetLimit(survey.MaxCalls)
+	group.SetLimit(MaxCalls)
 	for i, p := range all {
 		group.Go(func() error {
 			conn := first

@@ -8,7 +8,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/skein-mesh/skein/internal/survey"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -33,7 +32,7 @@ func (c *Client) OtherGroups(ctx context.Context, known []Process) (others [][]s
 	}
 	groups := make([]group, len(addresses))
 	var calls errgroup.Group
-	calls.SetLimit(survey.MaxCalls)
+	calls.SetLimit(MaxCalls)
 	for i, address := range addresses {
 		calls.Go(func() (err error) {
 			groups[i], err = c.groupAt(ctx, address)

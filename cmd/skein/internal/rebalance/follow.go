@@ -9,7 +9,7 @@ import (
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
-	"github.com/skein-mesh/skein/internal/stalled"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -28,8 +28,8 @@ func (f *follower) flags(cmd *cobra.Command) {
 // unlessStalled returns u, or ends it with a failure if the planner has given up its moves.
 func unlessStalled(u output.Update, s *fleetv1.Status) output.Update {
 	for _, g := range s.GetGates() {
-		if g.GetName() == stalled.Gate {
-			u.Done, u.Failure = true, fmt.Errorf("%s. %s", g.GetReason(), stalled.Advice)
+		if g.GetName() == checks.StalledGate {
+			u.Done, u.Failure = true, fmt.Errorf("%s. %s", g.GetReason(), checks.StalledAdvice)
 		}
 	}
 	return u

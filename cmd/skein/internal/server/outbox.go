@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -45,10 +46,10 @@ func (s *server) addOutbox(ctx context.Context) error {
 			return nil
 		}
 		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
-		return []*adminv1.Finding{{
-			Check: "outbox-failing", Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(line, "?"),
+		return checks.OutboxFailing.Findings(checks.Details{
+			Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(line, "?"),
 			Meaning: "Rows wait in the table, and clients receive them later.", Advice: "Check the database, and the option database.",
-		}}
+		})
 	})
 	// The claim outlasts the edge, so that no other fleet takes over during a long drain.
 	var claim lifecycle.Component = lifecycle.Func(func(ctx context.Context) error {

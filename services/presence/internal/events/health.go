@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/metrics"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/presence/internal/events/census"
@@ -55,12 +56,12 @@ func (s *Sender) Findings() []*adminv1.Finding {
 	if err == nil {
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: "events-delayed", Subject: s.deps.Self.ID,
+	return checks.EventsDelayed.Findings(checks.Details{
+		Subject: s.deps.Self.ID,
 		Text:    fmt.Sprintf("presence instance %s cannot deliver some events, %d are queued: %v", s.deps.Self.ID, s.stats().Queued, err),
 		Meaning: "The backend learns later which users are online and which topics are occupied. Clients are not affected.",
 		Advice:  "Check the option events-handler, and that the backend responds to every event with success.",
-	}}
+	})
 }
 
 // Skipped returns the number of changes since the start that have no events because of a limit.

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -60,7 +59,7 @@ func TestOnlyAnObjectOrStatus204IsExplicitConsent(t *testing.T) {
 						}
 					}
 					found := slices.ContainsFunc(w.Findings(), func(f *adminv1.Finding) bool {
-						return f.GetCheck() == steps.LooseConsent && strings.Contains(f.GetAdvice(), "strict: true")
+						return f.GetCheck() == "loose-consent" && strings.Contains(f.GetAdvice(), "strict: true")
 					})
 					lines := strings.Count(w.log.String(), "strict: true")
 					if want := loose && !strict; found != want || (lines > 0) != want || lines > 1 {

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -140,24 +141,24 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 	case time.Since(h.crashedAt) >= crashTime:
 		return nil
 	}
-	return []*adminv1.Finding{{
-		Check: "handler-crashes", Subject: h.target,
+	return checks.HandlerCrashes.Findings(checks.Details{
+		Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
 			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
 		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
 		Advice:  "Correct the handler. Skein logs each of these calls.",
-	}}
+	})
 }
 
 // down describes the failure of the backend. The caller holds mu.
 func (h *backendHealth) down() *adminv1.Finding {
-	return &adminv1.Finding{
-		Check: "handler-down", Subject: h.target,
+	return checks.HandlerDown.Finding(checks.Details{
+		Subject: h.target,
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
 			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
 		Meaning: "Clients cannot connect or join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
 		Advice:  "Check that the backend runs, that Skein reaches its address, and its log. If it redirects or rejects the host, set handler_headers.",
-	}
+	})
 }
 
 // reasonOf returns the text of a backend's error for logs, with a limited length.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -47,10 +48,10 @@ func (b *backend) doubts() []*adminv1.Finding {
 	if response == "" {
 		return all
 	}
-	return append(all, &adminv1.Finding{
-		Check: "handler-rejects-all", Subject: b.target,
+	return append(all, checks.HandlerRejectsAll.Finding(checks.Details{
+		Subject: b.target,
 		Text:    fmt.Sprintf("handler %s has rejected all recent calls without a reason: %s", b.target, response),
 		Meaning: "Clients are rejected. Probably the calls end at a host check, a CSRF check, a login or a gateway, and do not reach the handler.",
 		Advice:  "Exempt the routes of the handler from these checks, or send a key or a Host with handler-headers. If the handler itself rejects the calls, let it return a reason.",
-	})
+	}))
 }

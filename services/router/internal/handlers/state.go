@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/turns"
 	gauges "github.com/skein-mesh/skein/pkg/metrics"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -60,13 +61,13 @@ func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 // saturated describes a handler that works, but has too many calls.
 func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 	waiting := s.GetWaitingPushes() + s.GetWaitingJoins() + s.GetWaitingConnects() + s.GetWaitingBackground()
-	f := &adminv1.Finding{
-		Check: "handler-saturated", Subject: s.GetTarget(),
+	f := checks.HandlerSaturated.Finding(checks.Details{
+		Subject: s.GetTarget(),
 		Text: fmt.Sprintf("handler %s for %s is saturated: its capacity here is %.3g calls at a time or %.0f per second; %d calls wait now, and it has refused %d since its start",
 			s.GetTarget(), strings.Join(s.GetUses(), ", "), s.GetCapacity(), s.GetRate(), waiting, s.GetRefused()),
 		Meaning: "The backend works, and gets as many calls as it can serve, now or within the last 10 s. Pushes go first. New clients wait, or receive overloaded and try again.",
 		Advice:  "After a restart or an outage, this ends by itself. If it lasts, add workers to the backend, or admit clients with tokens.",
-	}
+	})
 	if s.GetCapacity() >= float64(s.GetCeiling()) {
 		f.Advice = fmt.Sprintf("The capacity has reached handler_calls, which is %d. Raise it if the backend can serve more calls at a time.", s.GetCeiling())
 	}
@@ -86,13 +87,13 @@ func saturated(s *fleetv1.HandlerState) *adminv1.Finding {
 
 // queued names the value for handler_calls after a burst has waited inside a backend.
 func queued(target string, workers int) *adminv1.Finding {
-	return &adminv1.Finding{
-		Check: "handler-queues", Subject: target,
+	return checks.HandlerQueues.Finding(checks.Details{
+		Subject: target,
 		Text:    fmt.Sprintf("a burst has queued inside handler %s, which worked on about %d calls at a time", target, workers),
 		Meaning: "This was within the last 10 minutes. Pages that share these workers have waited too.",
 		Advice: fmt.Sprintf("Set handler_calls: %d. The estimate is low if calls differ much in duration, "+
 			"so prefer the number of your workers, divided by the number of routers.", workers),
-	}
+	})
 }
 
 // observe registers the metrics of the schedulers.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
@@ -62,22 +63,23 @@ func (h *Health) Findings(wait int) (findings []*adminv1.Finding) {
 		findings = append(findings, finding)
 	}
 	if setup.Eviction != "" {
-		findings = append(findings, &adminv1.Finding{
-			Check: "history-store-evicts", Subject: "history-store",
-			Text: "Redis has the maxmemory-policy " + setup.Eviction,
+		findings = append(findings, checks.HistoryStoreEvicts.Finding(checks.Details{
+			Subject: "history-store",
+			Text:    "Redis has the maxmemory-policy " + setup.Eviction,
 			Meaning: "A full Redis evicts Skein's keys. Without its idempotency key, a retried publish is delivered " +
 				"twice, and nobody is told. Without their history, clients have to refetch their state.",
 			Advice: "Set maxmemory-policy to noeviction. If a cache needs eviction, give Skein a Redis server of " +
 				"its own. If your provider does not offer that policy, never let the memory become full.",
-		})
+		}))
 	}
 	return findings
 }
 
 // waitFinding returns the finding about a history_wait, or nil. It advises only a value that has been seen to work.
 func (s Setup) waitFinding(wait int) *adminv1.Finding {
-	f := &adminv1.Finding{
-		Check: "history-wait-low", Subject: "history-store",
+	check := checks.HistoryWaitLow
+	f := checks.Details{
+		Subject: "history-store",
 		Text: fmt.Sprintf("history_wait is %d, but a Redis primary and its replicas are %d servers",
 			wait, s.Replicas+1),
 		Meaning: "A failover of Redis can lose acknowledged messages. Clients then have to refetch their state. " +
@@ -85,12 +87,12 @@ func (s Setup) waitFinding(wait int) *adminv1.Finding {
 	}
 	switch {
 	case s.LacksWait:
-		f.Check, f.Text = "history-wait-unchecked", "Redis lacks the command WAIT, so history_wait cannot be used"
+		check, f.Text = checks.HistoryWaitUnchecked, "Redis lacks the command WAIT, so history_wait cannot be used"
 		f.Advice = "Leave history_wait at 0. If such a loss is not acceptable, choose a service that has WAIT."
 	case s.Uncounted != "":
-		f.Check = "history-wait-unchecked"
+		check = checks.HistoryWaitUnchecked
 		f.Text = "cannot count the replicas of Redis to check history_wait: " + s.Uncounted
-		f.Meaning = "If Redis has replicas, history_wait may be too low. " + f.GetMeaning()
+		f.Meaning = "If Redis has replicas, history_wait may be too low. " + f.Meaning
 		f.Advice = "Allow Skein's Redis user to call INFO or WAIT."
 	case wait >= s.NeededWait():
 		return nil
@@ -101,5 +103,5 @@ func (s Setup) waitFinding(wait int) *adminv1.Finding {
 		f.Advice = fmt.Sprintf("Set history_wait to %d or more on all routers. Publishes then fail while fewer "+
 			"replicas are up. docs/redis.md says where to place the servers.", s.NeededWait())
 	}
-	return f
+	return check.Finding(f)
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/ring"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -55,12 +55,12 @@ func (s *Sites) ReceiveStatus(m *meshv1.SiteMessage) bool {
 	}
 	switch {
 	case foreign && known > meetTime:
-		s.c.Bridge.Warn(&adminv1.Finding{
-			Check: "site-name-reused", Subject: from.site,
+		s.c.Bridge.Warn(checks.SiteNameReused.Finding(checks.Details{
+			Subject: from.site,
 			Text:    fmt.Sprintf("router %s has the same site name %q, but is not a member of this site", from.process, from.site),
 			Meaning: "Routers with the same site name ignore each other's messages on the bridge.",
 			Advice:  "Give each site its own name in the option site. If the routers belong to one site, check the option join and the network between them.",
-		})
+		}))
 	case from.site == s.self.site && from != s.self && before != nil && status.GetInvalidations() != before.GetInvalidations():
 		for group := range ring.Groups {
 			s.c.Router.SiteInterrupted(group)

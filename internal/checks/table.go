@@ -1,0 +1,153 @@
+//nolint:gochecknoglobals // a constant table
+package checks
+
+import (
+	"time"
+
+	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
+)
+
+// Faults of processes and the network between them.
+var (
+	VanishedRouter      = fault("vanished-router", trouble, 0, "skeinprocessdown")
+	VanishedEdge        = fault("vanished-edge", trouble, 0, "skeinprocessdown")
+	VanishedPresence    = fault("vanished-presence", trouble, 0, "skeinprocessdown")
+	NoEdge              = fault("no-edge", trouble, 5*time.Second, "skeintoofewprocesses")
+	SingleEdge          = fault("single-edge", notice, 5*time.Second, "skeintoofewprocesses")
+	SingleRouter        = fault("single-router", notice, 5*time.Second, "skeintoofewprocesses")
+	UnreachableOwner    = fault("unreachable-owner", trouble, 5*time.Second, "skeinrouterunreachable")
+	UnreachablePresence = fault("unreachable-presence", trouble, 5*time.Second, "skeinprocessdown")
+	ViewDisagreement    = fault("view-disagreement", trouble, 10*time.Second, "skeinviewsdisagree")
+	FleetSplit          = fault("fleet-split", trouble, 0, otherProblems)
+	RouterCutOff        = fault("router-cut-off", trouble, 0, otherProblems)
+	RouterUnknown       = fault("router-unknown", trouble, 0, otherProblems)
+	RouterAbsent        = fault("router-absent", notice, 0, otherProblems)
+	OtherCluster        = fault("other-cluster", notice, 0, otherProblems)
+	GossipWithoutUDP    = fault("gossip-without-udp", notice, 5*time.Second, otherProblems)
+	GossipWithoutKey    = fault("gossip-without-key", notice, 5*time.Second, otherProblems)
+	ClockSkew           = fault("clock-skew", notice, 5*time.Second, otherProblems)
+	MixedVersions       = fault("mixed-versions", notice, 10*time.Minute, otherProblems)
+	LoopStuck           = fault("loop-stuck", trouble, 0, otherProblems)
+	LogIncomplete       = fault("log-incomplete", notice, 0, otherProblems)
+)
+
+// Faults of clients and load.
+var (
+	StepFails         = fault("step-fails", trouble, 0, "following-a-message")
+	ClientsRejected   = fault("clients-rejected", trouble, 0, otherProblems)
+	ClaimChanges      = fault("claim-changes", notice, 0, otherProblems)
+	EdgeNotReady      = fault("edge-not-ready", notice, 10*time.Second, "skeinedgenotready")
+	EdgeFull          = fault("edge-full", trouble, 2*time.Second, "skeinedgefull")
+	EdgeSlow          = fault("edge-slow", trouble, 2*time.Second, "skeindeliveryslow")
+	RouterQueue       = fault("router-queue", notice, 5*time.Second, "skeinqueuesgrow")
+	NoPlanner         = fault("no-planner", notice, 10*time.Second, "skeinnobodyplans")
+	IgnoredHints      = fault("ignored-hints", notice, 5*time.Second, "skeinedgenotpolled")
+	PlannerWarning    = fault("planner-warning", notice, 5*time.Second, otherProblems)
+	PausedRebalancing = fault("paused-rebalancing", notice, 0, otherProblems)
+)
+
+// Faults of the configuration. The dashboard calls edges every 10 s, so a difference must last longer.
+var (
+	Configuration         = fault("configuration", notice, 0, otherProblems)
+	ConfigurationRejected = fault("configuration-rejected", trouble, 0, "skeinconfiginvalid")
+	ReloadNeeded          = fault("reload-needed", notice, 0, otherProblems)
+	RestartNeeded         = fault("restart-needed", notice, 0, "skeinrestartneeded")
+	MixedOptions          = fault("mixed-options", notice, 5*time.Second, otherProblems)
+	MixedRules            = fault("mixed-rules", notice, 15*time.Second, "skeinrulesdiffer")
+	EdgeWithoutRules      = fault("edge-without-rules", trouble, 0, "skeinedgenotready")
+	EdgeOpen              = fault("edge-open", trouble, 0, "skeinrulesdiffer")
+	CertificateExpires    = fault("certificate-expires", notice, 0, "skeincertificateexpires")
+	CertificateRejected   = fault("certificate-rejected", notice, 0, otherProblems)
+	CertificateUnfit      = fault("certificate-unfit", trouble, 0, otherProblems)
+	TokenKeyFile          = fault("token-key-file", notice, 0, otherProblems)
+)
+
+// Faults of the backend.
+var (
+	HandlerDown    = fault("handler-down", trouble, 0, "skeinhandlerfails")
+	HandlerCrashes = fault("handler-crashes", notice, 0, "skeinhandlerfails")
+	EventsDelayed  = fault("events-delayed", notice, 0, otherProblems)
+	OutboxFailing  = fault("outbox-failing", notice, 0, otherProblems)
+	OutboxWaiting  = fault("outbox-waiting", trouble, 0, otherProblems)
+	OutboxPublic   = fault("outbox-public", trouble, 0, otherProblems)
+)
+
+// Faults of Redis and sites.
+var (
+	HistoryStoreDown   = fault("history-store-down", trouble, 0, "skeinhistorystoredown")
+	HistoryStoreShared = fault("history-store-shared", trouble, 0, otherProblems)
+	HistoryStoreEvicts = fault("history-store-evicts", notice, 0, otherProblems)
+	HistoryWaitLow     = fault("history-wait-low", notice, 0, otherProblems)
+	RouterStandby      = fault("router-standby", notice, 0, otherProblems)
+	SiteCutOff         = fault("site-cut-off", trouble, 0, "skeinsitecutoff")
+	SiteNameReused     = fault("site-name-reused", trouble, 5*time.Second, otherProblems)
+	SiteUnknownFormat  = fault("site-unknown-format", trouble, 0, otherProblems)
+	SiteOtherDatabase  = fault("site-other-database", notice, 0, otherProblems)
+)
+
+// Notes. Doctor prints the first headline that applies.
+var (
+	// Only a client attests to the other copy.
+	SecondServer = note("second-server", notice, 0, otherProblems, since080,
+		"Nothing has failed here, but another copy of skein serve seems to share the clients")
+
+	// The demo of Compose has such keys on purpose, and scripts wait until doctor succeeds there.
+	ExampleKey = note("example-key", notice, 0, otherProblems, before080,
+		"Nothing has failed, but public example keys are in use, so this is not safe for production")
+
+	// A process may be meant to allow more than the others.
+	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", before080,
+		"Nothing has failed, but some processes allow what others forbid")
+
+	// Released applications rely on the rules that strict turns off.
+	LooseConsent = note("loose-consent", notice, 0, otherProblems, before080,
+		"Nothing has failed, but without strict: true, clients may get in by accident")
+
+	// Managed services forbid this check, and their users cannot change that.
+	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, otherProblems, before080, "")
+
+	// Any visitor can cause these, with a wrong request or a burst.
+	StepRefuses       = note("step-refuses", notice, 0, "following-a-message", before080, "")
+	HandlerRejectsAll = note("handler-rejects-all", notice, 0, otherProblems, before080, "")
+	HandlerQueues     = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
+	HandlerSaturated  = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")
+	LimitReached      = note("limit-reached", notice, 0, otherProblems, since080, "")
+
+	// An application may not notice that these options differ.
+	UnevenOptions = note("uneven-options", notice, 15*time.Second, otherProblems, since080, "")
+)
+
+const (
+	notice  = fleetv1.Level_LEVEL_NOTICE  // an operator should look at it, but not immediately
+	trouble = fleetv1.Level_LEVEL_TROUBLE // clients are affected, or will be soon
+
+	otherProblems = "problems-without-an-alert"
+)
+
+// older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.
+type older struct{ apart bool }
+
+var (
+	before080 = older{}
+	since080  = older{apart: true}
+)
+
+// table is complete when the package is initialized.
+var table []Class
+
+// fault adds a check for which doctor exits with 1.
+func fault(name string, level fleetv1.Level, delay time.Duration, runbook string) Row {
+	return add(Class{Name: name, Level: level, Delay: delay, Runbook: runbook})
+}
+
+// note adds a check that a correct setup can cause, so doctor exits with 0.
+func note(name string, level fleetv1.Level, delay time.Duration, runbook string, o older, headline string) Row {
+	return add(Class{
+		Name: name, Level: level, Delay: delay, Runbook: runbook, Note: true, Headline: headline, Apart: o.apart,
+	})
+}
+
+func add(c Class) Row {
+	table = append(table, c)
+	return Row{&c}
+}
