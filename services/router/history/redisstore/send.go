@@ -223,6 +223,9 @@ func (s *Store) settle(r *invocation, response rueidis.RedisResult, unconfirmed 
 // retry reports whether a call must be sent again, and prepares it for that. Only calls that had no effect are.
 // Otherwise it explains their error.
 func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
+	if c.whole {
+		s.loading.Delete(s.layout.Load().primaryOf(c.slot))
+	}
 	if c.err == nil || errors.Is(c.err, errLost) || errors.As(c.err, new(refusedError)) {
 		return 0, false
 	}
@@ -231,6 +234,8 @@ func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
 	switch cluster := c.conn.client.Mode() == rueidis.ClientModeCluster; {
 	case errors.Is(c.err, errDeclined):
 		c.declined = true
+	case c.code == "NOSCRIPT" && s.anotherReadLoads(c):
+		pause = retryPause
 	case c.code == "NOSCRIPT":
 		c.whole = true
 	case c.code == "EXPIRED": // the clock of the server has jumped, or it is another server
@@ -256,6 +261,17 @@ func (s *Store) retry(c *scriptCall) (pause time.Duration, again bool) {
 	}
 	c.err, c.code = nil, ""
 	return pause, true
+}
+
+// anotherReadLoads reports whether a read can leave it to another one to send the script. Hundreds begin at once, and
+// the megabytes of their texts would make the appends behind them time out. A read relies on that only once, because
+// a proxy can hide several servers.
+func (s *Store) anotherReadLoads(c *scriptCall) bool {
+	if c.script != &readScript || c.attempts > 1 {
+		return false
+	}
+	_, loading := s.loading.LoadOrStore(s.layout.Load().primaryOf(c.slot), true)
+	return loading
 }
 
 func fail(calls []*scriptCall, err error) {

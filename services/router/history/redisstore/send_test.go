@@ -447,3 +447,32 @@ func TestProofs(t *testing.T) {
 		}
 	}
 }
+
+func TestABurstOfReadsSendsAnUnknownScriptOnceToEachServer(t *testing.T) {
+	for cluster, want := range map[bool]int{false: 1, true: 2} {
+		stage{cluster: cluster}.play(t, fmt.Sprint("cluster ", cluster), func(t *testing.T, s *scene) {
+			texts := map[string]int{} // by node
+			s.setFault(func(c *received) {
+				switch {
+				case c.kind != "read":
+				case c.words[0] == "EVAL":
+					texts[c.node]++
+				case texts[c.node] == 0:
+					c.response = "-NOSCRIPT unknown\r\n"
+				}
+			})
+			var reads []<-chan outcome
+			for i := range 100 {
+				reads = append(reads, s.read(fmt.Sprint("room:", i)))
+			}
+			for _, done := range reads {
+				if o := <-done; o.err != nil {
+					t.Error(o.err)
+				}
+			}
+			if got := texts["a"] + texts["b"]; got != want {
+				t.Errorf("got the text of the script %v times, want %d in all", texts, want)
+			}
+		})
+	}
+}

@@ -90,6 +90,7 @@ type Store struct {
 	doubts    atomic.Uint64         // how often all marks had to be verified, apart from a new generation
 	outdated  atomic.Bool           // the client must be replaced, although it works
 	repaired  atomic.Bool           // lost histories have ended, which the next check tells the other routers
+	loading   sync.Map              // the primaries to which a read is sending its script
 	replacing sync.Mutex            // keeps conn unchanged while a pipeline acquires it
 
 	// Only the checker changes these.
