@@ -13,16 +13,18 @@ import (
 )
 
 const (
+	// maxReaders limits the concurrent reads of one subscription, so that a slow Redis responds to each in time.
+	maxReaders = maxPatterns / 4
 	// maxLocating limits the concurrent reads of all new subscriptions. Many backends return at once after a crash, and
 	// their reads must not make the appends to Redis time out.
-	maxLocating = 2 * maxPatterns
+	maxLocating = 2 * maxReaders
 	// optionalTime is how long a confirmation waits for the heads that it can do without.
 	optionalTime = time.Second
 )
 
 var errCrowded = status.Error(codes.Unavailable, "too many new subscriptions wait for their histories; try again")
 
-// locate reads the head of each named topic with a history, all at once. It runs after every router has begun to
+// locate reads the head of each named topic with a history, many at once. It runs after every router has begun to
 // deliver and before the confirmation, so each message that the confirmation promises follows that head.
 //
 // An empty cursor has no meaning without its head, so the subscription fails if that read does. The other topics can
@@ -40,25 +42,39 @@ func (s *source) locate(ctx context.Context) error {
 	defer time.AfterFunc(optionalTime, giveUp).Stop()
 
 	// Subscriptions take all their turns at once, so that some are confirmed even if there is no time for all.
-	turns := s.server.locating
+	turns, readers := s.server.locating, int64(min(len(feeds), maxReaders))
 	if slices.ContainsFunc(feeds, (*feed).needsHead) {
-		if turns.Acquire(required, int64(len(feeds))) != nil {
+		if turns.Acquire(required, readers) != nil {
 			return errCrowded
 		}
-	} else if turns.Acquire(optional, int64(len(feeds))) != nil {
+	} else if turns.Acquire(optional, readers) != nil {
 		return nil // no head is required
 	}
+	unread := make(chan *feed, len(feeds))
 	for _, f := range feeds {
+		unread <- f
+	}
+	close(unread)
+	for range readers {
 		reads.Go(func() error {
 			defer turns.Release(1)
-			if f.needsHead() {
-				return s.readHead(required, f)
-			}
-			_ = s.readHead(optional, f) // the store logs its own failures, and reports them to doctor
-			return nil
+			return s.readHeads(required, optional, unread)
 		})
 	}
 	return reads.Wait()
+}
+
+func (s *source) readHeads(required, optional context.Context, unread <-chan *feed) error {
+	for f := range unread {
+		if f.needsHead() {
+			if err := s.readHead(required, f); err != nil {
+				return err
+			}
+		} else if optional.Err() == nil {
+			_ = s.readHead(optional, f) // the store logs its own failures, and reports them to doctor
+		}
+	}
+	return nil
 }
 
 func (s *source) readHead(ctx context.Context, f *feed) error {

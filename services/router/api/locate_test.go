@@ -70,26 +70,27 @@ func subscribeToMany(t *testing.T, s *Server, cursors ...*string) (*timed, codes
 	return stream, status.Code(s.subscribe(request, stream))
 }
 
-func TestConfirmationTakesOneRoundTripAndNeverHangs(t *testing.T) {
+func TestConfirmationTakesFourRoundTripsAndNeverHangs(t *testing.T) {
 	const trip, never, open = 50 * time.Millisecond, time.Hour, codes.DeadlineExceeded
 	for name, c := range map[string]struct {
 		since           *string
 		trip, confirmed time.Duration
 		end             codes.Code
+		reads           int64
 	}{
-		"no cursors":                    {nil, trip, trip, open},
-		"empty cursors":                 {new(""), trip, trip, open},
-		"cursors without a backlog":     {new("s:1:5"), trip, trip, open},
-		"no cursors, a silent store":    {nil, never, optionalTime, open},
-		"empty cursors, a slow store":   {new(""), 3 * optionalTime, 3 * optionalTime, open},
-		"empty cursors, a silent store": {new(""), never, 0, codes.Unavailable},
+		"no cursors":                    {nil, trip, 4 * trip, open, maxPatterns},
+		"empty cursors":                 {new(""), trip, 4 * trip, open, maxPatterns},
+		"cursors without a backlog":     {new("s:1:5"), trip, 4 * trip, open, maxPatterns},
+		"no cursors, a silent store":    {nil, never, optionalTime, open, maxReaders},
+		"empty cursors, a slow store":   {new(""), 2 * optionalTime, 8 * optionalTime, open, maxPatterns},
+		"empty cursors, a silent store": {new(""), never, 0, codes.Unavailable, maxReaders},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			store := &distant{trip: c.trip}
 			got, end := subscribeToMany(t, alone(store, meshv1.State_STATE_READY, nil), c.since)
-			if got.confirmed != c.confirmed || end != c.end || store.reads.Load() != maxPatterns {
-				t.Errorf("%s: confirmed after %v, %v after %d reads; want %v, and %v after one read of each topic",
-					name, got.confirmed, end, store.reads.Load(), c.confirmed, c.end)
+			if got.confirmed != c.confirmed || end != c.end || store.reads.Load() != c.reads {
+				t.Errorf("%s: confirmed after %v, %v after %d reads; want %v, and %v after %d",
+					name, got.confirmed, end, store.reads.Load(), c.confirmed, c.end, c.reads)
 			}
 		})
 	}
@@ -100,7 +101,7 @@ func TestPositionsOfEmptyCursorsWaitForNoBacklog(t *testing.T) {
 		s := alone(&distant{trip: time.Millisecond}, meshv1.State_STATE_READY, nil)
 		got, _ := subscribeToMany(t, s, new(""), new("s:1:2"))
 		for i := 0; i < maxPatterns; i += 2 {
-			if at := got.resumed[fmt.Sprint(i)]; at != time.Millisecond {
+			if at := got.resumed[fmt.Sprint(i)]; at != got.confirmed || at == 0 {
 				t.Fatalf("topic %d has its position after %v, want it with the confirmation", i, at)
 			}
 		}
@@ -109,7 +110,7 @@ func TestPositionsOfEmptyCursorsWaitForNoBacklog(t *testing.T) {
 
 func TestManyNewSubscriptionsTakeTurns(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		store := &distant{trip: 4 * time.Second}
+		store := &distant{trip: time.Second}
 		s := alone(store, meshv1.State_STATE_READY, nil)
 		var backends sync.WaitGroup
 		var confirmed atomic.Int64
@@ -122,7 +123,7 @@ func TestManyNewSubscriptionsTakeTurns(t *testing.T) {
 		}
 		backends.Wait()
 		if confirmed.Load() != 4 || store.crowded.Load() {
-			t.Errorf("%d are confirmed, want two in each of two round trips; too many reads at once: %t",
+			t.Errorf("%d are confirmed, want two in each of two turns; too many reads at once: %t",
 				confirmed.Load(), store.crowded.Load())
 		}
 	})
