@@ -2,6 +2,7 @@ package keyfile
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -105,15 +106,22 @@ func CheckSecretName(path string) error {
 	return nil
 }
 
-// CheckReplacement returns an error if the secret in data must not replace the public keys of its file. That
-// needs the request of an operator. Even then the text counts, because scripts reload after a failed download, too.
-func CheckReplacement(data []byte, requested bool) error {
+type unattendedKey struct{}
+
+// Unattended marks a reload that a changed file has caused, and that nobody has requested.
+func Unattended(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unattendedKey{}, true)
+}
+
+// CheckReplacement returns an error if the secret in data must not replace the public keys of its file. It never
+// may if ctx is [Unattended]. Otherwise the text counts, because scripts reload after a failed download, too.
+func CheckReplacement(ctx context.Context, data []byte) error {
 	if found, _ := Find(data); !found.Found() { // A JWK says itself that it is a secret.
 		if other := otherText(Value(data), publicKeys); other != "" {
 			return fmt.Errorf("had public keys, and now has %s, as after a failed download; restore the keys", other)
 		}
 	}
-	if !requested {
+	if ctx.Value(unattendedKey{}) != nil {
 		return errReplaced
 	}
 	return nil

@@ -143,10 +143,6 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.watcher.Forget()
-	// Only a request does this, because it confirms changes that a key file cannot make by itself.
-	for _, t := range r.targets {
-		t.node.ReadFiles(ctx) // also if the configuration is invalid
-	}
 	result := r.reload(ctx, by)
 	if result.GetProblem() == "" {
 		result.Changed, r.unreported = union(result.GetChanged(), r.unreported), nil
@@ -158,6 +154,9 @@ func (r *Reloader[C]) Reload(ctx context.Context, by string) *adminv1.ReloadResu
 func (r *Reloader[C]) reload(ctx context.Context, by string) *adminv1.ReloadResult {
 	done := r.notifier.Reloading()
 	defer done()
+	for _, t := range r.targets {
+		t.node.ReadFiles(ctx) // also if the configuration is invalid
+	}
 	s := *r.state.Load()
 	next, file, restart, err := r.next()
 	var changed []string

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/reload"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/conf"
@@ -440,7 +441,11 @@ func TestOnlyARequestConfirmsChangedKeyFiles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := start(t, "watch_config: true\nconnect: open\n")
 		confirmed := make(chan struct{}, 2)
-		p.node.AddFiles(func(context.Context) { confirmed <- struct{}{} })
+		p.node.AddFiles(func(ctx context.Context) {
+			if keyfile.CheckReplacement(ctx, []byte("x7Kq9fT2mW4zR8vB1nC6yH3jL5pD0sGa")) == nil {
+				confirmed <- struct{}{}
+			}
+		})
 		go p.Run(t.Context(), nil)
 		write(t, p.path, "watch_config: true\nconnect: token\n")
 		time.Sleep(time.Minute) // virtual time

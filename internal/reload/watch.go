@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+
+	"github.com/skein-mesh/skein/internal/keyfile"
 )
 
 // Hangups returns a channel that receives SIGHUP. From then on, this signal does not end the
@@ -23,7 +25,7 @@ func Hangups() <-chan os.Signal {
 func (r *Reloader[C]) Run(ctx context.Context, hangups <-chan os.Signal) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(ctx) }) })
+	watching.Go(func() { r.watcher.Run(ctx, r.paths, func() { r.react(keyfile.Unattended(ctx)) }) })
 	for {
 		select {
 		case <-ctx.Done():

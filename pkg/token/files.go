@@ -22,14 +22,6 @@ type file struct {
 	complaint string // why the file could not be read since; empty if it could
 }
 
-// cause says why a file is read.
-type cause int
-
-const (
-	unattended cause = iota
-	requested        // by an operator
-)
-
 // FileProblem is a fault of a key file.
 type FileProblem struct {
 	File string
@@ -50,7 +42,7 @@ func (v *Verifier) FileProblems() []FileProblem {
 // readFiles reads all key files for the first time, and returns all errors.
 func (v *Verifier) readFiles(ctx context.Context) error {
 	policy := v.keys.Load().policy
-	files, err := v.readAll(policy.Keys)
+	files, err := v.readAll(ctx, policy.Keys)
 	if err != nil {
 		return err
 	}
@@ -68,24 +60,24 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 
 // ReadFiles reads the key files at once; Run also does this after each change. If a file
 // cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
-// tries again. Only ReadFiles lets a secret replace the public keys of a file, so call it for the
-// request of an operator. It may be called concurrently.
+// tries again. Unlike Run, ReadFiles and [Verifier.Prepare] let a secret replace the public keys of
+// a file. ReadFiles may be called concurrently.
 func (v *Verifier) ReadFiles(ctx context.Context) {
-	v.followFiles(ctx, requested)
+	v.followFiles(ctx)
 	v.watcher.Forget()
 }
 
-func (v *Verifier) followFiles(ctx context.Context, why cause) {
-	if v.rereadFiles(ctx, why) {
+func (v *Verifier) followFiles(ctx context.Context) {
+	if v.rereadFiles(ctx) {
 		v.publish()
 	}
 }
 
-func (v *Verifier) rereadFiles(ctx context.Context, why cause) (changed bool) {
+func (v *Verifier) rereadFiles(ctx context.Context) (changed bool) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
 	for path, before := range v.files {
-		f, err := readChanged(path, before, why)
+		f, err := readChanged(ctx, path, before)
 		if err != nil {
 			v.counts.fileFailures.Add(1)
 			if before.complaint != err.Error() {
@@ -135,14 +127,14 @@ func (f *file) count() int {
 }
 
 // readChanged is [readVerifying] for a running verifier. before is nil for a new file.
-func readChanged(path string, before *file, why cause) (*file, error) {
+func readChanged(ctx context.Context, path string, before *file) (*file, error) {
 	f, err := readVerifying(path, before)
 	if err != nil || before == nil {
 		return f, err
 	}
 	isNew := func(k *key) bool { return !before.has(k.secret()) }
 	if before.public && !f.public && slices.ContainsFunc(f.keys, isNew) {
-		if err := keyfile.CheckReplacement(f.data, why == requested); err != nil {
+		if err := keyfile.CheckReplacement(ctx, f.data); err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 	}

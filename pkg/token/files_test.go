@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/grant"
 )
@@ -51,7 +52,8 @@ func TestOnlyAnOperatorReplacesPublicKeysWithASecret(t *testing.T) {
 					}
 					time.Sleep(time.Minute) // virtual time
 				}
-				if _, err := v.Prepare(t.Context(), cfg); err == nil || len(v.FileProblems()) != 1 {
+				_, err := v.Prepare(keyfile.Unattended(t.Context()), cfg)
+				if err == nil || len(v.FileProblems()) != 1 {
 					t.Errorf("got %v and %+v, want an error and one problem", err, v.FileProblems())
 				}
 				expect(t, verify(v, public.sign(t, "", nil)), c.old)
@@ -61,4 +63,22 @@ func TestOnlyAnOperatorReplacesPublicKeysWithASecret(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTheReloadOfAProgramReplacesPublicKeysWithASecret(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		path := write(t, pairs()["ES256"].public)
+		cfg := config(func(c *Config) { c.Keys = []string{path} })
+		v := start(t, cfg, nil)
+		synctest.Wait()
+		if err := os.WriteFile(path, []byte(newSecret), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		use, err := v.Prepare(t.Context(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		use()
+		expect(t, verify(v, signedWith(newSecret)), nil)
+	})
 }

@@ -101,7 +101,7 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 	if !reflect.DeepEqual(c, next.Config) {
 		next = newPolicy(c)
 	}
-	files, err := v.readAll(c.Keys)
+	files, err := v.readAll(ctx, c.Keys)
 	if err != nil {
 		return nil, err
 	}
@@ -129,14 +129,14 @@ func (v *Verifier) Prepare(ctx context.Context, c Config) (use func(), _ error) 
 }
 
 // readAll reads key files, and returns all errors. It changes nothing.
-func (v *Verifier) readAll(paths []string) (map[string]*file, error) {
+func (v *Verifier) readAll(ctx context.Context, paths []string) (map[string]*file, error) {
 	v.reading.Lock()
 	defer v.reading.Unlock()
 	files := map[string]*file{}
 	var errs []error
 	for _, path := range paths {
 		var err error
-		if files[path], err = readChanged(path, v.files[path], unattended); err != nil {
+		if files[path], err = readChanged(ctx, path, v.files[path]); err != nil {
 			errs = append(errs, fmt.Errorf("token-keys: %w", err))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/internal/filewatch"
+	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/grant"
@@ -211,7 +212,7 @@ func (v *Verifier) Run(ctx context.Context) error {
 	}
 	var workers sync.WaitGroup
 	defer workers.Wait() // before stop
-	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(ctx, unattended) }) })
+	workers.Go(func() { v.watcher.Run(ctx, paths, func() { v.followFiles(keyfile.Unattended(ctx)) }) })
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		workers.Go(func() { v.work(ctx) })
 	}
