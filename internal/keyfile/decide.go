@@ -44,8 +44,8 @@ const (
 
 var (
 	publicKeyName = regexp.MustCompile(`(?i)\.pub$|(^|[._-])pub(lic)?[._-]?(key|pem|hex|b64|bin)\b`)
-	secretName    = regexp.MustCompile(`(?i)secret|pass(w|phrase)|hmac|hs(256|384|512)|shared`)
-	publishedName = regexp.MustCompile(`(?i)jwk|keys\.json$|(^|[._-])(public|certs?|certificates?|crt|cer)($|[._-])`)
+	secretName    = regexp.MustCompile(`(?i)secret|pass(w|phrase)|hmac|hs(256|384|512)`)
+	publishedName = regexp.MustCompile(`(?i)jwk|keys\.json$|(^|[._-])(public|certs?|certificates?|crt|cer)($|\.|.keys?)`)
 	formatName    = regexp.MustCompile(`(?i)\.(json|pem|der)($|\.)`)
 )
 
@@ -71,7 +71,7 @@ func otherText(value string, expected expectation) string {
 		return "an error message"
 	case isPath(value):
 		return "the path of a file"
-	case expected == publicKeys && isSentence(value):
+	case expected == publicKeys && isSentence(value) && !isWordList(value):
 		return "a sentence"
 	}
 	return ""

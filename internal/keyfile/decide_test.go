@@ -27,7 +27,10 @@ func TestATextIsASecretOnlyIfItCanBeOne(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	columns := map[string]int{"secret.key": 0, "certs/secret.json": 0, "key.pem": 1, "secrets/jwks.json": 2, "a.crt": 2}
+	columns := map[string]int{
+		"secret.key": 0, "certs/secret.json": 0, "public-api.key": 0, "key.pem": 1,
+		"secrets/jwks.json": 2, "shared-jwks.json": 2, "a.crt": 2,
+	}
 	for _, section := range strings.Split(string(table), "\n== ")[1:] {
 		lines := strings.Split(strings.TrimSpace(section), "\n")
 		for _, line := range lines[1:] {

@@ -72,6 +72,7 @@ var (
 	filePath = regexp.MustCompile(wholly(
 		`(?:file://|@|~|\.\.?|[A-Z]:)?(?:[/\\][\w.@-]+){2,}`, `[\w./-]+\.(?:json|jwks|pem|key|pub|crt)`,
 	))
+	onlyWords = regexp.MustCompile(`^\pL[\p{Ll}\d ]+$`)
 	requestID = regexp.MustCompile(`\s\S{20,}`)
 	prose     = regexp.MustCompile(`\pL{2}[.,:]?\s+\pL{3}`)
 )
@@ -94,5 +95,8 @@ func isFailure(text string) bool {
 func isSentence(text string) bool {
 	return prose.MatchString(text) && punctuation.MatchString(text) && readable(requestID.ReplaceAllString(text, ""))
 }
+
+// isWordList reports whether nothing but its first capital letter distinguishes a text from random words.
+func isWordList(text string) bool { return onlyWords.MatchString(text) && !smallWord.MatchString(text) }
 
 func isPath(text string) bool { return filePath.MatchString(text) && readable(text) }
