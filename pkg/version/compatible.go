@@ -5,22 +5,25 @@ import (
 	"strings"
 )
 
-// Compatible returns an error if processes with these versions must not run in the same
-// fleet. Neighbouring minor versions are tested together, and so are those that tests/compat runs.
-// The first version of a new major version is the neighbour of the last one before it. Versions
-// that are not releases, such as commits, have no order, so they are always compatible.
+// Compatible returns an error if processes with these versions must not run in the same fleet.
+// All releases of one major version work together, and with x.0 of the next major version.
+// Within 0.x, that holds from 0.3 on: 0.1 and 0.2 work only with their neighbours.
+// Versions that are not releases, such as commits, have no order, so they are always compatible.
 func Compatible(a, b string) error {
 	older, newer := parse(a), parse(b)
-	if newer.major < older.major || newer.major == older.major && newer.minor < older.minor {
+	if newer.before(older) {
 		older, newer = newer, older
 	}
-	switch {
-	case older == release{}: // not a release
-	case newer.major == older.major && newer.minor <= older.minor+1:
-	case newer.major == 0 && older.minor >= firstNumbered && newer.minor <= parse(number).minor:
-	case newer.major == older.major+1 && newer.minor == 0:
-	default:
-		return fmt.Errorf("versions %s and %s do not work together: upgrade or downgrade the fleet by one minor version at a time", a, b)
+	if older == (release{}) { // not a release
+		return nil
+	}
+	limit := release{major: older.major + 1}
+	if newer.major == 0 && older.minor < firstNumbered {
+		limit = release{minor: older.minor + 1}
+	}
+	if limit.before(newer) {
+		return fmt.Errorf("versions %s and %s do not work together: upgrade or roll back the whole fleet through %d.%d",
+			a, b, limit.major, limit.minor)
 	}
 	return nil
 }
@@ -29,6 +32,10 @@ func Compatible(a, b string) error {
 const firstNumbered = 3
 
 type release struct{ major, minor int }
+
+func (r release) before(other release) bool {
+	return r.major < other.major || r.major == other.major && r.minor < other.minor
+}
 
 // parse returns the zero value for a version that is not a release. Go uses v0.0.0 for
 // commits before the first release.

@@ -37,7 +37,7 @@ func setDefault(v *string) bool { //nolint:unparam // an initializer has a value
 }
 
 // compose returns the version of a build. An operator's own number replaces that of the
-// release, because a fleet that has such numbers accepts only their neighbours.
+// release, because a fleet that has such numbers can reject the number of the release.
 func compose(current, linked string, info *debug.BuildInfo) string {
 	if numbered(linked) {
 		return linked

@@ -94,17 +94,17 @@ func TestIncompatibleVersionCannotJoin(t *testing.T) {
 		}
 		a := f.start(versioned("a", "1.2.0"))
 		f.seeds(a)
-		b := f.start(versioned("b", "1.3.0"))
+		b := f.start(versioned("b", "2.0.0"))
 		f.sees(b, 3*time.Second, "a", "b")
 		settings := serf.DefaultSettings(7946)
 		settings.Join = []string{"seeds.test:7946"}
 		s, err := serf.New(serf.Config{
-			Settings: settings, Self: versioned("c", "1.4.0"), Log: slog.New(slog.DiscardHandler), Transport: f.network.Listen(), Resolve: f.resolve,
+			Settings: settings, Self: versioned("c", "2.1.0"), Log: slog.New(slog.DiscardHandler), Transport: f.network.Listen(), Resolve: f.resolve,
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "join router a: versions 1.4.0 and 1.2.0 do not work together") {
+		if err := s.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "join router a: versions 2.1.0 and 1.2.0 do not work together") {
 			t.Errorf("the end of the process: %v", err)
 		}
 		if s.Joined() {
