@@ -30,7 +30,7 @@ type Config struct {
 	Admin             string        `conf:"admin" usage:"host:port of /healthz, /readyz, /metrics and /debug/pprof; empty turns it off"`
 	Agent             string        `conf:"agent" usage:"host:port for HAProxy's agent-check; empty turns it off"`
 	Routers           seeds.List    `conf:"routers" usage:"addresses of some routers; the edge learns the remaining ones from them: host:port,... or file:PATH, dns:NAME[:PORT], dns:_SERVICE._tcp.NAME, kubernetes:[NAMESPACE/]SELECTOR[:PORT] or exec:COMMAND ARGS"`
-	Cluster           string        `conf:"cluster" omit:"empty" usage:"name of the cluster, as on its routers; routers and presence instances of other clusters reject this edge. Empty joins any cluster at the addresses in routers"`
+	Cluster           string        `conf:"cluster" omit:"empty" usage:"name of the fleet, as on its routers; routers and presence instances of other fleets reject this edge. Empty joins any fleet at the addresses in routers"`
 	DiscoveryInterval time.Duration `conf:"discovery-interval" usage:"time between two searches for routers with files, DNS, Kubernetes or commands"`
 	UplinkBytes       conf.Size     `conf:"uplink-bytes" usage:"maximum size of the queue of published messages for each router; further pushes fail as overloaded"`
 	Demo              bool          `conf:"demo" usage:"serve the demo page at /"`

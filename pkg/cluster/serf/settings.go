@@ -18,7 +18,7 @@ type Settings struct {
 	Advertise         string        `conf:"gossip-advertise" usage:"address at which other members reach the gossip of this one, host:port (default: the listen address; if that is 0.0.0.0 or ::, the address that leads to the seeds, or else a private one)"`
 	Join              seeds.List    `conf:"join" usage:"gossip addresses of some members, resolved again periodically: host:port,... or file:PATH, dns:NAME[:PORT], dns:_SERVICE._tcp.NAME, kubernetes:[NAMESPACE/]SELECTOR[:PORT] or exec:COMMAND ARGS"`
 	DiscoveryInterval time.Duration `conf:"discovery-interval" usage:"time between two queries of the files, DNS names, Kubernetes selectors and commands in join"`
-	Cluster           string        `conf:"cluster" usage:"name of the cluster; gossip and calls of processes with other names are rejected. Give each fleet its own name, also on its edges"`
+	Cluster           string        `conf:"cluster" usage:"name of the fleet; gossip and calls of processes with other names are rejected. Give each fleet its own name, also on its edges"`
 	Keys              []string      `conf:"gossip-keys" usage:"keys that encrypt gossip, each 16, 24 or 32 bytes in base64; the first encrypts, all decrypt" secret:"true"`
 	KeyFile           string        `conf:"gossip-key-file" usage:"file with gossip keys, one per line, as an alternative to gossip-keys; skein keys rotate needs write access to its folder" secret:"file"`
 	Insecure          bool          `conf:"insecure" usage:"allow gossip without a key and gRPC without TLS on addresses other than loopback"`
