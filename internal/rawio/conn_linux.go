@@ -20,13 +20,21 @@ func Wrap(c net.Conn) net.Conn {
 	if err != nil {
 		return c
 	}
-	w := &conn{Conn: c, raw: raw}
+	w := &conn{socket: tcp, raw: raw}
 	w.in.attempt, w.out.attempt = w.in.read, w.out.write
 	return w
 }
 
-type conn struct {
+// socket has the methods of [net.TCPConn] that its users find by a cast. It omits ReadFrom, WriteTo and
+// SyscallConn, through which they would make ordinary calls.
+type socket interface {
 	net.Conn
+	CloseWrite() error
+	SetLinger(seconds int) error
+}
+
+type conn struct {
+	socket
 
 	raw     syscall.RawConn
 	in, out operation

@@ -83,6 +83,9 @@ func TestConnectionsBeyondTheLimitAreClosed(t *testing.T) {
 	if !strings.Contains(log.String(), "reason=descriptors") {
 		t.Errorf("log %q", log.String())
 	}
+	if err := conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil { // net/http makes this cast
+		t.Errorf("closing one direction: %v", err)
+	}
 	_ = conn.Close()
 	_ = conn.Close() // counts once
 	third := dial()

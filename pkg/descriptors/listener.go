@@ -2,63 +2,75 @@ package descriptors
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/refusal"
 )
 
-// Limiter bounds the connections that a process accepts, together with those that it opens for
-// single calls.
-type Limiter struct {
-	// Static after construction.
-	budget   func() Budget
-	refusals *refusal.Log
+// patience is how long an accepted connection waits for a descriptor. A burst of short requests frees one sooner.
+const patience = time.Second
 
-	open   atomic.Int64
-	dialed atomic.Int64 // part of open
-}
-
-// NewLimiter returns a limiter with the given budget, usually [Available].
-func NewLimiter(budget func() Budget, refusals *refusal.Log) *Limiter {
-	return &Limiter{budget: budget, refusals: refusals}
-}
-
-// Listen returns a listener that closes connections beyond the budget immediately. gRPC
-// and HTTP clients then try another address.
+// Listen returns a listener that closes connections beyond the budget. gRPC and HTTP clients then try
+// another address.
 func (l *Limiter) Listen(listener net.Listener) net.Listener {
-	return &limitedListener{Listener: listener, limiter: l}
+	open, end := context.WithCancel(context.Background()) //nolint:forbidigo // Accept has no context
+	return &limitedListener{Listener: listener, limiter: l, open: open, end: end}
 }
 
 type limitedListener struct {
 	net.Listener
 	limiter *Limiter
+	group   group
+	open    context.Context // ends with Close
+	end     context.CancelFunc
 }
 
 // Accept implements [net.Listener].
 func (l *limitedListener) Accept() (net.Conn, error) {
-	for {
+	// Only the first connection of a series waits. Otherwise the last would learn of its refusal after minutes.
+	for within := patience; ; within = 0 {
 		conn, err := l.Listener.Accept()
 		if err != nil {
 			return nil, err //nolint:wrapcheck // servers check its type
 		}
-		open, budget := l.limiter.open.Add(1), l.limiter.budget()
-		if open <= int64(budget.Connections) {
-			return &limitedConn{Conn: rawio.Wrap(conn), release: sync.OnceFunc(func() { l.limiter.open.Add(-1) })}, nil
+		ctx, cancel := context.WithTimeout(l.open, within)
+		fits := l.limiter.take(ctx, &l.group)
+		cancel()
+		if fits {
+			return l.limiter.counted(conn, &l.group), nil
 		}
-		l.limiter.open.Add(-1)
-		l.limiter.refusals.Add(context.Background(), refusal.Descriptors, conn.RemoteAddr().String(), //nolint:forbidigo // Accept has no context
-			"connection closed: the process is at its limit of descriptors, raise it (ulimit -n) or add members", "connections", budget.Connections)
+		l.limiter.refusals.Add(l.open, refusal.Descriptors, conn.RemoteAddr().String(),
+			"connection closed: "+ErrLimit.Error(), "connections", l.limiter.budget().Connections)
 		_ = conn.Close() // nothing was received or sent
 	}
 }
 
-// limitedConn counts until it is closed.
+// Close implements [net.Listener].
+func (l *limitedListener) Close() error {
+	defer l.end()
+	return l.Listener.Close()
+}
+
+// counted returns a connection that keeps its place in a group until it is closed.
+func (l *Limiter) counted(conn net.Conn, g *group) net.Conn {
+	return &limitedConn{Conn: rawio.Wrap(conn), release: sync.OnceFunc(func() { l.release(g) })}
+}
+
 type limitedConn struct {
 	net.Conn
 	release func()
+}
+
+// CloseWrite lets net/http end a connection without a reset, which could destroy its last response.
+func (c *limitedConn) CloseWrite() error {
+	if conn, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return conn.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }
 
 // Close implements [net.Conn].
