@@ -43,7 +43,7 @@ func serve(ctx context.Context, start assembly.Start[edge.Config]) error {
 		return err
 	}
 	cfg.ID = p.ID
-	deps, err := edge.NewDeps(cfg, p.Telemetry, p.Security)
+	deps, err := edge.NewDeps(cfg, p.Telemetry, p.Security, p.Limiter)
 	if err != nil {
 		return err
 	}

@@ -87,14 +87,14 @@ type Deps struct {
 
 // NewDeps returns the dependencies of an edge on this machine, and reads its public certificate. The caller adds
 // the listeners. security protects the connections to other services.
-func NewDeps(cfg Config, tel *telemetry.Telemetry, security rpc.Security) (Deps, error) {
+func NewDeps(cfg Config, tel *telemetry.Telemetry, security rpc.Security, limiter *descriptors.Limiter) (Deps, error) {
 	usage, err := report.Process()
 	if err != nil {
 		return Deps{}, err
 	}
 	deps := Deps{
 		Dial: security.Dialer(tel), Probe: security.ProbeDialer(), Resolve: net.DefaultResolver.LookupHost,
-		Usage: usage, Memory: resources.MemoryLimit(), CPUs: resources.CPUs(), Budget: descriptors.Available,
+		Usage: usage, Memory: resources.MemoryLimit(), CPUs: resources.CPUs(), Budget: limiter.ForClients,
 		Telemetry: tel, Certificates: security.Certificates, Refusals: security.Refusals(),
 	}
 	if !cfg.Public.Enabled() {
@@ -316,6 +316,9 @@ func (e *Edge) nextID() uint64 { return e.connections.Add(1) }
 
 // ID returns the id of the edge.
 func (e *Edge) ID() string { return e.cfg.ID }
+
+// Accepted returns the number of client connections, including HTTP requests.
+func (e *Edge) Accepted() int { return e.clients.sockets.Accepted() }
 
 // View returns the routers in the view that this edge has adopted.
 func (e *Edge) View() ring.Ring {

@@ -62,8 +62,11 @@ func (s *Server) served(g *acceptedConn) {
 // Connections returns the number of client connections, including HTTP requests, and
 // its limit.
 func (s *Server) Connections() (now, limit int) {
-	return int(s.load.connections.Load()), s.opts.Budget().Connections
+	return s.Accepted(), s.opts.Budget().Connections
 }
+
+// Accepted is [Server.Connections] without the limit, so [Options.Budget] may call it.
+func (s *Server) Accepted() int { return int(s.load.connections.Load()) }
 
 // reject sends a 503 and closes a connection for which no goroutine is started. The
 // write does not block, because the response fits into the empty send buffer of a new

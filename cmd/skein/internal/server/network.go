@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net"
+	"runtime"
 
 	"google.golang.org/grpc"
 
@@ -29,10 +31,10 @@ func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, 
 	err := process.Listen(ctx, []assembly.Port{
 		{For: assembly.Clients, Option: "listen", Address: p.Listen, Listener: &n.clients},
 		{For: assembly.Monitors, Option: "admin", Address: p.Admin, Listener: &n.admin},
-		{For: assembly.Monitors, Option: "http", Address: p.HTTP, Listener: &n.http},
-		{For: assembly.Monitors, Option: "grpc", Address: p.GRPC, Listener: &routerPort},
-		{For: assembly.Monitors, Option: "presence-grpc", Address: p.PresenceGRPC, Listener: &presencePort},
-		{For: assembly.Monitors, Option: "dashboard", Address: p.dashboardAddress(), Listener: &n.dashboard},
+		{For: assembly.Callers, Option: "http", Address: p.HTTP, Listener: &n.http},
+		{For: assembly.Callers, Option: "grpc", Address: p.GRPC, Listener: &routerPort},
+		{For: assembly.Callers, Option: "presence-grpc", Address: p.PresenceGRPC, Listener: &presencePort},
+		{For: assembly.Callers, Option: "dashboard", Address: p.dashboardAddress(), Listener: &n.dashboard},
 	}...)
 	if err != nil {
 		return nil, err
@@ -45,6 +47,19 @@ func listen(ctx context.Context, process *assembly.Process, p *plan) (*network, 
 	}
 	n.router, n.presence = newPort(p.id("router"), routerPort, p.production), newPort(p.id("presence"), presencePort, p.production)
 	return n, nil
+}
+
+// ownFiles estimates the descriptors that the process keeps open for itself.
+func (p *plan) ownFiles() int {
+	const (
+		fixed    = 14 // the standard streams, the runtime and the ports
+		database = 9  // the pool of the outbox, and its connection for notifications
+	)
+	loops := cmp.Or(2*p.edge.Loops, runtime.GOMAXPROCS(0)) // each has two, and serves two CPUs
+	if p.Database != "" {
+		return fixed + loops + database
+	}
+	return fixed + loops
 }
 
 // local reports whether only this machine can reach the public port.

@@ -94,13 +94,15 @@ func (s *server) assemble() error {
 	}
 	var err error
 	s.presence, err = presence.New(p.presence, presence.Deps{
-		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.Security, Telemetry: s.Telemetry, Solo: s.solo,
+		Listener: n.presence, Membership: presences, Dial: n.dial, Security: s.Security,
+		Telemetry: s.Telemetry, Solo: s.solo,
 	})
 	if err != nil {
 		return err
 	}
 	s.router, err = router.New(p.router, router.Deps{
-		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.Security, Telemetry: s.Telemetry, Solo: s.solo,
+		Listener: n.router, HTTP: n.http, Membership: routers, Dial: n.dial, Security: s.Security,
+		Limiter: s.Limiter, Telemetry: s.Telemetry, Solo: s.solo,
 	})
 	if err != nil {
 		return err
@@ -115,13 +117,14 @@ func (s *server) assemble() error {
 	if err != nil {
 		return err
 	}
+	s.Limiter.Share(s.edge.Accepted, p.ownFiles())
 	s.components = []lifecycle.Component{presences, routers, s.presence, s.router, s.edge, lifecycle.Func(s.stopInOrder)}
 	return s.addDashboard(pages, presences)
 }
 
 func (s *server) edgeDeps() (edge.Deps, error) {
 	// The edge connects only in memory, and the other services report the certificates of the API.
-	deps, err := edge.NewDeps(s.plan.edge, s.Telemetry, rpc.Security{})
+	deps, err := edge.NewDeps(s.plan.edge, s.Telemetry, rpc.Security{}, s.Limiter)
 	if err != nil {
 		return edge.Deps{}, err
 	}
