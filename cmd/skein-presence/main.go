@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"syscall"
 
@@ -69,14 +68,14 @@ func serve(ctx context.Context, start assembly.Start[presence.Config]) error {
 
 func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (lifecycle.Component, error) {
 	log, options := d.Telemetry.Log, cfg.Dashboard
-	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", options.Address)
+	listener, err := d.Listen(ctx, "dashboard", options.Address)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		// The second instance on a machine must start without further options.
 		log.WarnContext(ctx, "the dashboard is off, because another process uses its port; choose another one with --dashboard HOST:PORT", "address", options.Address)
 		return lifecycle.Func(func(ctx context.Context) error { <-ctx.Done(); return nil }), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("dashboard: %w", err)
+		return nil, err
 	}
 	page, err := dashboard.New(options, dashboard.Deps{
 		Listener: listener, Fleet: dashboard.FleetOf(d.Members, d.Security.Dialer(d.Telemetry)), Name: cfg.Cluster,
@@ -85,11 +84,5 @@ func newDashboard(ctx context.Context, cfg presence.Config, d *daemon.Daemon) (l
 	if err != nil {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
-	return lifecycle.Func(func(ctx context.Context) error {
-		if err := page.Run(ctx); err != nil {
-			log.ErrorContext(ctx, "the dashboard stopped; presence continues", "error", err)
-		}
-		<-ctx.Done()
-		return nil
-	}), nil
+	return assembly.Dashboard(page, log), nil
 }

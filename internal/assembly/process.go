@@ -6,6 +6,7 @@ package assembly
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 
 	"github.com/skein-mesh/skein/internal/proc"
@@ -115,4 +116,15 @@ func (p *Process) Run(ctx context.Context, components ...lifecycle.Component) er
 		own = append(own, lifecycle.Func(proc.ReclaimMemory))
 	}
 	return lifecycle.Run(ctx, append(own, components...)...)
+}
+
+// Dashboard runs a dashboard so that its failure does not end the process.
+func Dashboard(page lifecycle.Component, log *slog.Logger) lifecycle.Func {
+	return func(ctx context.Context) error {
+		if err := page.Run(ctx); err != nil {
+			log.ErrorContext(ctx, "the dashboard stopped; presence continues", "error", err)
+		}
+		<-ctx.Done()
+		return nil
+	}
 }

@@ -98,7 +98,8 @@ func listen(ctx context.Context, config *net.ListenConfig, option, address strin
 	listener, err := config.Listen(ctx, "tcp", address)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("port %s is in use; stop the process that uses it, or choose another port with --%s HOST:PORT", address, option)
+		const text = "port %s is in use; stop the process that uses it, or choose another port with --%s HOST:PORT"
+		return nil, fmt.Errorf(text+"%.0w", address, option, err) // wraps the cause without repeating it
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", option, err)
 	}

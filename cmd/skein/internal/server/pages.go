@@ -7,6 +7,7 @@ import (
 
 	"github.com/skein-mesh/skein/dashboard"
 	"github.com/skein-mesh/skein/dashboard/settings"
+	"github.com/skein-mesh/skein/internal/assembly"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -98,6 +99,6 @@ func (s *server) addDashboard(pages *http.ServeMux, members cluster.Membership) 
 	if err != nil {
 		return fmt.Errorf("dashboard: %w", err)
 	}
-	s.components = append(s.components, page)
+	s.components = append(s.components, assembly.Dashboard(page, s.Telemetry.Log))
 	return nil
 }
