@@ -291,7 +291,7 @@ func (d *Drain) admit(c Conn) (handler string, ok bool) {
 func (d *Drain) admitMove(now time.Time, c Conn) bool {
 	handler, ok := d.admit(c)
 	if !ok {
-		d.limit.met(now, ByHandler, handler)
+		d.limit.met(now, byHandler, handler)
 	}
 	return ok
 }
@@ -362,11 +362,11 @@ func (d *Drain) stepDrain(now, since time.Time, stops bool) time.Duration {
 func (d *Drain) sweepOne(now time.Time, c Conn) bool {
 	handler, ok := d.admit(c)
 	if !ok && d.sweep.canWait() {
-		d.limit.met(now, ByHandler, handler)
+		d.limit.met(now, byHandler, handler)
 		return false
 	}
 	if !ok {
-		d.limit.met(now, ByDeadline, handler)
+		d.limit.met(now, byDeadline, handler)
 	}
 	d.end(c, drained)
 	return true

@@ -11,11 +11,11 @@ type Limit uint8
 // The limits, in the order of skein.fleet.v1.PaceLimit.
 const (
 	Unlimited  Limit = iota
-	ByDelay          // a drain waits for load balancers
-	BySpread         // a drain is as fast as its spread allows
-	ByHandler        // clients move as fast as a handler admits them
-	ByDeadline       // a drain has no time left to wait for a handler
-	ByRequests       // the remaining clients wait for replies
+	byDelay          // a drain waits for load balancers
+	bySpread         // a drain is as fast as its spread allows
+	byHandler        // clients move as fast as a handler admits them
+	byDeadline       // a drain has no time left to wait for a handler
+	byRequests       // the remaining clients wait for replies
 )
 
 // String returns the limit for logs.
@@ -26,7 +26,7 @@ func (l Limit) String() string {
 // Pace tells operators what limits the moves.
 type Pace struct {
 	Limit   Limit
-	Handler string        // for ByHandler and ByDeadline
+	Handler string        // for byHandler and byDeadline
 	Left    time.Duration // until the last disconnect of a drain, at the latest
 }
 
@@ -34,7 +34,7 @@ type Pace struct {
 func (d *Drain) Pace(now time.Time) Pace {
 	draining, since := d.Draining()
 	if delay := since.Add(d.cfg().Delay).Sub(now); draining && delay > 0 {
-		return Pace{Limit: ByDelay, Left: delay + d.cfg().longest()}
+		return Pace{Limit: byDelay, Left: delay + d.cfg().longest()}
 	}
 	return d.limit.pace(now, draining)
 }
@@ -67,9 +67,9 @@ func (l *limit) sweeps(s *sweep, deadline time.Time) {
 	l.deadline = deadline
 	switch {
 	case len(s.todo) > 0:
-		l.sweep = BySpread
+		l.sweep = bySpread
 	case len(s.busy) > 0:
-		l.sweep = ByRequests
+		l.sweep = byRequests
 	default:
 		l.sweep = Unlimited
 	}

@@ -15,17 +15,17 @@ func TestDurationAndLimitOfADrain(t *testing.T) {
 		took        time.Duration // to a second
 		early, late Limit         // after half a second, and half a second before the end
 	}{
-		"no handler":                   {standard, 300, 0, 3 * s, BySpread, BySpread},
-		"no handler and many clients":  {standard, 2000, 0, 15 * s, BySpread, BySpread},
-		"a slow handler":               {standard, 300, 100 * ms, 30 * s, ByHandler, ByHandler},
-		"a handler that is too slow":   {standard, 300, s, 44 * s, ByHandler, ByDeadline},
-		"a handler that is down":       {standard, 300, time.Hour, 44 * s, ByHandler, ByDeadline},
-		"a longer deadline":            {Options{Spread: DefaultSpread, Deadline: time.Hour}, 90, s, 90 * s, ByHandler, ByHandler},
-		"a deadline below the default": {Options{Spread: DefaultSpread, Deadline: 8 * s}, 2000, 0, 6 * s, BySpread, BySpread},
-		"a long spread":                {Options{Spread: 60 * s}, 300, 0, 55 * s, BySpread, BySpread},
-		"the default spread, written":  {Options{Spread: DefaultSpread, SpreadSet: true}, 300, 0, 15 * s, BySpread, BySpread},
-		"a spread is the deadline":     {Options{Spread: 8 * s}, 300, s, 6 * s, ByDeadline, ByDeadline},
-		"a spread with a deadline":     {Options{Spread: 8 * s, Deadline: time.Minute}, 300, 100 * ms, 30 * s, ByHandler, ByHandler},
+		"no handler":                   {standard, 300, 0, 3 * s, bySpread, bySpread},
+		"no handler and many clients":  {standard, 2000, 0, 15 * s, bySpread, bySpread},
+		"a slow handler":               {standard, 300, 100 * ms, 30 * s, byHandler, byHandler},
+		"a handler that is too slow":   {standard, 300, s, 44 * s, byHandler, byDeadline},
+		"a handler that is down":       {standard, 300, time.Hour, 44 * s, byHandler, byDeadline},
+		"a longer deadline":            {Options{Spread: DefaultSpread, Deadline: time.Hour}, 90, s, 90 * s, byHandler, byHandler},
+		"a deadline below the default": {Options{Spread: DefaultSpread, Deadline: 8 * s}, 2000, 0, 6 * s, bySpread, bySpread},
+		"a long spread":                {Options{Spread: 60 * s}, 300, 0, 55 * s, bySpread, bySpread},
+		"the default spread, written":  {Options{Spread: DefaultSpread, SpreadSet: true}, 300, 0, 15 * s, bySpread, bySpread},
+		"a spread is the deadline":     {Options{Spread: 8 * s}, 300, s, 6 * s, byDeadline, byDeadline},
+		"a spread with a deadline":     {Options{Spread: 8 * s, Deadline: time.Minute}, 300, 100 * ms, 30 * s, byHandler, byHandler},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Configure(c.options)
@@ -33,7 +33,7 @@ func TestDurationAndLimitOfADrain(t *testing.T) {
 			inBubble(t, cfg, func(t *testing.T, e *edge) {
 				e.add(c.clients)
 				e.Set(Order, true)
-				if pace := e.Pace(time.Now()); pace.Limit != ByDelay || pace.Left != s+cfg.longest() {
+				if pace := e.Pace(time.Now()); pace.Limit != byDelay || pace.Left != s+cfg.longest() {
 					t.Errorf("at the start: %+v", pace)
 				}
 				advance(cfg.Delay - ms)
@@ -60,7 +60,7 @@ func TestRebalanceWaitsForHandlerWithoutADeadline(t *testing.T) {
 		e.slowDown(time.Second)
 		e.hint(400, 100)
 		advance(100*time.Second + tick)
-		if pace := e.Pace(time.Now()); e.Moved() < 98 || e.Moved() > 100 || pace != (Pace{Limit: ByHandler, Handler: "app"}) {
+		if pace := e.Pace(time.Now()); e.Moved() < 98 || e.Moved() > 100 || pace != (Pace{Limit: byHandler, Handler: "app"}) {
 			t.Errorf("%d moved, %+v", e.Moved(), pace)
 		}
 		e.slowDown(0)
