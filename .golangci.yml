@@ -157,7 +157,7 @@ linters:
       - path: (_test\.go$|^tests/)
         text: Duplicate words|stringsbuilder|SA5011
       # These files are older than the checks, which later versions of the linters pass.
-      - path: ^(cmd/skein/(cli/trace|internal/output/units)|pkg/(conf/size|doctor/load|resources/memory)|tests/process/programs|services/(edge/(presence/core|internal/uplink/calls)|router/presence/presence|presence/(balance/(fleet|flow)|kubernetes/costs/match|overview/processes)))\.go$
+      - path: ^(cmd/skein/(cli/trace|internal/output/units)|pkg/(conf/size|doctor/load|resources/memory)|tests/process/programs|services/(edge/(presence/core|uplink/calls)|router/presence/presence|presence/(balance/(fleet|flow)|kubernetes/costs/match|overview/processes)))\.go$
         text: G115|G118|slicescontains|is unused for linter "gosec"|non-pointer receiver
       # The load generator's arithmetic is on its own small numbers.
       - path: cmd/skein/bench/

@@ -123,8 +123,8 @@ with_race() {
 part_messages() {
   local edge=./services/edge router=./services/router
   with_race -short -p 2 -skip "^TestThousandsOfConnects\$|$properties" \
-    $edge $edge/{hub,longpoll,session,socket} $edge/internal/{latest,replay,sse,uplink} \
-    $router $router/{api,exchange,mesh} $router/internal/{attach,fanout,handover,route,sites,topiclog} \
+    $edge $edge/{hub,longpoll,replay,session,socket,uplink} $edge/internal/{latest,sse} \
+    $router $router/{api,attach,exchange,mesh} $router/internal/{fanout,handover,route,sites,topiclog} \
     ./pkg/{backlog,pump,queue} ./client
 }
 

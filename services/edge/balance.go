@@ -11,8 +11,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/version"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/hints"
-	"github.com/skein-mesh/skein/services/edge/internal/drain"
 )
 
 // handleReportResponse processes the response of a presence instance to a load report.

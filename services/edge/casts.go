@@ -2,10 +2,10 @@ package edge
 
 import (
 	"github.com/skein-mesh/skein/pkg/token"
-	"github.com/skein-mesh/skein/services/edge/internal/callout"
+	"github.com/skein-mesh/skein/services/edge/callout"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
-	"github.com/skein-mesh/skein/services/edge/internal/replay"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
+	"github.com/skein-mesh/skein/services/edge/replay"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"github.com/skein-mesh/skein/services/edge/admit"
+	"github.com/skein-mesh/skein/services/edge/callout"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
-	"github.com/skein-mesh/skein/services/edge/internal/callout"
 )
 
 // connectBackend calls the connect handler. It implements [admit.Backend].

@@ -12,7 +12,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	"github.com/skein-mesh/skein/services/edge/internal/uplink"
+	"github.com/skein-mesh/skein/services/edge/uplink"
 )
 
 // This file shows operators a conflict between the built-in namespaces and the rules of the routers. The

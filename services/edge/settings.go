@@ -5,8 +5,8 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/admit"
-	"github.com/skein-mesh/skein/services/edge/internal/callout"
-	"github.com/skein-mesh/skein/services/edge/internal/drain"
+	"github.com/skein-mesh/skein/services/edge/callout"
+	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/longpoll"

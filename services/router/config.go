@@ -15,9 +15,9 @@ import (
 	"github.com/skein-mesh/skein/pkg/daemon"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/router/api"
+	"github.com/skein-mesh/skein/services/router/attach"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/internal/attach"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
+	"github.com/skein-mesh/skein/services/router/handlers"
 	"github.com/skein-mesh/skein/services/router/mesh"
 )
 

@@ -23,8 +23,8 @@ import (
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router"
+	"github.com/skein-mesh/skein/services/router/handlers"
 	"github.com/skein-mesh/skein/services/router/history"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
 )
 
 // fleet has routers and edges in one bubble of virtual time.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
+	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
 // movingTime is how long an edge counts as moving clients after its last call.

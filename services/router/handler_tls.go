@@ -16,7 +16,7 @@ import (
 	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
+	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
 // toHandlers returns how to connect to backends. With handler-tls-ca, backends of both transports

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/internal/attach"
+	"github.com/skein-mesh/skein/services/router/attach"
 )
 
 // Poll implements skein.mesh.v1. It passes the request to the edge of the session.

@@ -13,7 +13,7 @@ import (
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/admin"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
+	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
 // proxy returns the configuration of the calls to backends.

@@ -8,7 +8,7 @@ import (
 	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/node"
-	"github.com/skein-mesh/skein/services/router/internal/handlers"
+	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
 // settings is what follows from the reloadable options. It is immutable, and a reload replaces it.

@@ -17,8 +17,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/rpc"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/router/attach"
 	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/internal/attach"
 )
 
 // Sizes of a page of connections or topics.

@@ -14,7 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/internal/attach"
+	"github.com/skein-mesh/skein/services/router/attach"
 )
 
 // maxUser is the maximum length of a user, in bytes.

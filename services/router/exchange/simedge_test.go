@@ -9,7 +9,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
-// edge simulates services/edge/internal/uplink. It has one stream to each router, adopts the view
+// edge simulates services/edge/uplink. It has one stream to each router, adopts the view
 // that most routers report, registers its topics with their owners, and keeps messages in
 // order across view changes.
 type edge struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 

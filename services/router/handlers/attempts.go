@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/wait"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/phx"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // Limits of a response of a backend.

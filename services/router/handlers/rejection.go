@@ -13,7 +13,7 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
 // rejectionOf returns the rejection that an error of a backend means, or nil. gRPC

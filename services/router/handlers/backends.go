@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
-	"github.com/skein-mesh/skein/services/router/internal/handlers/internal/webhook"
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 

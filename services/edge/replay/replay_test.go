@@ -14,7 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/edge/hub"
-	"github.com/skein-mesh/skein/services/edge/internal/replay"
+	"github.com/skein-mesh/skein/services/edge/replay"
 )
 
 // owner has a history with epoch 1. It responds when the test calls respond.

@@ -32,7 +32,7 @@ func TestOpenAPIHasEveryPathAndField(t *testing.T) {
 			}
 		}
 	}
-	text, _ := os.ReadFile("../../../../../../docs/handlers.openapi.json")
+	text, _ := os.ReadFile("../../../../../docs/handlers.openapi.json")
 	if err := json.Unmarshal(text, &document); err != nil {
 		t.Fatal(err)
 	}
