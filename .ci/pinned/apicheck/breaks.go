@@ -32,6 +32,7 @@ func breaks(old, now *module) []string {
 // called. apidiff compares the fields and methods only of types in the package itself, and all
 // other types by their names. So a type with a released alias gets the package and name of that
 // alias. Any other internal type becomes an unexported type of from, whose name may change.
+// A public type is renamed only if the release knows it by nothing but an alias in another package.
 func (m *module) seenFrom(from *types.Package, release *module) (restore func()) {
 	aliases := map[*types.TypeName]*types.TypeName{}
 	for _, p := range slices.Concat(m.public, []*types.Package{from}) { // the last alias wins
@@ -43,9 +44,10 @@ func (m *module) seenFrom(from *types.Package, release *module) (restore func())
 		}
 	}
 	saved := map[*types.TypeName]types.TypeName{}
-	for _, p := range m.internal {
+	for _, p := range slices.Concat(m.internal, m.public) {
 		for _, t := range typeNames(p) {
-			if t.IsAlias() {
+			moved := aliases[t] != nil && aliases[t].Pkg() != p && !release.exports(t)
+			if t.IsAlias() || !isInternal(p.Path()) && !moved {
 				continue
 			}
 			home, name := from, "internal"+t.Name()

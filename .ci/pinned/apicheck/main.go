@@ -3,7 +3,7 @@
 //	apicheck CHECKOUT RELEASE...
 //
 // It fails if a released name has changed, if a new package is public, or if a release's external tests or programs no
-// longer compile. A type may move to an internal package if an alias stays behind, and back.
+// longer compile. A type may move to another package if an alias stays behind, and back.
 //
 //	apicheck -list FOLDER CHECKOUT
 //

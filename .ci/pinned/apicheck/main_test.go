@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -94,6 +95,23 @@ func TestATypeMayReturnFromItsInternalPackage(t *testing.T) {
 	})
 	if err := check(io.Discard, write(t, release), []string{old}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestATypeMayMoveToAPublicPackage(t *testing.T) {
+	old, place := write(t, release), strings.ReplaceAll(point, "Point", "Place")
+	for declaration, want := range map[string]string{
+		place:                                    "<nil>",
+		"type Place struct{ X, Y int }":          "Point.Sum: removed",
+		strings.ReplaceAll(place, "int", "uint"): "Point.X: changed from int to uint",
+	} {
+		now := write(t, release, map[string]string{
+			"geo/geo.go":      head + "import \"m/client\"\ntype Point = client.Place\n" + rest,
+			"client/place.go": "package client\n" + declaration,
+		})
+		if got := fmt.Sprint(check(io.Discard, now, []string{old})); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", declaration, got, want)
+		}
 	}
 }
 
