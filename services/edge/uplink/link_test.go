@@ -14,7 +14,8 @@ func TestOnlyTheFirstRouterMustBeCompatible(t *testing.T) {
 	u := &Uplink{cfg: Config{Version: "1.2.0"}, core: newBench(t).core}
 	hello := &meshv1.Hello{Id: "r1", Incarnation: 1, Version: "2.1.0"}
 	starting := &receiver{link: &link{uplink: u}, stream: newRouterStream(true, 1<<20, nil)}
-	if err := starting.greet(hello); err == nil || !strings.Contains(err.Error(), "router r1: versions 1.2.0 and 2.1.0 do not work together") {
+	const want = "router r1: versions 1.2.0 and 2.1.0 do not work together"
+	if err := starting.greet(hello); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("an edge that starts: %v", err)
 	}
 	running := &receiver{link: &link{uplink: u, target: target{id: "r1"}}, stream: newRouterStream(false, 1<<20, nil)}
