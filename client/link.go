@@ -42,6 +42,7 @@ type link struct {
 	used    time.Time                // when the latest call began
 	trip    time.Duration            // a faster call lowers it, and a slower check raises it
 	checked chan struct{}            // is closed when calls can stop waiting for the check; nil without one
+	gauged  *grpc.ClientConn
 	closed  bool
 }
 
@@ -67,6 +68,9 @@ func (l *link) Invoke(ctx context.Context, method string, req, resp any, options
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
 		l.measure(a.sent.Load(), err)
 	}
+	if status.Code(err) == codes.DeadlineExceeded {
+		l.gauge() //nolint:contextcheck // it serves later calls
+	}
 	return err
 }
 
@@ -81,6 +85,25 @@ func (l *link) measure(sent *time.Time, err error) {
 	l.trip = min(l.trip, time.Since(*sent))
 }
 
+// gauge times a health check, once for each connection, if the router seems distant. It may only have been busy,
+// and calls with a short timeout would then never wait for a check.
+func (l *link) gauge() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	conn := l.current
+	if l.trip <= headStart || l.gauged == conn || l.closed || conn.GetState() != connectivity.Ready {
+		return
+	}
+	l.gauged = conn
+	l.checks.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), maxTrip) //nolint:forbidigo // it serves later calls
+		defer cancel()
+		sent := time.Now()
+		_, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{})
+		l.measure(&sent, err)
+	})
+}
+
 // NewStream implements [grpc.ClientConnInterface]. A stream needs no check, because it can be opened again.
 func (l *link) NewStream(
 	ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption,
@@ -92,23 +115,8 @@ func (l *link) NewStream(
 		release()
 		return nil, err
 	}
-	return &measuredStream{stream, l, new(time.Now())}, nil
-}
-
-// measuredStream lets a client that has only subscribed know the round trip at its first publish.
-type measuredStream struct {
-	grpc.ClientStream
-
-	link *link
-	sent *time.Time // nil after the first response
-}
-
-// RecvMsg implements [grpc.ClientStream].
-func (s *measuredStream) RecvMsg(m any) error {
-	err := s.ClientStream.RecvMsg(m)
-	s.link.measure(s.sent, err)
-	s.sent = nil
-	return err
+	l.gauge() //nolint:contextcheck // it serves later calls
+	return stream, nil
 }
 
 // prepare begins a check after a pause, and returns what a call has to wait for, or nil.
@@ -149,7 +157,9 @@ func (l *link) check(patience time.Duration, checked chan<- struct{}) {
 	})
 	replaced := wait.Sleep(silent, patience) && l.trySecond(silent, proceed)
 	var took time.Duration
-	if !replaced {
+	if replaced {
+		l.gauge()
+	} else {
 		l.use(first)
 		took = min(time.Since(began), maxTrip)
 	}

@@ -143,6 +143,49 @@ func TestPublishesAfterAPauseArriveOnce(t *testing.T) {
 	}
 }
 
+func TestASlowBeginningDoesNotPassForADistantRouter(t *testing.T) {
+	for name, c := range map[string]struct {
+		first      time.Duration // until the first response
+		subscribes bool
+		failures   int
+	}{
+		"a publish expires":      {first: time.Second},
+		"a subscription is slow": {first: time.Second, subscribes: true},
+		"a publish is slow":      {first: 800 * time.Millisecond, failures: 1},
+	} {
+		wake := sync.OnceFunc(func() { time.Sleep(c.first) }) // virtual time
+		router := &fake{
+			publish: func(context.Context, *routerv1.PublishRequest) (*routerv1.PublishResponse, error) {
+				wake()
+				return &routerv1.PublishResponse{}, nil
+			},
+			subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
+				wake()
+				message := &routerv1.SubscribeResponse_Message{Message: &routerv1.Message{Topic: "t"}}
+				return stream.Send(&routerv1.SubscribeResponse{Kind: message})
+			},
+		}
+		withFakes(t, map[string]*fake{"a": router}, func(t *testing.T, n *network) {
+			w := watch(t, n, client.Options{Timeout: 900 * time.Millisecond})
+			defer w.Close()
+			if c.subscribes {
+				for range w.Subscribe(t.Context(), client.Subscription{Topics: []string{"t"}}) {
+					break
+				}
+			} else {
+				w.Publish(t.Context(), "t", "e", nil)
+			}
+			for i := range 3 {
+				time.Sleep(6 * time.Second) // virtual time
+				w.connections()[len(w.connections())-1].fate.Store(new("dropped"))
+				if _, err := w.Publish(t.Context(), "t", "e", nil); err != nil && i >= c.failures {
+					t.Errorf("%s: after pause %d: %v", name, i, err)
+				}
+			}
+		})
+	}
+}
+
 func TestABusyClientChecksNothing(t *testing.T) {
 	var messages atomic.Int64
 	withFakes(t, counting(&messages), func(t *testing.T, n *network) {

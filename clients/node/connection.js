@@ -1,6 +1,7 @@
 // The connection to one router. It follows the same rules as in the Go client (client/link.go).
 
 import { performance } from "node:perf_hooks";
+import { Readable } from "node:stream";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import grpc from "@grpc/grpc-js";
 
@@ -25,6 +26,12 @@ const withoutResponse = [grpc.status.CANCELLED, grpc.status.DEADLINE_EXCEEDED, g
  */
 const trips = new Map();
 
+/** @type {(client: grpc.Client, options: grpc.CallOptions, done: () => void) => grpc.ClientUnaryCall} */
+function checkHealth(client, options, done) {
+  const empty = () => Buffer.alloc(0);
+  return client.makeUnaryRequest("/grpc.health.v1.Health/Check", empty, empty, {}, options, done);
+}
+
 /**
  * Connection selects the gRPC client for each call.
  *
@@ -40,6 +47,8 @@ export class Connection {
   #current;
   /** @type {Map<grpc.Client, number>} calls, streams and checks of each open client; one more for the current one */
   #users = new Map();
+  /** @type {grpc.Client | undefined} */
+  #gauged;
   #used = 0;
   #closed = false;
   /** @type {(() => void) | undefined} is set during a check */
@@ -81,10 +90,26 @@ export class Connection {
       onSent();
     }));
     const client = this.#acquire(this.#current);
-    return call.once("metadata", measure).once("status", ({ code }) => {
+    call.once("metadata", measure);
+    if (call instanceof Readable) call.once("metadata", () => this.#gauge());
+    return call.once("status", ({ code }) => {
       if (!withoutResponse.includes(code)) measure(); // an error comes without metadata
+      if (code === grpc.status.DEADLINE_EXCEEDED) this.#gauge();
       this.#release(client);
     });
+  }
+
+  /**
+   * #gauge times a health check, once for each client, if the router seems distant. It may only have been busy, and
+   * calls with a short timeout would then never wait for a check.
+   * @returns {void}
+   */
+  #gauge() {
+    if (this.#trip <= HEAD_START || this.#gauged === this.#current || this.#closed) return;
+    if (this.#current.getChannel().getConnectivityState(false) !== READY) return;
+    this.#gauged = this.#current;
+    const deadline = Date.now() + MAX_TRIP;
+    this.start((client, credentials) => checkHealth(client, { credentials, deadline }, () => {}), () => {});
   }
 
   /**
@@ -155,8 +180,7 @@ export class Connection {
       this.#use(first);
       this.#endCheck?.();
     };
-    const empty = () => Buffer.alloc(0);
-    const call = first.makeUnaryRequest("/grpc.health.v1.Health/Check", empty, empty, {}, { credentials }, responded);
+    const call = checkHealth(first, { credentials }, responded);
     this.#waiting = new Set();
     this.#overdue = false;
     this.#endCheck = () => {
@@ -185,7 +209,9 @@ export class Connection {
       const state = channel.getConnectivityState(true);
       channel.watchConnectivityState(state, Infinity, () => process.nextTick(watch)); // outside of gRPC's own update
       if (state === READY || state === TRANSIENT_FAILURE) this.#use(second);
-      if (state === READY) this.#endCheck?.();
+      if (state !== READY) return;
+      this.#endCheck?.();
+      this.#gauge();
     };
     watch();
   }

@@ -88,6 +88,21 @@ test("a distant router is checked only after a long pause", async (t) => {
   assert.deepEqual(checks, [0, 0, 1]);
 });
 
+test("slow confirmations cause one check, which finds out whether the router is distant", async (t) => {
+  const { address } = await network(t, "intact");
+  const client = new Client([address]);
+  t.after(() => client.close());
+  const calls = t.mock.method(grpc.Client.prototype, "makeUnaryRequest");
+  let now = 0;
+  t.mock.method(performance, "now", () => (now += 2000));
+  for (const topic of ["a", "b"]) {
+    await new Promise((onSubscribed, reject) => {
+      client.subscribe({ topics: [topic], onSubscribed }).next().catch(reject);
+    });
+  }
+  assert.equal(calls.mock.callCount(), 1);
+});
+
 for (const fate of ["intact", "dropped"]) {
   test(`close lets a publish finish that waits for the check, with the connection ${fate}`, async (t) => {
     const { address, forget } = await network(t, fate);

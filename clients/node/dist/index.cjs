@@ -5,31 +5,34 @@ __getOwnPropDesc(from,key))||desc.enumerable})}return to};var __toESM=(mod,isNod
 value:mod,enumerable:true}):target,mod));var __toCommonJS=mod=>__copyProps(__defProp({},"__esModule",{value:true}),mod);var index_exports={};__export(index_exports,{Client:()=>Client,SkeinError:()=>SkeinError,handlerService:()=>handlerService});module.exports=__toCommonJS(index_exports);var import_node_module=require("node:module");var import_node_process=require("node:process");try{if(typeof require==="function")require("node:process")}catch{globalThis.
 require=(0,import_node_module.createRequire)(import_node_process.execPath)}var import_promises=require("node:timers/promises");var FIRST_PAUSE=50;var MAX_PAUSE=2e3;async function pause(times,deadline,signal){const longest=Math.min(FIRST_PAUSE*
 2**times,MAX_PAUSE);const wait=longest/2*(1+Math.random());const left=deadline-Date.now();await(0,import_promises.setTimeout)(Math.max(0,Math.min(wait,left)),void 0,
-{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);var QUIET_TRIPS=30;
-var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.connectivityState;
-var withoutResponse=[import_grpc_js.default.status.CANCELLED,import_grpc_js.default.status.DEADLINE_EXCEEDED,import_grpc_js.default.status.UNAVAILABLE];var trips=new Map;
-var Connection=class{#address;#open;#metadata;#current;#users=new Map;#used=0;#closed=false;#endCheck;#waiting;#overdue=false;constructor(address,open,metadata){
+{signal}).catch(()=>{});return wait<left&&!signal?.aborted}var import_node_os=require("node:os");var import_grpc_js2=__toESM(require("@grpc/grpc-js"),1);var import_proto_loader=require("@grpc/proto-loader");var import_node_perf_hooks=require("node:perf_hooks");var import_node_stream=require("node:stream");var import_node_timers=require("node:timers");var import_grpc_js=__toESM(require("@grpc/grpc-js"),1);
+var QUIET_TRIPS=30;var MIN_QUIET=1e3;var MAX_QUIET=5e3;var HEAD_START=250;var MAX_TRIP=1e3;var CONNECT_TIMEOUT=2e3;var{READY,TRANSIENT_FAILURE}=import_grpc_js.default.
+connectivityState;var withoutResponse=[import_grpc_js.default.status.CANCELLED,import_grpc_js.default.status.DEADLINE_EXCEEDED,import_grpc_js.default.status.UNAVAILABLE];
+var trips=new Map;function checkHealth(client,options,done){const empty=()=>Buffer.alloc(0);return client.makeUnaryRequest("/grpc.health.v1.Health/Check",empty,
+empty,{},options,done)}var Connection=class{#address;#open;#metadata;#current;#users=new Map;#gauged;#used=0;#closed=false;#endCheck;#waiting;#overdue=false;constructor(address,open,metadata){
 this.#address=address;this.#open=open;this.#metadata=metadata;this.#current=this.#acquire(open({}))}get#trip(){return trips.get(this.#address)??MAX_TRIP}start(begin,onSent){
 let sent=-Infinity;const measure=()=>trips.set(this.#address,Math.min(this.#trip,import_node_perf_hooks.performance.now()-sent));const call=begin(this.#current,
-this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();trips.set(this.#address,this.#trip);onSent()}));const client=this.#acquire(this.#current);return call.
-once("metadata",measure).once("status",({code})=>{if(!withoutResponse.includes(code))measure();this.#release(client)})}#credentials(onSent){return import_grpc_js.default.
-credentials.createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.now();const left=deadline-
-now;const paused=Math.abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&trips.has(this.#address))
-this.#check(this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)return send();
-return new Promise(resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(()=>{waiting.
-delete(proceed);this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){
-const first=this.#acquire(this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.
-now();timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(
-this.#address,Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const empty=()=>Buffer.
-alloc(0);const call=first.makeUnaryRequest("/grpc.health.v1.Health/Check",empty,empty,{},{credentials},responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=
-()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)
-return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));signal.addEventListener("abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(
-second)));const channel=second.getChannel();const watch=()=>{if(signal.aborted)return;const state=channel.getConnectivityState(true);channel.watchConnectivityState(
-state,Infinity,()=>process.nextTick(watch));if(state===READY||state===TRANSIENT_FAILURE)this.#use(second);if(state===READY)this.#endCheck?.()};watch()}#use(client){
-this.#acquire(client);this.#release(this.#current);this.#current=client;for(const proceed of this.#waiting??[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){
-this.#users.set(client,(this.#users.get(client)??0)+1);return client}#release(client){const users=(this.#users.get(client)??0)-1;this.#users.set(client,users);if(users>
-0)return;this.#users.delete(client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){if(!this.#closed||this.#waiting?.
-size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
+this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();trips.set(this.#address,this.#trip);onSent()}));const client=this.#acquire(this.#current);call.
+once("metadata",measure);if(call instanceof import_node_stream.Readable)call.once("metadata",()=>this.#gauge());return call.once("status",({code})=>{if(!withoutResponse.
+includes(code))measure();if(code===import_grpc_js.default.status.DEADLINE_EXCEEDED)this.#gauge();this.#release(client)})}#gauge(){if(this.#trip<=HEAD_START||this.#gauged===
+this.#current||this.#closed)return;if(this.#current.getChannel().getConnectivityState(false)!==READY)return;this.#gauged=this.#current;const deadline=Date.now()+
+MAX_TRIP;this.start((client,credentials)=>checkHealth(client,{credentials,deadline},()=>{}),()=>{})}#credentials(onSent){return import_grpc_js.default.credentials.
+createFromMetadataGenerator((_,done)=>{onSent();done(null,this.#metadata)})}afterCheck(deadline,send,late){const now=Date.now();const left=deadline-now;const paused=Math.
+abs(now-this.#used)>Math.min(Math.max(QUIET_TRIPS*this.#trip,MIN_QUIET),MAX_QUIET);this.#used=now;if(paused&&!this.#endCheck&&trips.has(this.#address))this.#check(
+this.#trip+Math.min(HEAD_START,left/4));const waiting=this.#waiting;const hasty=left<=3*this.#trip;if(!waiting||hasty&&!this.#overdue)return send();return new Promise(
+resolve=>{const proceed=()=>{(0,import_node_timers.clearTimeout)(timer);resolve(send())};const timer=(0,import_node_timers.setTimeout)(()=>{waiting.delete(proceed);
+this.#overdue=true;resolve(late(left<=CONNECT_TIMEOUT));this.#finishClosing()},Math.min(left,CONNECT_TIMEOUT));waiting.add(proceed)})}#check(patience){const first=this.#acquire(
+this.#current);const checking=new AbortController;let sent=Infinity;let timer;const credentials=this.#credentials(()=>{sent=import_node_perf_hooks.performance.now();
+timer??=(0,import_node_timers.setTimeout)(()=>this.#trySecond(checking.signal),patience)});const responded=()=>{if(checking.signal.aborted)return;trips.set(this.#address,
+Math.min(Math.max(this.#trip,import_node_perf_hooks.performance.now()-sent),MAX_TRIP));this.#use(first);this.#endCheck?.()};const call=checkHealth(first,{credentials},
+responded);this.#waiting=new Set;this.#overdue=false;this.#endCheck=()=>{this.#endCheck=void 0;checking.abort();(0,import_node_timers.clearTimeout)(timer);call.
+cancel();this.#release(first)}}#trySecond(signal){if(signal.aborted)return;const second=this.#acquire(this.#open({"grpc.use_local_subchannel_pool":1}));signal.addEventListener(
+"abort",()=>(0,import_node_timers.setImmediate)(()=>this.#release(second)));const channel=second.getChannel();const watch=()=>{if(signal.aborted)return;const state=channel.
+getConnectivityState(true);channel.watchConnectivityState(state,Infinity,()=>process.nextTick(watch));if(state===READY||state===TRANSIENT_FAILURE)this.#use(second);
+if(state!==READY)return;this.#endCheck?.();this.#gauge()};watch()}#use(client){this.#acquire(client);this.#release(this.#current);this.#current=client;for(const proceed of this.#waiting??
+[])proceed();this.#waiting=void 0;this.#finishClosing()}#acquire(client){this.#users.set(client,(this.#users.get(client)??0)+1);return client}#release(client){const users=(this.#users.
+get(client)??0)-1;this.#users.set(client,users);if(users>0)return;this.#users.delete(client);client.close()}close(){if(this.#closed)return;this.#closed=true;this.#finishClosing()}#finishClosing(){
+if(!this.#closed||this.#waiting?.size)return;this.#endCheck?.();this.#release(this.#current)}};var descriptors_default={"nested":{"skein":{"nested":{"router":{"nested":{"v1":{"options":{"go_package":"github.com/skein-mesh/skein/proto/gen/skein/router/v1;r\
 outerv1"},"nested":{"RouterService":{"methods":{"Publish":{"requestType":"PublishRequest","responseType":"PublishResponse"},"PublishBatch":{"requestType":"Publi\
 shBatchRequest","responseType":"PublishBatchResponse"},"Subscribe":{"requestType":"SubscribeRequest","responseType":"SubscribeResponse","responseStream":true},"\
 History":{"requestType":"HistoryRequest","responseType":"HistoryResponse"},"Disconnect":{"requestType":"DisconnectRequest","responseType":"DisconnectResponse"},
