@@ -208,6 +208,9 @@ func (r *Router) leave(ctx context.Context) error {
 	} else {
 		log.WarnContext(ctx, "leave timeout reached, stopping although some edges or routers may still publish here", "after", time.Since(began))
 	}
+	if r.sites != nil && !last {
+		r.sites.state.Leave()
+	}
 	r.handlers.Finish()
 	if !last {
 		r.dismissCallers(ctx, dismissTime)

@@ -24,6 +24,16 @@ var (
 	twoSites  = []string{inMemory, inMemory}
 )
 
+func stopWithoutBridge(w *world, here, there *site) {
+	owner := here.owner(rooms[0])
+	w.network.cut(owner.host, firstRedis, true)
+	time.Sleep(12 * time.Second) // virtual time: a notice at the beginning is too early
+	here.openPrefix()
+	w.verify()
+	there.send(2)
+	here.restart(owner)
+}
+
 // losses are short ways to lose a message without a notice. Applications are in the site here.
 // The site there is the same one if the world has no other.
 var losses = []struct {
@@ -39,6 +49,8 @@ var losses = []struct {
 		there.send(2)
 		here.cutRedis(firstRedis, false)
 	}},
+	{"an owner stops while it alone lacks the bridge", twoSites, stopWithoutBridge},
+	{"the same with a shared store", []string{secondRedis, secondRedis}, stopWithoutBridge},
 	{"a previous owner receives from the bridge sooner than the owner", twoSites, overtakeOwner},
 	{"a previous owner without Redis receives from the bridge sooner than the owner", []string{secondRedis, inMemory}, func(w *world, here, there *site) {
 		here.reconfigure(func(s *size) { s.redis = inMemory })

@@ -45,15 +45,30 @@ func (s *Sites) overlaps(owners []name) bool {
 	return !slices.ContainsFunc(owners, func(n name) bool { return !s.senders.knows(n, s.self) })
 }
 
-// Complete reports whether the history of a topic may be handed over. The own status proves
-// how far the subscription has come.
+// Complete reports whether the history of a topic may be handed over.
 func (s *Sites) Complete(topic string) bool {
-	if s.c.Bridge.Problem() != "" || s.groups[ring.Group(topic)].refused.Load() {
+	return s.current() && !s.groups[ring.Group(topic)].refused.Load()
+}
+
+// current reports whether the bridge works. The own status proves how far the subscription has come.
+func (s *Sites) current() bool {
+	if s.c.Bridge.Problem() != "" {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Since(s.reached) < meetTime
+}
+
+// Leave is called when other routers own all topics. Subscribers normally learn of a gap when the bridge returns, which
+// this router will not see. The next owners may have had no gap, and only a cursor reveals that a history has ended.
+func (s *Sites) Leave() {
+	if s.current() {
+		return
+	}
+	for group := range ring.Groups {
+		s.c.Router.SiteInterrupted(group)
+	}
 }
 
 // Adopt returns the latest publishes of other sites for a history that was handed over. It
