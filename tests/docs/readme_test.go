@@ -11,7 +11,7 @@ import (
 	"github.com/skein-mesh/skein/tests/wsclient"
 )
 
-// readmeBackend saves the Python of the README as it is printed, and uses both of its routes.
+// readmeBackend saves the Python of the README as it is printed, and uses all its routes.
 func readmeBackend(r *reader) {
 	page, err := os.ReadFile(filepath.Join(process.Root(), readme))
 	if err != nil {
@@ -52,4 +52,6 @@ func readmeBackend(r *reader) {
 	receive(`"phx_reply"`, `"ok"`)
 	shell.paste(r.t, "curl --fail --request POST http://127.0.0.1:8000/orders\n")
 	receive(`"message"`, `"A new order"`)
+	send(`["1","3","chat:1","phx_leave",{}]`)
+	r.expect("flask run", `/skein/leave HTTP/1.1" 200`)
 }
