@@ -3,6 +3,8 @@
 package deploy
 
 import (
+	"net/http/cgi"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -51,6 +53,30 @@ func TestGoClientInheritsNoDependencyOfTheServices(t *testing.T) {
 		go mod tidy && go build && cat go.mod third_party/skein/go.mod && go mod graph | grep ^`+module, projects)
 	if !strings.Contains(modules, "google.golang.org/grpc") || regexp.MustCompile(`k8s\.io|envoyproxy|hashicorp|gofiber`).MatchString(modules) {
 		t.Errorf("the backend requires:\n%s", modules)
+	}
+}
+
+// TestGoClientFromAGitURL follows the manual in a new module, with the latest commit on a local git server.
+func TestGoClientFromAGitURL(t *testing.T) {
+	t.Parallel()
+	folder := t.TempDir()
+	printed(t, "sh", "-ec", `git clone --quiet --bare --shared . "$0"
+		git -C "$0" update-ref refs/heads/main "$(git rev-parse HEAD)"`, filepath.Join(folder, "skein"))
+	server := httptest.NewServer(&cgi.Handler{
+		Path: filepath.Join(printed(t, "git", "--exec-path"), "git-http-backend"),
+		Env:  []string{"GIT_PROJECT_ROOT=" + folder, "GIT_HTTP_EXPORT_ALL=1"},
+	})
+	defer server.Close()
+	commands := regexp.MustCompile("git config [^`]*").FindString(read(t, filepath.Join(root, "docs/install.md")))
+	required := printed(t, "sh", "-ec", `export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
+		export GOMODCACHE="$0/modules" GOFLAGS="$GOFLAGS -modcacherw" GOSUMDB=off
+		export GIT_CONFIG_GLOBAL="$0/gitconfig" GIT_ALLOW_PROTOCOL=http
+		mkdir "$0/app" && cd "$0/app" && go mod init app
+		echo 'package main; import "`+module+`/client"; var _ client.Client; func main() {}' >main.go
+		`+strings.ReplaceAll(commands, "https://git.example", server.URL)+`
+		go build && cat go.mod`, folder)
+	if !strings.Contains(required, module+" v") {
+		t.Errorf("go.mod does not require the client:\n%s", required)
 	}
 }
 

@@ -23,6 +23,7 @@ func blocksOf(page string, begins ...string) []ref {
 // order, and opens the web page that they create in a browser.
 func startedFleet(r *reader) {
 	first, second, third := r.open("first"), r.open("second"), r.open("third")
+	r.next(first) // copies the browser client
 	r.next(first)
 	r.next(second)
 	r.browse("http://127.0.0.1:8080/#ada")

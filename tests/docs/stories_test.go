@@ -19,7 +19,8 @@ const readme = "README.md"
 // stories run their blocks unchanged.
 var stories = []story{
 	{"getting started", slices.Concat(
-		blocksOf("docs/getting-started.md", "skein dev", "mkdir -p ../my-page", "curl http://127.0.0.1:5002/v1/publish"),
+		blocksOf("docs/install.md", "mkdir -p ../my-app"),
+		blocksOf("docs/getting-started.md", "skein dev", "cd ../my-app", "curl http://127.0.0.1:5002/v1/publish"),
 		blocksOf("docs/try-a-fleet.md", "make build", "bin/skein members", "edge=$(bin/skein conns",
 			"bin/skein verify", `bin/skein drain "$edge" --undo`),
 		[]ref{{"docs/backends.md", "skein publish room:1"}, {"docs/traces.md", "skein trace room:lobby"}},

@@ -91,7 +91,7 @@ var endless = []struct{ command, sign string }{
 	{"bin/skein verify ", "All clients have joined"},
 	{"skein dev ", "is up"},
 	{"flask run ", "Running on"},
-	{"npx vite ", "8080"},
+	{"python3 -u -m http.server ", "8080"},
 }
 
 // sign reports whether a command is endless, and what it writes when it is ready.

@@ -9,15 +9,10 @@ import (
 
 // Each block of code begins with a comment that names its file.
 func TestGuideQuotesTheExample(t *testing.T) {
-	blocks := regexp.MustCompile("(?s)```(?:python|js|yaml)\n(.*?)\n(.*?)```").FindAllStringSubmatch(read(t, "docs/your-web-app.md"), -1)
+	blocks := regexp.MustCompile("(?s)```python\n(.*?)\n(.*?)```").FindAllStringSubmatch(read(t, "docs/outbox.md"), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the guide has no code")
 	}
-	worker := regexp.MustCompile("(?s)```python\n(# inbox/.*?)\n(.*?)```").FindStringSubmatch(read(t, "docs/outbox.md"))
-	if worker == nil {
-		t.Fatal("docs/outbox.md does not quote the example")
-	}
-	blocks = append(blocks, worker)
 	indentation := regexp.MustCompile(`(?m)^ +`)
 	for _, block := range blocks {
 		file, code := "examples/python-inbox/"+strings.TrimLeft(block[1], "#/ "), block[2]

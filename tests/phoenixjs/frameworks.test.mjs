@@ -139,24 +139,22 @@ test("a socket with a fallback returns to WebSocket after a time without a netwo
   assert.ok(await page.evaluate(() => window.socket.conn instanceof WebSocket));
 });
 
-for (const guide of ["clients/js/README.md", "docs/never-miss-a-message.md"]) {
-  test(`the first example of ${guide} runs as it is printed, and its channel carries bytes`, async (t) => {
-    const { network, page } = await open(t, "/");
-    const [, code] = read(`../../${guide}`).match(/^import { SkeinClient }.*?\n(.*?)```/ms);
-    await page.evaluate(`(async () => {
-      const { SkeinClient } = await import("/client.js");
-      const [getToken, userId] = [() => "${sign({ sub: "ada" })}", "ada"];
-      const [loadMessages, show] = [() => (window.seen = ["loaded"]), ({ text }) => seen.push(text)];
-      ${code.replace(/wss?:\/\/[^"]*/, `${network.url}/open`)}
-      const direct = new SkeinClient("ws://${fleet.edges[0].host}/open");
-      direct.connect();
-      const bytes = direct.join("room:1");
-      bytes.on("größe", (buffer) => (window.bytes = [...new Uint8Array(buffer)]));
-      while (seen.length < 2) await new Promise(requestAnimationFrame);
-      await client.close();
-      await bytes.send("größe", Uint8Array.of(0, 255));
-    })()`);
-    await page.waitForFunction(() => window.bytes);
-    assert.deepEqual(await page.evaluate(() => [window.seen, window.bytes]), [["loaded", "Hello"], [0, 255]]);
-  });
-}
+test("the first example of the README runs as it is printed, and its channel carries bytes", async (t) => {
+  const { network, page } = await open(t, "/");
+  const [, code] = read("../../clients/js/README.md").match(/^import { SkeinClient }.*?\n(.*?)```/ms);
+  await page.evaluate(`(async () => {
+    const { SkeinClient } = await import("/client.js");
+    const [getToken, userId] = [() => "${sign({ sub: "ada" })}", "ada"];
+    const [loadMessages, show] = [() => (window.seen = ["loaded"]), ({ text }) => seen.push(text)];
+    ${code.replace(/wss?:\/\/[^"]*/, `${network.url}/open`)}
+    const direct = new SkeinClient("ws://${fleet.edges[0].host}/open");
+    direct.connect();
+    const bytes = direct.join("room:1");
+    bytes.on("größe", (buffer) => (window.bytes = [...new Uint8Array(buffer)]));
+    while (seen.length < 2) await new Promise(requestAnimationFrame);
+    await client.close();
+    await bytes.send("größe", Uint8Array.of(0, 255));
+  })()`);
+  await page.waitForFunction(() => window.bytes);
+  assert.deepEqual(await page.evaluate(() => [window.seen, window.bytes]), [["loaded", "Hello"], [0, 255]]);
+});

@@ -27,7 +27,7 @@ const fleet = new Fleet({
     `token_keys: ${keyFile}`,
     block("rules.md", "check_origin:"),
     block("limits.md", "pushes_per_second:"),
-    `${block("backends.md", "user:{sub}")}  - topics: "room:*"`,
+    'namespaces: [{topics: "room:*"}]',
   ].join("\n"),
 });
 before(() => fleet.start());
@@ -43,22 +43,6 @@ function connect(t, sub) {
   t.after(() => client.close());
   return client;
 }
-
-test("a message to one user reaches all tabs of that user, and nobody else can join", async (t) => {
-  const join = new Function("socket", "userId", "show", `${block("backends.md", "inbox.join()")}\nreturn inbox`);
-  const shown = [];
-  const inboxes = ["ada", "ada", "bob"].map((user) => {
-    return join(connect(t, user).socket, user, ({ text }) => shown.push(`${user}: ${text}`));
-  });
-  await eventually("the joins", () => inboxes.every((inbox) => inbox.isJoined()));
-  await assert.rejects(connect(t, "bob").join("user:ada"), { response: { reason: "not allowed for this user" } });
-
-  const { topic, event, payload } = JSON.parse(block("backends.md", '"user:ada"').replace("POST /v1/publish", ""));
-  await fleet.publish(topic, event, payload);
-  await fleet.publish("user:bob", event, { text: "last" });
-  await eventually("three notifications", () => shown.length >= 3);
-  assert.deepEqual(shown.sort(), [`ada: ${payload.text}`, `ada: ${payload.text}`, "bob: last"]);
-});
 
 test("a client that joins a pattern receives only the topic with that name", async (t) => {
   const { channel } = await connect(t, "ada").join("room:*");

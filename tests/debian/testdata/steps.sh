@@ -10,7 +10,10 @@ rules='namespaces:
   - {topics: "news:*"}'
 
 server_starts() {
-  printf '%s\n' 'sse: true' "$rules" >skein.yaml
+  # The program that creates a token key is not installed yet. The service must be able to read the installed secret.
+  (umask 077 && echo "whsec_$(head -c 32 /dev/urandom | base64)" | tee token.key >handler.secret)
+  block one-server.md handler_secret_file | grep ^handler_secret_file >skein.yaml
+  printf '%s\n' 'sse: true' "$rules" >>skein.yaml
   follow one-server.md 'apt install'
   not systemctl --quiet is-active "${fleet[@]}"
   connect
@@ -68,6 +71,7 @@ server_ends_tls() {
   systemctl restart skein
   curl --silent --show-error --fail --cacert ca.crt https://localhost/readyz
   systemctl disable --now skein
+  rm /etc/skein/{token.key,handler.secret}
 }
 
 fleet_starts() {

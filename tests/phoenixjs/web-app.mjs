@@ -1,0 +1,204 @@
+// Builds the app of the manual's first four pages as they are printed, and uses it in Chromium. Each test continues
+// with what the earlier ones have left. The pages have fixed ports, so tests/docs runs this file in its namespaces.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { after, before, test } from "node:test";
+import { Browser } from "./browser.mjs";
+import { eventually } from "./wait.mjs";
+
+/** @typedef {import("playwright-core").Page} Page */
+
+/** @type {(page: string, language: string) => string[]} */
+function blocks(page, language) {
+  const text = readFileSync(new URL(`../../docs/${page}.md`, import.meta.url), "utf8");
+  return [...text.matchAll(/```(\w+)\n(.*?)```/gs)].filter((match) => match[1] === language).map((match) => match[2]);
+}
+
+/** @type {(commands: string) => string} */
+const sh = (commands) => execFileSync("bash", ["-ec", commands], { encoding: "utf8", stdio: "pipe" });
+
+/** @type {Map<string, () => Promise<unknown>>} */
+const stops = new Map();
+
+/**
+ * start runs a server, and returns its process id when a URL responds.
+ * @type {(command: string, url: string) => Promise<number>}
+ */
+async function start(command, url) {
+  const child = spawn("bash", ["-c", `exec ${command}`], { stdio: "inherit" });
+  const exited = once(child, "exit");
+  stops.set(command, () => {
+    child.kill();
+    return exited;
+  });
+  await eventually(`${command} is ready`, () => {
+    assert.equal(child.exitCode, null);
+    return fetch(url).then((response) => response.status < 500, () => false);
+  });
+  return child.pid;
+}
+
+async function stopAll() {
+  await browser.closeTabs();
+  for (const stop of stops.values()) await stop();
+}
+
+/** @type {(page: Page, text: string) => Promise<void>} */
+async function say(page, text) {
+  await page.fill("input", text);
+  await page.press("input", "Enter");
+}
+
+/** @type {(page: Page, selector: string, text: string) => Promise<void>} */
+const shows = (page, selector, text) => page.locator(selector, { hasText: text }).waitFor();
+
+/** @type {(page: Page, ...lines: string[]) => Promise<void>} */
+async function lists(page, ...lines) {
+  for (const line of lines) await shows(page, "li", line);
+  assert.equal(await page.locator("li").count(), lines.length);
+}
+
+const browser = new Browser();
+const [secrets, servers] = blocks("your-web-app", "sh");
+const [flask, serve] = servers.split("\n");
+const [rules] = blocks("your-web-app", "yaml");
+const backend = blocks("your-web-app", "python").join("\n");
+const [app, ready] = ["http://127.0.0.1:8000", "http://127.0.0.1:4000/readyz"];
+const notice = "app: Your export is ready";
+/** @type {Page} */
+let ada;
+/** @type {Page} */
+let bob;
+
+// Skein and its doctor would warn about the variables of the tests.
+for (const name of Object.keys(process.env)) if (name.startsWith("SKEIN_")) delete process.env[name];
+
+before(() => browser.start());
+after(async () => {
+  await stopAll();
+  await browser.stop();
+});
+
+test("the first page chats without a backend", async (t) => {
+  t.after(stopAll);
+  const [dev, page, publish] = blocks("getting-started", "sh");
+  const [files, server] = page.split(/^(?=python3)/m);
+  sh(blocks("install", "sh")[1] + files);
+  process.chdir("../my-app");
+  await start(dev, ready);
+  await start(server, "http://127.0.0.1:8080");
+  ada = await browser.page("http://127.0.0.1:8080/#ada");
+  bob = await browser.page("http://127.0.0.1:8080/#bob");
+  await shows(bob, "output", "ada");
+  await say(ada, "hi");
+  sh(publish);
+  await lists(bob, "ada: hi", "curl: hello");
+});
+
+test("users log in, see each other and chat", async () => {
+  sh(secrets);
+  writeFileSync("skein.yaml", rules);
+  writeFileSync("app.py", backend.replace("+ 600", "+ 5")); // tokens expire during the tests
+  writeFileSync("static/chat.js", `${blocks("your-web-app", "js").join("")}window.client = client`);
+  await start(flask, app);
+  await start(serve, ready);
+  ada = await browser.page(`${app}/login/ada`);
+  bob = await browser.page(`${app}/login/bob`);
+  await shows(ada, "output", "Bob");
+  await say(ada, " ");
+  await shows(ada, "strong", "invalid message");
+  sh("flask notify ada");
+  await say(ada, "one");
+  await lists(ada, notice, "ada: one");
+  await lists(bob, "ada: one");
+});
+
+test("topics and handlers are private", async () => {
+  const eve = await browser.page(`${app}/login/eve`);
+  await shows(eve, "strong", "not your room");
+  const reasons = await eve.evaluate(() => Promise.all(["user:ada", "team:blue", "other"].map((topic) => {
+    const channel = window.client.join(topic);
+    return new Promise((resolve) => channel.onChange(() => channel.error && resolve(channel.error.reason)));
+  })));
+  assert.deepEqual(reasons, ["not allowed for this user", "not allowed for this user", "unmatched topic"]);
+  assert.equal((await eve.request.get(`${app}/messages/room:1`)).status(), 403);
+  const data = { caller: { user: "ada", topic: "room:1" } };
+  const headers = { "webhook-timestamp": (Date.now() / 1000).toFixed(), "webhook-signature": "v1,AAAA" };
+  assert.equal((await eve.request.post(`${app}/skein/join`, { data, headers })).status(), 400);
+  await eve.close();
+});
+
+test("a page renews its token on the open socket", async () => {
+  const [socket] = await Promise.all([bob.waitForEvent("websocket"), bob.reload()]);
+  await socket.waitForEvent("framesent", ({ payload }) => payload.includes('"skein:token"'));
+});
+
+test("a retry is stored once, and a page that was offline gets it from the history", async () => {
+  await lists(bob, "ada: one");
+  await bob.route("**/messages/*", (route) => route.abort());
+  await bob.evaluate(() => window.client.disconnect());
+  const send = () => ada.evaluate(() => window.client.join("room:1").send("message", { text: "two" }, { key: "k" }));
+  assert.deepEqual([await send(), await send()], [{ id: 3 }, { id: 3 }]);
+  await bob.evaluate(() => window.client.connect());
+  await lists(bob, "ada: one", "ada: two");
+  await bob.unrouteAll();
+});
+
+test("a restart loses no message", async () => {
+  await stops.get(serve)();
+  await say(ada, "three");
+  assert.throws(() => sh("flask notify bob"), /ConnectionError/); // only onLoad can bring this notice
+  await start(serve, ready);
+  await lists(bob, "ada: one", "ada: two", "ada: three", notice);
+});
+
+test("a message waits while the database fails", async () => {
+  sh("mv chat.db away.db");
+  const [socket] = await Promise.all([ada.waitForEvent("websocket"), ada.reload()]);
+  const failed = socket.waitForEvent("framereceived", ({ payload }) => payload.includes("unavailable"));
+  await say(ada, "four");
+  await failed;
+  sh("mv away.db chat.db");
+  await shows(bob, "li", "ada: four");
+});
+
+// tests/debian installs the files and runs the service.
+test("the production settings work behind TLS, with API keys", async () => {
+  await stopAll();
+  sh(`rm chat.db token.key handler.secret\n${secrets}`);
+  const printed = sh(blocks("one-server", "sh")[0]);
+  const [appKey, operatorKey] = printed.match(/skein_\S+/g);
+  const hashes = printed.match(/[0-9a-f]{64}/g);
+  const settings = blocks("one-server", "yaml")[0].replace(/[0-9a-f]{64}/g, () => hashes.shift())
+    .replaceAll("/etc/skein", process.cwd()).replaceAll("app.example", "localhost");
+  writeFileSync("skein.yaml", rules.replace(/^(token_keys|handler_secret_file):.*\n/gm, "") + settings);
+  writeFileSync("app.py", backend);
+  sh("skein keys certs localhost --dir .");
+  writeFileSync("nginx.conf", `daemon off; pid pid; events {} http { access_log off; server {
+    listen 127.0.0.1:443 ssl; ssl_certificate localhost.crt; ssl_certificate_key localhost.key;
+    location / { proxy_pass ${app}; } ${blocks("one-server", "nginx")[0]} } }`);
+  process.env.SKEIN_CONFIG = "skein.yaml";
+  await start(`env SKEIN_API_KEY=${appKey} ${flask}`, app);
+  await start('nginx -e stderr -p "$PWD" -c nginx.conf', "http://127.0.0.1:443");
+  const pid = await start("skein serve", ready);
+  sh(`skein serve check; MAINPID=${pid} skein serve reload`); // as systemctl reload does, without an API key
+  delete process.env.SKEIN_CONFIG;
+
+  ada = await browser.page("https://localhost/login/ada", { ignoreHTTPSErrors: true });
+  await say(ada, "live");
+  await lists(ada, "ada: live");
+  sh(`SKEIN_API_KEY=${appKey} flask notify ada`);
+  await lists(ada, "ada: live", notice);
+  const doctor = () => sh(`SKEIN_API_KEY=${operatorKey} skein doctor || true`);
+  await eventually("doctor finds nothing", () => doctor().includes("Nothing is wrong"));
+  assert.throws(() => sh("flask notify ada"), /401/);
+});
+
+test("a logout closes the client", async () => {
+  assert.equal(await ada.evaluate(async () => (await fetch("/logout", { method: "POST" })).status), 200);
+  await ada.waitForFunction(() => window.client.state === "closed");
+  assert.deepEqual(browser.complaints.filter((text) => text.startsWith("exception")), []);
+});
