@@ -15,6 +15,8 @@ import (
 	"github.com/skein-mesh/skein/pkg/resources"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/mesh"
 )
 
 // exchangeOptions returns the options of the exchange that follow from the namespaces.
@@ -143,4 +145,22 @@ func (r *Router) awaitHistories(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// historyReader reads histories at the routers that own their topics.
+type historyReader struct {
+	*counts // of the subscriptions that resume
+
+	mesh *mesh.Mesh
+	has  func(topic string) bool
+}
+
+var _ fanout.ResumeCounter = (*historyReader)(nil)
+
+// Has implements [api.Histories].
+func (r *historyReader) Has(topic string) bool { return r.has(topic) }
+
+// Read implements [api.Histories].
+func (r *historyReader) Read(ctx context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+	return r.mesh.ReadHistory(ctx, req, r.has)
 }

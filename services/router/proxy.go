@@ -2,7 +2,6 @@ package router
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -47,8 +46,8 @@ func (r *Router) registerProxy() {
 	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))
 	handlerv1.RegisterChannelHandlerServer(server, r.handlers)
 	handlerv1.RegisterEventServiceServer(server, r.handlers)
-	meshv1.RegisterHandlerLoadServiceServer(server, &handlerLoad{handlers: r.handlers, moving: map[string]time.Time{}})
-	meshv1.RegisterEdgeListServiceServer(server, edgeList{router: r})
+	meshv1.RegisterHandlerLoadServiceServer(server, r.handlers.LoadService())
+	meshv1.RegisterEdgeListServiceServer(server, r.edges.EdgeList(r.Ready))
 	if r.deps.Solo == nil {
 		meshv1.RegisterProbeServiceServer(server, r.split)
 	}

@@ -161,7 +161,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	}
 	r.server, r.health = rpc.NewServerWithHealth(tel, tel.Log, slices.Concat(common, followed)...)
 	r.setReady(false)
-	histories := &historyReader{counted, x, m, r.hasHistory}
+	histories := &historyReader{counted, m, r.hasHistory}
 	r.sessions = handover.New(handover.Config{
 		ID: self.ID, QueueBytes: int(cfg.SubscriberBytes), Log: tel.Log, View: x.View, Suspects: x.Suspects, Conn: m.Conn,
 		Settled: r.status.Settled,
@@ -182,9 +182,9 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	adminv1.RegisterAdminServiceServer(public, adminService{operators, r.handlers, r.steps})
 	adminv1.RegisterConfigServiceServer(public, operators)
 	r.registerProxy()
-	r.serveOutboxReaders(public, cfg)
+	r.node.AddFindings(api.ServeOutboxReaders(public, deps.Membership, cfg.Fleet, r.sites != nil))
 	meshv1.RegisterHandoverServiceServer(public, r.sessions)
-	meshv1.RegisterMeshServiceServer(public, &meshService{id: self.ID, edges: edges, peers: m, inbound: &r.inbound, history: histories})
+	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{
 			Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests,
@@ -266,11 +266,10 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 	return d, err
 }
 
-// meshService serves edges and peers.
+// meshService passes each call of edges and peers to the package that serves it.
 type meshService struct {
 	meshv1.UnimplementedMeshServiceServer
 
-	id      string // of this router
 	edges   *attach.Server
 	peers   *mesh.Mesh
 	inbound *atomic.Int64
@@ -285,6 +284,11 @@ func (s *meshService) Attach(stream meshv1.MeshService_AttachServer) error {
 // ReadHistory implements skein.mesh.v1.
 func (s *meshService) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
 	return s.history.Read(ctx, req)
+}
+
+// Poll implements skein.mesh.v1.
+func (s *meshService) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.PollResponse, error) {
+	return s.edges.Poll(ctx, req)
 }
 
 // Peer implements skein.mesh.v1.

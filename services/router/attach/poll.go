@@ -1,4 +1,4 @@
-package router
+package attach
 
 import (
 	"context"
@@ -9,27 +9,26 @@ import (
 	"google.golang.org/grpc/status"
 
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/attach"
 )
 
 // Poll implements skein.mesh.v1. It passes the request to the edge of the session.
-func (s *meshService) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.PollResponse, error) {
+func (s *Server) Poll(ctx context.Context, req *meshv1.PollRequest) (*meshv1.PollResponse, error) {
 	if req.GetEdge() == "" || req.GetSession() == "" {
 		return nil, status.Error(codes.InvalidArgument, "edge and session are required")
 	}
-	response, err := s.edges.Call(ctx, req.GetEdge(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Poll{Poll: req}})
+	response, err := s.Call(ctx, req.GetEdge(), &meshv1.EdgeCall{Call: &meshv1.EdgeCall_Poll{Poll: req}})
 	switch {
 	case err == nil && response.GetPoll() != nil:
 		return response.GetPoll(), nil
 	case err == nil:
 		return nil, status.Error(codes.Aborted, "the edge returned an unexpected answer")
-	case errors.Is(err, attach.ErrNotAttached):
+	case errors.Is(err, ErrNotAttached):
 		return nil, status.Errorf(codes.NotFound, "edge %q: %v", req.GetEdge(), err)
-	case errors.Is(err, attach.ErrBusy):
+	case errors.Is(err, ErrBusy):
 		return nil, status.Errorf(codes.ResourceExhausted, "edge %q: %v", req.GetEdge(), err)
-	case errors.Is(err, attach.ErrLeaving):
-		return nil, leaving(s.id)
-	case errors.Is(err, attach.ErrLost), errors.Is(err, attach.ErrUnknown):
+	case errors.Is(err, ErrLeaving):
+		return nil, leaving(s.hello.GetId())
+	case errors.Is(err, ErrLost), errors.Is(err, ErrUnknown):
 		return nil, status.Errorf(codes.Aborted, "edge %q: %v", req.GetEdge(), err)
 	}
 	return nil, status.FromContextError(err).Err()

@@ -1,4 +1,4 @@
-package router
+package mesh
 
 import (
 	"context"
@@ -11,39 +11,27 @@ import (
 
 	"github.com/skein-mesh/skein/internal/wait"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/exchange"
-	"github.com/skein-mesh/skein/services/router/internal/fanout"
-	"github.com/skein-mesh/skein/services/router/mesh"
 )
 
 // historyTimeout is the maximum time for which a call waits for the owner of a topic.
 const historyTimeout = 5 * time.Second
 
-// historyReader reads histories at the routers that own their topics.
-type historyReader struct {
-	*counts // of the subscriptions that resume
-
-	exchange *exchange.Exchange
-	mesh     *mesh.Mesh
-	has      func(topic string) bool
-}
-
-var _ fanout.ResumeCounter = (*historyReader)(nil)
-
-// Has implements [api.Histories].
-func (r *historyReader) Has(topic string) bool { return r.has(topic) }
+// historyRetry is the time between two attempts to read.
+const historyRetry = 20 * time.Millisecond
 
 // storeFailed begins the message of an error that no other attempt would avoid.
 const storeFailed = "the history store failed: "
 
-// Read implements [api.Histories] and ReadHistory of skein.mesh.v1. The options of the owner
-// decide whether and where a topic has a history.
-func (r *historyReader) Read(ctx context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
+// ReadHistory reads a history at the router that owns its topic. The options of the owner decide whether and where
+// the topic has a history. Without a reachable owner, it tries again only while hasHistory is true.
+func (m *Mesh) ReadHistory(
+	ctx context.Context, req *meshv1.ReadHistoryRequest, hasHistory func(topic string) bool,
+) (*meshv1.ReadHistoryResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	for {
-		page, owner, err := r.exchange.ReadHistory(ctx, req)
-		conn, reachable := r.mesh.Conn(owner)
+		page, owner, err := m.exchange.ReadHistory(ctx, req)
+		conn, reachable := m.Conn(owner)
 		switch {
 		case err != nil:
 			return nil, status.Error(codes.Unavailable, storeFailed+err.Error())
@@ -58,10 +46,10 @@ func (r *historyReader) Read(ctx context.Context, req *meshv1.ReadHistoryRequest
 			if !ownerChanges(err) {
 				return page, err
 			}
-		case !r.Has(req.GetTopic()):
+		case !hasHistory(req.GetTopic()):
 			return nil, status.Errorf(codes.FailedPrecondition, "topic %q has no history; set history in its namespace, at routers and edges", req.GetTopic())
 		}
-		if !wait.Sleep(ctx, step) {
+		if !wait.Sleep(ctx, historyRetry) {
 			return nil, status.Error(codes.Unavailable, "no router has the history of the topic now; try again")
 		}
 	}

@@ -1,4 +1,4 @@
-package router
+package api
 
 import (
 	"context"
@@ -36,15 +36,18 @@ type outboxReaders struct {
 	roles           string
 }
 
-// serveOutboxReaders registers the service and its findings.
-func (r *Router) serveOutboxReaders(server grpc.ServiceRegistrar, cfg Config) {
-	o := &outboxReaders{membership: r.deps.Membership}
+// ServeOutboxReaders registers the service for the readers of outbox tables, and returns the source of its findings.
+// bridged is set if a bridge connects this site to the others of the named fleet.
+func ServeOutboxReaders(
+	server grpc.ServiceRegistrar, membership cluster.Membership, fleet string, bridged bool,
+) (findings func() []*adminv1.Finding) {
+	o := &outboxReaders{membership: membership}
 	// A row reaches the clients of all sites through any of them. skein dev may have a bridge of its own.
-	if r.sites != nil && o.membership.Self().ID != devRouter {
-		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + cfg.Fleet))}
+	if bridged && o.membership.Self().ID != devRouter {
+		o.sites = []uint32{crc32.ChecksumIEEE([]byte("sites " + fleet))}
 	}
 	routerv1.RegisterOutboxReaderServiceServer(server, o)
-	r.node.AddFindings(o.findings)
+	return o.findings
 }
 
 // CheckIn implements skein.router.v1. It identifies the fleet by its running routers, because

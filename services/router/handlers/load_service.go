@@ -1,4 +1,4 @@
-package router
+package handlers
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/cluster"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
-	"github.com/skein-mesh/skein/services/router/handlers"
 )
 
 // movingTime is how long an edge counts as moving clients after its last call.
@@ -21,10 +20,15 @@ const movingTime = time.Second
 type handlerLoad struct {
 	meshv1.UnimplementedHandlerLoadServiceServer
 
-	handlers *handlers.Proxy
+	handlers *Proxy
 
 	mu     sync.Mutex           // guards moving
 	moving map[string]time.Time // latest call by edge id
+}
+
+// LoadService returns a new service from which edges learn how busy the handlers are.
+func (p *Proxy) LoadService() meshv1.HandlerLoadServiceServer {
+	return &handlerLoad{handlers: p, moving: map[string]time.Time{}}
 }
 
 // GetHandlerLoad implements skein.mesh.v1.
