@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/ring"
@@ -38,7 +39,7 @@ func newExchange(cfg Config, deps Deps, o exchange.Options, r *Router) (*exchang
 	o.ID = self.ID
 	o.Now = time.Now
 	o.BufferBytes = int(cfg.BufferBytes)
-	o.Suspended = suspended
+	o.Suspended = proc.Suspended
 	if deps.store != nil {
 		o.Store = deps.store
 	}

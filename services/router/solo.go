@@ -60,9 +60,9 @@ func (r *Router) latePublishes() *solo.Late {
 	if r.deps.Solo == nil {
 		return nil
 	}
-	stop := &stalls{patience: r.deps.Solo.Patience}
+	stop := &solo.Stalls{Patience: r.deps.Solo.Patience}
 	accepts := func(ctx context.Context, stored bool) bool {
-		return stored && r.deps.Membership.Self().State != cluster.StateLeaving || stop.waitsFor(ctx, r.handlers)
+		return stored && r.deps.Membership.Self().State != cluster.StateLeaving || stop.WaitsFor(ctx, r.handlers)
 	}
 	return &solo.Late{Store: r.deps.store != nil, Accepts: accepts}
 }

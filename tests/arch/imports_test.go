@@ -42,7 +42,7 @@ var heavy = []struct {
 	{"github.com/gofiber/", []string{"services/edge/socket/"}},
 	{"github.com/valyala/", []string{"services/edge/socket/"}},
 	{"github.com/fasthttp/", []string{"services/edge/socket/", "cmd/skein/verify/", "dashboard/", "examples/go-chat/say/"}},
-	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "services/router/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
+	{"golang.org/x/sys/", []string{"internal/proc/", "internal/rawio/", "services/edge/socket/", "cmd/skein/", "pkg/cputime/", "tests/namespaces/"}},
 	{"github.com/prometheus/", []string{".ci/generate/metrics/", "pkg/telemetry/"}},
 	{"go.opentelemetry.io/otel/sdk/", []string{"examples/go-chat/", "pkg/telemetry/", "internal/spantest/"}},
 	{"go.opentelemetry.io/otel/exporters/", []string{"examples/go-chat/", "pkg/telemetry/"}},

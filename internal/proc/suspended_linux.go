@@ -1,4 +1,4 @@
-package router
+package proc
 
 import (
 	"time"
@@ -6,9 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// suspended returns for how long this machine was suspended since it started. The clock
+// Suspended returns for how long this machine was suspended since it started. The clock
 // of package time stops during this time.
-func suspended() time.Duration {
+func Suspended() time.Duration {
 	var monotonic, boot unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &monotonic) != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &boot) != nil {
 		return 0

@@ -1,4 +1,4 @@
-package router
+package solo
 
 import (
 	"testing"
@@ -31,10 +31,10 @@ func TestAStopAcceptsOnlyPublishesThatItMayWaitFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				s, calls := &stalls{patience: 500 * ms}, timedCalls{time.Now(), c.each, c.until}
+				s, calls := &Stalls{Patience: 500 * ms}, timedCalls{time.Now(), c.each, c.until}
 				for _, want := range []time.Duration{c.first, c.second} {
 					began := time.Now()
-					if got := s.waitsFor(t.Context(), calls); got != c.accepted || time.Since(began) != want {
+					if got := s.WaitsFor(t.Context(), calls); got != c.accepted || time.Since(began) != want {
 						t.Errorf("accepted: %t after %v, want %t after %v", got, time.Since(began), c.accepted, want)
 					}
 				}
