@@ -99,13 +99,13 @@ func (r *Router) join(ctx context.Context, started func()) {
 	stranded := func() bool { return seeks && s.Stranded() && len(r.exchange.Edges()) == 0 }
 	prepared := func() bool {
 		found := !seeks || r.exchange.View().GetHash() != 0 || time.Since(began) >= exchange.GatherTime && !s.Stranded()
-		return found && !r.split.outside() && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
+		return found && !r.split.Outside() && r.deps.Joined() && r.mesh.Prepared() && r.sites.ready()
 	}
 	joined := r.await(ctx, JoinTime, prepared)
 	started()
 	mayServe := func() bool {
 		r.unknown.Store(r.unknownToPeers())
-		return !stranded() && !r.split.outside() && !r.unknown.Load()
+		return !stranded() && !r.split.Outside() && !r.unknown.Load()
 	}
 	for !joined && ctx.Err() == nil && !mayServe() {
 		unknown := r.unknown.Load()
@@ -242,14 +242,17 @@ func (r *Router) awaitEdges(ctx context.Context) {
 	r.await(ctx, LeaveTime, func() bool { return !slices.ContainsFunc(r.exchange.Edges(), absent) })
 }
 
+// handshakeTime is how long a connection may delay the stop of a router with its handshake.
+const handshakeTime = time.Second
+
 // dismissCallers closes the gRPC port and sends GOAWAY, after which every gRPC library makes its
 // calls elsewhere. The router serves all calls that still arrive, until the callers have
 // disconnected. The streams of edges and routers stay open.
 func (r *Router) dismissCallers(ctx context.Context, limit time.Duration) {
 	r.draining.Go(r.server.GracefulStop)
-	gone := func() bool { return r.callers.gone(min(handshakeTime, limit/2)) }
+	gone := func() bool { return r.callers.Gone(min(handshakeTime, limit/2)) }
 	// A stream keeps its connection open. It ends only after the GOAWAY, so that its next attempt goes elsewhere.
-	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, gone); r.callers.streams.End(errLeaving) {
+	for end := time.Now().Add(limit); !r.await(ctx, goAwayTime, gone); r.callers.Streams.End(errLeaving) {
 		if time.Now().After(end) {
 			r.deps.Telemetry.Log.WarnContext(ctx, "stopping although some backends are still connected, their calls may fail", "waited", limit)
 			return

@@ -39,6 +39,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/handlers"
 	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/httpapi"
+	"github.com/skein-mesh/skein/services/router/internal/entrance"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
@@ -81,10 +82,10 @@ type Router struct {
 	steps    *steps.Recent
 	exchange *exchange.Exchange
 	status   *ownership.Status
-	split    *splitGuard
+	split    *entrance.SplitGuard
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
-	callers  *callers
+	callers  *entrance.Callers
 	edges    *attach.Server
 	backends *api.Server
 	sessions *handover.Sessions
@@ -120,7 +121,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: newCallers(deps.Listener), started: make(chan struct{})}
+	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: entrance.NewCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.store != nil)
 	counted, err := newCounts(tel.Meter)
@@ -145,10 +146,13 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r.mesh = m
 	r.edges = edges
 	r.sites = sites
-	r.guardSplit()
+	r.split = entrance.NewSplitGuard(deps.Membership, tel.Log, r.started, sites != nil)
+	if deps.Solo == nil { // the only router of a single process takes no part
+		edges.ReportTo(r.split.Groups)
+	}
 	requests := grpccall.NewBudget(resources.MemoryLimit())
-	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.stream)}
-	publishes := &publishStep{counter: r.steps.At(steps.Publish), exchange: x}
+	followed := []grpc.ServerOption{grpc.StatsHandler(r.callers), grpc.ChainStreamInterceptor(r.callers.Stream)}
+	publishes := entrance.NewPublishStep(r.steps.At(steps.Publish), x)
 	chain, err := r.newChain(publishes)
 	if err != nil {
 		return nil, err
@@ -187,7 +191,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{
-			Router: countedService{r.backends, publishes}, Steps: r.steps, Presence: r.presence, Requests: requests,
+			Router: publishes.Counted(r.backends), Steps: r.steps, Presence: r.presence, Requests: requests,
 			LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility), Solo: deps.Solo,
 		}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...); err != nil {
@@ -223,7 +227,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.AddFindings(r.limitFindings)
 	process.AddFindings(r.handlers.Findings)
 	process.AddFindings(r.isolationFindings)
-	process.AddFindings(r.split.findings)
+	process.AddFindings(r.split.Findings)
 	process.AddFindings(r.unknownFindings)
 	process.AddFindings(r.absenceFindings)
 	process.AddFindings(r.standbyFindings)

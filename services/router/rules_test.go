@@ -8,9 +8,11 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/pkg/apikey"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	"github.com/skein-mesh/skein/services/router/internal/entrance"
 )
 
 // This test fails for a new method, so that its author decides who may call it, and how it is served.
@@ -23,18 +25,19 @@ func TestEveryCallHasARule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unserved := maps.Clone(methods)
+	unserved := entrance.Access()
+	maps.DeleteFunc(unserved, func(name string, _ apikey.Rule) bool { return name[0] != '/' }) // whole services
 	for service, info := range r.server.GetServiceInfo() {
 		for _, m := range info.Methods {
 			name := "/" + service + "/" + m.Name
-			row, declared := methods[name]
+			_, declared := unserved[name]
 			delete(unserved, name)
 			switch {
-			case !declared && strings.HasPrefix(service, "skein.") && !betweenServices(name):
-				t.Errorf("%s: add a row to methods in methods.go", name)
-			case !access().Has(name):
-				t.Errorf("%s: add its service to access in methods.go", name)
-			case (m.IsClientStream || m.IsServerStream) && (row.log == audited || row.begin == afterJoin):
+			case !declared && strings.HasPrefix(service, "skein.") && !entrance.BetweenServices(name):
+				t.Errorf("%s: add a row to methods in internal/entrance/methods.go", name)
+			case !entrance.Access().Has(name):
+				t.Errorf("%s: add its service to Access in internal/entrance/methods.go", name)
+			case (m.IsClientStream || m.IsServerStream) && (entrance.IsAudited(name) || entrance.NeedsFleet(name)):
 				t.Errorf("%s: only a unary method can be audited or delayed", name)
 			}
 		}

@@ -1,4 +1,4 @@
-package router
+package entrance
 
 import (
 	"context"
@@ -9,21 +9,17 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
-	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
 )
 
-// handshakeTime is how long a connection may delay the stop of a router with its handshake.
-const handshakeTime = time.Second
-
-// callers follows the gRPC connections of backends and operators, so that a router can send them
+// Callers follows the gRPC connections of backends and operators, so that a router can send them
 // away before it stops. It is the listener and a [stats.Handler] of the server, because gRPC does
 // not list its connections. All methods may be called concurrently.
-type callers struct {
+type Callers struct {
 	net.Listener
 
-	streams rpc.Calls // such as subscriptions
+	Streams rpc.Calls // such as subscriptions
 
 	mu         sync.Mutex           // guards the fields below
 	handshakes map[string]handshake // by remote address; includes those that have failed
@@ -42,17 +38,18 @@ type connection struct{ forgotten sync.Once }
 
 type connectionKey struct{}
 
-func newCallers(listener net.Listener) *callers {
-	return &callers{Listener: listener, handshakes: map[string]handshake{}, open: map[*connection]bool{}}
+// NewCallers follows the connections of a listener.
+func NewCallers(listener net.Listener) *Callers {
+	return &Callers{Listener: listener, handshakes: map[string]handshake{}, open: map[*connection]bool{}}
 }
 
-// betweenServices reports whether only edges, routers and presence instances call a method.
-func betweenServices(method string) bool {
+// BetweenServices reports whether only edges, routers and presence instances call a method.
+func BetweenServices(method string) bool {
 	return strings.HasPrefix(method, "/skein.mesh.") || strings.HasPrefix(method, "/skein.handler.")
 }
 
 // Accept implements [net.Listener].
-func (c *callers) Accept() (net.Conn, error) {
+func (c *Callers) Accept() (net.Conn, error) {
 	const forgetTime = 20 * time.Second // gRPC has ended each handshake by then
 	conn, err := c.Listener.Accept()
 	if err != nil {
@@ -70,7 +67,7 @@ func (c *callers) Accept() (net.Conn, error) {
 }
 
 // closeHandshakes closes the connections whose handshake began before a time. The caller holds mu.
-func (c *callers) closeHandshakes(before time.Time) {
+func (c *Callers) closeHandshakes(before time.Time) {
 	for address, h := range c.handshakes {
 		if h.began.Before(before) {
 			_ = h.conn.Close() // gRPC has closed it already if the handshake failed
@@ -79,9 +76,9 @@ func (c *callers) closeHandshakes(before time.Time) {
 	}
 }
 
-// gone reports whether all callers have disconnected. It closes connections that stay silent for
+// Gone reports whether all callers have disconnected. It closes connections that stay silent for
 // too long, because gRPC sends no GOAWAY while any handshake is in progress.
-func (c *callers) gone(silence time.Duration) bool {
+func (c *Callers) Gone(silence time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closeHandshakes(time.Now().Add(-silence))
@@ -89,7 +86,7 @@ func (c *callers) gone(silence time.Duration) bool {
 }
 
 // TagConn implements [stats.Handler].
-func (c *callers) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
+func (c *Callers) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	conn := &connection{}
@@ -99,25 +96,25 @@ func (c *callers) TagConn(ctx context.Context, info *stats.ConnTagInfo) context.
 }
 
 // HandleConn implements [stats.Handler].
-func (c *callers) HandleConn(ctx context.Context, event stats.ConnStats) {
+func (c *Callers) HandleConn(ctx context.Context, event stats.ConnStats) {
 	if _, ended := event.(*stats.ConnEnd); ended {
 		c.forget(ctx)
 	}
 }
 
 // TagRPC implements [stats.Handler].
-func (c *callers) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
-	if betweenServices(info.FullMethodName) {
+func (c *Callers) TagRPC(ctx context.Context, info *stats.RPCTagInfo) context.Context {
+	if BetweenServices(info.FullMethodName) {
 		c.forget(ctx)
 	}
 	return ctx
 }
 
 // HandleRPC implements [stats.Handler].
-func (*callers) HandleRPC(context.Context, stats.RPCStats) {}
+func (*Callers) HandleRPC(context.Context, stats.RPCStats) {}
 
 // forget stops following the connection of a context. Only the first call needs the lock.
-func (c *callers) forget(ctx context.Context) {
+func (c *Callers) forget(ctx context.Context) {
 	conn, ok := ctx.Value(connectionKey{}).(*connection)
 	if !ok {
 		return
@@ -129,22 +126,10 @@ func (c *callers) forget(ctx context.Context) {
 	})
 }
 
-// stream is a [grpc.StreamServerInterceptor] that adds the streams of callers to c.streams.
-func (c *callers) stream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if betweenServices(info.FullMethod) {
+// Stream is a [grpc.StreamServerInterceptor] that adds the streams of callers to c.Streams.
+func (c *Callers) Stream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if BetweenServices(info.FullMethod) {
 		return handle(service, stream)
 	}
-	return c.streams.Stream(service, stream, info, handle)
-}
-
-// awaitFleet is a [grpc.UnaryServerInterceptor] that delays the methods with [afterJoin].
-func (r *Router) awaitFleet(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if methods[info.FullMethod].begin == afterJoin {
-		select {
-		case <-r.started:
-		case <-ctx.Done():
-			return nil, status.FromContextError(ctx.Err()).Err()
-		}
-	}
-	return handle(ctx, req)
+	return c.Streams.Stream(service, stream, info, handle)
 }

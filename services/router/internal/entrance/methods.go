@@ -1,4 +1,4 @@
-package router
+package entrance
 
 import (
 	"github.com/skein-mesh/skein/pkg/apikey"
@@ -63,8 +63,8 @@ var methods = map[string]method{ //nolint:gochecknoglobals // a constant table
 	adminv1.KeyService_RotateGossipKeys_FullMethodName:  {apikey.Admin, nil, quiet, atOnce},
 }
 
-// access returns the scopes of [methods], and of the calls between services.
-func access() apikey.Rules {
+// Access returns the scopes of [methods], and of the calls between services.
+func Access() apikey.Rules {
 	rules := apikey.Rules{
 		meshv1.MeshService_ServiceDesc.ServiceName:        {Scope: apikey.Mesh},
 		meshv1.HandlerCallService_ServiceDesc.ServiceName: {Scope: apikey.Mesh},
@@ -81,7 +81,11 @@ func access() apikey.Rules {
 	return rules
 }
 
-func isAudited(name string) bool { return methods[name].log == audited }
+// IsAudited reports whether the calls of a method are logged with their caller.
+func IsAudited(name string) bool { return methods[name].log == audited }
+
+// NeedsFleet reports whether the calls of a method wait until a new router has joined.
+func NeedsFleet(name string) bool { return methods[name].begin == afterJoin }
 
 // topicsOf returns the topics of a request. It returns none if the request is not limited
 // to certain topics.

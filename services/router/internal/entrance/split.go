@@ -1,4 +1,4 @@
-package router
+package entrance
 
 import (
 	"cmp"
@@ -34,40 +34,38 @@ const splitInterval = 250 * time.Millisecond
 const splitAdvice = "Give all routers the same join list, gossip key and cluster, and open their gossip ports " +
 	"for TCP and UDP. If they are separate fleets, correct routers of the edges, or give each fleet its own cluster."
 
-// splitGuard acts on the verdicts of [ownership.Groups]: it informs edges and operators, and keeps backends from
+// SplitGuard acts on the verdicts of [ownership.Groups]: it informs edges and operators, and keeps backends from
 // relying on a router that the edges do not serve.
-type splitGuard struct {
+type SplitGuard struct {
 	meshv1.UnimplementedProbeServiceServer
 
-	groups     *ownership.Groups
+	Groups     *ownership.Groups
 	membership cluster.Membership
 	log        *slog.Logger
-	started    <-chan struct{} // see [Router]
+	started    <-chan struct{} // is closed when the router has joined the fleet, or has waited long enough
 
 	streams   rpc.Calls   // of backends
 	edgeless  atomic.Bool // other sites or subscribing backends receive the messages, so no edge is needed
 	logUnused sync.Once
 }
 
-// guardSplit sets r.split. The only router of a single process takes no part.
-func (r *Router) guardSplit() {
-	self := r.deps.Membership.Self()
-	r.split = &splitGuard{
-		groups:     ownership.NewGroups(ring.Member{ID: self.ID, Incarnation: self.Incarnation}, time.Now()),
-		membership: r.deps.Membership, log: r.deps.Telemetry.Log, started: r.started,
+// NewSplitGuard returns the guard of a router. bridged is set if other sites receive its messages.
+func NewSplitGuard(membership cluster.Membership, log *slog.Logger, started <-chan struct{}, bridged bool) *SplitGuard {
+	self := membership.Self()
+	s := &SplitGuard{
+		Groups:     ownership.NewGroups(ring.Member{ID: self.ID, Incarnation: self.Incarnation}, time.Now()),
+		membership: membership, log: log, started: started,
 	}
-	r.split.edgeless.Store(r.sites != nil)
-	if r.deps.Solo == nil {
-		r.edges.ReportTo(r.split.groups)
-	}
+	s.edgeless.Store(bridged)
+	return s
 }
 
 // Run follows gossip, ends the streams of backends while this router refuses them, and logs a split.
-func (s *splitGuard) Run(ctx context.Context) error {
+func (s *SplitGuard) Run(ctx context.Context) error {
 	logged := ownership.Whole
 	for now := range wait.Ticks(ctx, splitInterval) {
-		s.groups.Update(s.routers(), now)
-		v := s.groups.Verdict()
+		s.Groups.Update(s.routers(), now)
+		v := s.Groups.Verdict()
 		if err := s.refusal(v); err != nil {
 			s.streams.End(err)
 		}
@@ -86,7 +84,7 @@ func (s *splitGuard) Run(ctx context.Context) error {
 }
 
 // routers returns those that gossip lists, and this one even if a later process has taken its id.
-func (s *splitGuard) routers() []*meshv1.Member {
+func (s *SplitGuard) routers() []*meshv1.Member {
 	self := s.membership.Self()
 	others := slices.DeleteFunc(slices.Clone(s.membership.Members()), func(m cluster.Member) bool {
 		return m.Role != cluster.RoleRouter || m.ID == self.ID && m.Incarnation == self.Incarnation
@@ -95,26 +93,26 @@ func (s *splitGuard) routers() []*meshv1.Member {
 }
 
 // Probe implements skein.mesh.v1.
-func (s *splitGuard) Probe(_ context.Context, req *meshv1.ProbeRequest) (*meshv1.ProbeResponse, error) {
-	if !s.groups.Probed(req, time.Now()) {
+func (s *SplitGuard) Probe(_ context.Context, req *meshv1.ProbeRequest) (*meshv1.ProbeResponse, error) {
+	if !s.Groups.Probed(req, time.Now()) {
 		return &meshv1.ProbeResponse{}, nil
 	}
-	v := s.groups.Verdict()
+	v := s.Groups.Verdict()
 	outside := v.Standing == ownership.Outside && v.Lasted >= ownership.GatherTime
 	return &meshv1.ProbeResponse{Group: s.routers(), Outside: outside, Attach: v.Invites, Finding: splitFinding(v)}, nil
 }
 
-// outside reports whether all edges serve another group. It first checks whether gossip has just ended that.
-func (s *splitGuard) outside() bool {
-	if s.groups.Verdict().Standing != ownership.Outside {
+// Outside reports whether all edges serve another group. It first checks whether gossip has just ended that.
+func (s *SplitGuard) Outside() bool {
+	if s.Groups.Verdict().Standing != ownership.Outside {
 		return false
 	}
-	s.groups.Update(s.routers(), time.Now())
-	return s.groups.Verdict().Standing == ownership.Outside
+	s.Groups.Update(s.routers(), time.Now())
+	return s.Groups.Verdict().Standing == ownership.Outside
 }
 
 // refusal returns the error for the calls of backends, or nil. While a router starts, they wait for its join.
-func (s *splitGuard) refusal(v *ownership.Verdict) error {
+func (s *SplitGuard) refusal(v *ownership.Verdict) error {
 	if v.Standing != ownership.Outside {
 		return nil
 	}
@@ -136,11 +134,11 @@ func forBackends(method string) bool {
 	return strings.HasPrefix(method, "/skein.router.") || strings.HasPrefix(method, "/skein.presence.")
 }
 
-// unary is a [grpc.UnaryServerInterceptor].
-func (s *splitGuard) unary(
+// Unary is a [grpc.UnaryServerInterceptor].
+func (s *SplitGuard) Unary(
 	ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
 ) (any, error) {
-	v := s.groups.Verdict()
+	v := s.Groups.Verdict()
 	if err := s.refusal(v); err != nil && forBackends(info.FullMethod) {
 		return nil, err
 	}
@@ -160,14 +158,14 @@ func (s *splitGuard) unary(
 	return resp, nil
 }
 
-// stream is a [grpc.StreamServerInterceptor].
-func (s *splitGuard) stream(
+// Stream is a [grpc.StreamServerInterceptor].
+func (s *SplitGuard) Stream(
 	service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
 ) error {
 	if !forBackends(info.FullMethod) {
 		return handle(service, stream)
 	}
-	if err := s.refusal(s.groups.Verdict()); err != nil {
+	if err := s.refusal(s.Groups.Verdict()); err != nil {
 		return err
 	}
 	if info.FullMethod == routerv1.RouterService_Subscribe_FullMethodName {
@@ -177,7 +175,7 @@ func (s *splitGuard) stream(
 }
 
 // warning returns why clients probably miss a message that this router has accepted, or nil.
-func (s *splitGuard) warning(ctx context.Context, v *ownership.Verdict) *string {
+func (s *SplitGuard) warning(ctx context.Context, v *ownership.Verdict) *string {
 	switch {
 	case v.Standing == ownership.Divided:
 		return new(describeSplit(v))
@@ -216,8 +214,9 @@ func splitFinding(v *ownership.Verdict) *adminv1.Finding {
 	})
 }
 
-func (s *splitGuard) findings() []*adminv1.Finding {
-	if f := splitFinding(s.groups.Verdict()); f != nil {
+// Findings describes a split for skein doctor.
+func (s *SplitGuard) Findings() []*adminv1.Finding {
+	if f := splitFinding(s.Groups.Verdict()); f != nil {
 		return []*adminv1.Finding{f}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package router
+package entrance
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"github.com/skein-mesh/skein/services/router/exchange"
 )
 
-// publishStep counts the publishes of backends for skein doctor.
-type publishStep struct {
+// PublishStep counts the publishes of backends for skein doctor.
+type PublishStep struct {
 	counter  *steps.Counter
 	exchange *exchange.Exchange
 
@@ -25,8 +25,13 @@ type publishStep struct {
 	subscribed atomic.Bool
 }
 
-// unary is a [grpc.UnaryServerInterceptor]. It precedes the check of the API key.
-func (p *publishStep) unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// NewPublishStep returns a step that counts in counter.
+func NewPublishStep(counter *steps.Counter, x *exchange.Exchange) *PublishStep {
+	return &PublishStep{counter: counter, exchange: x}
+}
+
+// Unary is a [grpc.UnaryServerInterceptor]. It precedes the check of the API key.
+func (p *PublishStep) Unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	resp, err := handle(ctx, req)
 	switch req.(type) {
 	case *routerv1.PublishRequest, batchRequest:
@@ -48,7 +53,7 @@ type batchResponse interface {
 }
 
 // responded counts the messages of a call that has succeeded.
-func (p *publishStep) responded(req, resp any) {
+func (p *PublishStep) responded(req, resp any) {
 	switch resp := resp.(type) {
 	case *routerv1.PublishResponse:
 		m, _ := req.(*routerv1.PublishRequest)
@@ -61,7 +66,7 @@ func (p *publishStep) responded(req, resp any) {
 	}
 }
 
-func (p *publishStep) count(topic, warning string, failure *routerv1.PublishError) {
+func (p *PublishStep) count(topic, warning string, failure *routerv1.PublishError) {
 	switch {
 	case failure != nil:
 		code := codes.Code(failure.GetCode()) //nolint:gosec // gRPC has 17 codes
@@ -75,7 +80,7 @@ func (p *publishStep) count(topic, warning string, failure *routerv1.PublishErro
 
 // forBackends reports whether backends subscribe to a topic that no client can join. The lookup
 // locks the whole exchange, so one topic stands for all such topics of its second.
-func (p *publishStep) forBackends(topic string) bool {
+func (p *PublishStep) forBackends(topic string) bool {
 	if now := time.Now().Unix(); p.checked.Swap(now) != now {
 		receivers := p.exchange.Topic(topic).Receivers
 		p.subscribed.Store(slices.ContainsFunc(receivers, func(r exchange.Receiver) bool { return r.Reason == exchange.ReasonSubscription }))
@@ -83,12 +88,17 @@ func (p *publishStep) forBackends(topic string) bool {
 	return p.subscribed.Load()
 }
 
+// Counted returns the service for the HTTP API, whose calls do not pass [PublishStep.Unary].
+func (p *PublishStep) Counted(service routerv1.RouterServiceServer) routerv1.RouterServiceServer {
+	return countedService{service, p}
+}
+
 // countedService counts the publishes of the HTTP API. That API counts failed requests itself,
 // because most of them never reach the service.
 type countedService struct {
 	routerv1.RouterServiceServer
 
-	step *publishStep
+	step *PublishStep
 }
 
 // Publish implements skein.router.v1.
