@@ -16,6 +16,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
+	"github.com/skein-mesh/skein/services/router/internal/monitor"
 	"github.com/skein-mesh/skein/services/router/mesh"
 )
 
@@ -115,28 +116,6 @@ func (c Config) storeName() string {
 	return cmp.Or(strings.TrimSuffix(address, "/0"), MemoryStore)
 }
 
-// lossInterval is the time between two log messages about lost histories.
-const lossInterval = 10 * time.Second
-
-// logLosses logs what the queues and the histories in memory have lost, for the last time when ctx ends.
-func (r *Router) logLosses(ctx context.Context) error {
-	log := r.deps.Telemetry.Log
-	var logged exchange.Stats
-	for running := true; running; {
-		running = wait.Sleep(ctx, lossInterval)
-		s := r.exchange.Stats()
-		if n := s.LostHistories - logged.LostHistories; n > 0 {
-			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
-		}
-		if n := s.Evicted - logged.Evicted; n > 0 {
-			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers", "messages", n, "bytes", s.HistoryBytes)
-		}
-		r.countLimits(s)
-		logged = s
-	}
-	return nil
-}
-
 // awaitHistories waits until this leaving router has handed over its histories. It needs no
 // timeout, because the exchange deletes them when the transfer stalls.
 func (r *Router) awaitHistories(ctx context.Context) {
@@ -149,7 +128,7 @@ func (r *Router) awaitHistories(ctx context.Context) {
 
 // historyReader reads histories at the routers that own their topics.
 type historyReader struct {
-	*counts // of the subscriptions that resume
+	*monitor.Counts // of the subscriptions that resume
 
 	mesh *mesh.Mesh
 	has  func(topic string) bool

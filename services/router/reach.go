@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/advertise"
-	"github.com/skein-mesh/skein/internal/checks"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
 
@@ -56,19 +54,4 @@ func (c *firstContact) failed() bool {
 		c.without = time.Now()
 	}
 	return time.Since(c.without) > JoinTime
-}
-
-// unknownFindings describes a router that owns no topics for that reason.
-func (r *Router) unknownFindings() []*adminv1.Finding {
-	if !r.unknown.Load() {
-		return nil
-	}
-	self := r.deps.Membership.Self()
-	return checks.RouterUnknown.Findings(checks.Details{
-		Subject: self.ID,
-		Text:    "other routers have not connected to the router " + self.ID + " at " + self.Address,
-		Meaning: "It owns no topics until they do. It forwards publishes to the routers that it reaches, or refuses them.",
-		Advice: "Set grpc-advertise to an address that all routers and edges reach, or open its port in the firewall. " +
-			"The gossip ports must allow UDP and TCP.",
-	})
 }

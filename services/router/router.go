@@ -42,6 +42,7 @@ import (
 	"github.com/skein-mesh/skein/services/router/internal/entrance"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
+	"github.com/skein-mesh/skein/services/router/internal/monitor"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 	"github.com/skein-mesh/skein/services/router/mesh"
 	"github.com/skein-mesh/skein/services/router/presence"
@@ -83,6 +84,7 @@ type Router struct {
 	exchange *exchange.Exchange
 	status   *ownership.Status
 	split    *entrance.SplitGuard
+	monitor  *monitor.Monitor
 	mesh     *mesh.Mesh
 	streams  rpc.Calls // of both servers
 	callers  *entrance.Callers
@@ -124,11 +126,11 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	r := &Router{deps: deps, steps: steps.NewRecent(tel.Log), callers: entrance.NewCallers(deps.Listener), started: make(chan struct{})}
 	r.settings.Store(first)
 	options := cfg.exchangeOptions(first.topics, deps.store != nil)
-	counted, err := newCounts(tel.Meter)
+	counted, err := monitor.NewCounts(tel.Meter)
 	if err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
-	options.Trace = newSpans(cfg, tel.Tracer, counted)
+	options.Trace = monitor.NewTrace(tel.Tracer, monitor.StoreAttributes(cfg.HistoryStore, cfg.storeName()), counted)
 	r.status = &ownership.Status{Reach: r.storeReach}
 	options.Status = r.status
 	x, sites, err := newExchange(cfg, deps, options, r)
@@ -139,13 +141,17 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	m := mesh.New(x, mesh.Config{Self: hello, QueueBytes: int(cfg.PeerBytes), Membership: deps.Membership, Dial: deps.Dial, Log: tel.Log, Status: r.status})
 	edges := attach.New(x, hello, int(cfg.EdgeBytes), tel.Log)
 	edges.SetRestriction(topicrules.Restriction(first.topics.All()))
-	if err := observe(tel.Meter, x, edges, m); err != nil {
+	if err := monitor.Observe(tel.Meter, x, edges, m); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	r.exchange = x
 	r.mesh = m
 	r.edges = edges
 	r.sites = sites
+	r.monitor = &monitor.Monitor{
+		Membership: deps.Membership, Exchange: x, Status: r.status, Steps: r.steps, Topics: r.topics,
+		Stored: deps.store != nil, Unknown: r.unknown.Load, Log: tel.Log,
+	}
 	r.split = entrance.NewSplitGuard(deps.Membership, tel.Log, r.started, sites != nil)
 	if deps.Solo == nil { // the only router of a single process takes no part
 		edges.ReportTo(r.split.Groups)
@@ -224,16 +230,16 @@ func (r *Router) newNode(cfg Config) *node.Node {
 		process.Share("redis-fleet", cfg.Fleet)
 	}
 	process.Warn(conf.Warnings(&cfg))
-	process.AddFindings(r.limitFindings)
+	process.AddFindings(r.monitor.LimitFindings)
 	process.AddFindings(r.handlers.Findings)
-	process.AddFindings(r.isolationFindings)
+	process.AddFindings(r.monitor.IsolationFindings)
 	process.AddFindings(r.split.Findings)
-	process.AddFindings(r.unknownFindings)
-	process.AddFindings(r.absenceFindings)
-	process.AddFindings(r.standbyFindings)
+	process.AddFindings(r.monitor.UnknownFindings)
+	process.AddFindings(r.monitor.AbsenceFindings)
+	process.AddFindings(r.monitor.StandbyFindings)
 	if r.sites != nil {
 		process.AddFindings(r.sites.bridge.Findings)
-		process.AddFindings(r.sites.findings)
+		process.AddFindings(r.sites.state.Findings)
 		process.AddCertificates(r.sites.bridge.Certificates)
 	}
 	if deps.store != nil {
@@ -241,8 +247,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	}
 	process.AddCertificates(r.handlers.Certificates)
 	if deps.store != nil {
-		process.AddFindings(func() []*adminv1.Finding { return storeFindings(deps.store) })
-		process.AddFindings(func() []*adminv1.Finding { return writerFindings(deps.store) })
+		process.AddFindings(deps.store.Findings)
 	}
 	return process
 }
@@ -265,7 +270,7 @@ func (d Deps) complete(cfg Config) (_ Deps, err error) {
 		}
 	}
 	if d.store != nil {
-		err = observeStore(d.Telemetry.Meter, d.store)
+		err = monitor.ObserveStore(d.Telemetry.Meter, d.store)
 	}
 	return d, err
 }
@@ -307,8 +312,8 @@ func (s *meshService) Peer(stream meshv1.MeshService_PeerServer) error {
 func (r *Router) Run(ctx context.Context) error {
 	defer r.draining.Wait()
 	defer r.server.Stop() // it outlives a listener that fails, so that the router can still leave
-	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.logLosses), r.handlers, lifecycle.Func(r.serve)}
-	components = append(components, lifecycle.Func(r.logAbsences))
+	components := []lifecycle.Component{r.steps, r.presence, lifecycle.Func(r.clock), lifecycle.Func(r.monitor.LogLosses), r.handlers, lifecycle.Func(r.serve)}
+	components = append(components, lifecycle.Func(r.monitor.LogAbsences))
 	if r.inner != nil {
 		components = append(components, r.inner)
 	} else {
@@ -318,7 +323,7 @@ func (r *Router) Run(ctx context.Context) error {
 		components = append(components, lifecycle.Func(r.deps.store.Run))
 	}
 	// This stops before the store, which can take seconds. A router that has left is not isolated.
-	components = append(components, lifecycle.Func(r.logIsolation))
+	components = append(components, lifecycle.Func(r.monitor.LogIsolation))
 	if r.sites != nil {
 		components = append(components, r.sites)
 	}

@@ -2,15 +2,12 @@ package router
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/pkg/bridge"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/ring"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
 	"github.com/skein-mesh/skein/services/router/internal/fanout"
@@ -70,28 +67,6 @@ func (s *otherSites) Run(ctx context.Context) error {
 }
 
 func (s *otherSites) ready() bool { return s == nil || s.state.Ready() }
-
-// findings describes the mistakes that the doctor of one site cannot see in its own processes. They are notes,
-// because a site may be set up or changed before the others.
-func (s *otherSites) findings() (all []*adminv1.Finding) {
-	if s.state.Alone() {
-		all = append(all, checks.UnevenOptions.Finding(checks.Details{
-			Subject: "bridge", Text: "the bridge works, but no other site uses it",
-			Meaning: "Messages and online users stay in this site.",
-			Advice:  "If another site is running, give all sites the same bridge and the same redis-fleet.",
-		}))
-	}
-	for _, site := range s.state.WithOtherRules() {
-		all = append(all, checks.UnevenOptions.Finding(checks.Details{
-			Subject: "namespaces of " + site,
-			Text:    fmt.Sprintf("the routers of site %q have other namespaces than those of this site", site),
-			Meaning: "All sites share the topics, so a topic is only as private as in the weakest site. " +
-				"Clients can resume only in the sites that give it a history.",
-			Advice: "Give all sites the same namespaces. Only handlers, sizes and times may differ.",
-		}))
-	}
-	return all
-}
 
 // Order implements [sites.Router].
 func (s *otherSites) Order(p *meshv1.Publish) {

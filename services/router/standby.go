@@ -3,8 +3,6 @@ package router
 import (
 	"context"
 
-	"github.com/skein-mesh/skein/internal/checks"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
@@ -45,19 +43,4 @@ func (r *Router) logStandby(ctx context.Context, next ownership.State) {
 	case was == ownership.StateStandby:
 		log.InfoContext(ctx, "no other router reaches the history store better, taking topics again")
 	}
-}
-
-// standbyFindings describes the same for skein doctor.
-func (r *Router) standbyFindings() []*adminv1.Finding {
-	if r.status.State() != ownership.StateStandby {
-		return nil
-	}
-	id := r.deps.Membership.Self().ID
-	return checks.RouterStandby.Findings(checks.Details{
-		Subject: id,
-		Text:    "router " + id + " has given up its topics, because other routers reach the history store better",
-		Meaning: "Clients and backends are not affected, but the other routers carry its load.",
-		Advice: "Repair its connection to Redis; its log has the error. " +
-			"It takes its topics back by itself, a few seconds later.",
-	})
 }

@@ -6,14 +6,8 @@ import (
 	"log/slog"
 	"net"
 
-	"go.opentelemetry.io/otel/metric"
-
-	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/conf"
-	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/pkg/redis"
-	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
-	"github.com/skein-mesh/skein/services/router/history"
 	"github.com/skein-mesh/skein/services/router/history/redisstore"
 	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/topiclog"
@@ -80,46 +74,4 @@ func (d Deps) invalidator() historystore.Invalidator {
 		return nil
 	}
 	return d.store.Invalidator
-}
-
-// storeFindings describes the problem and the unsafe settings of a store for skein doctor.
-func storeFindings(s *historystore.Store) (findings []*adminv1.Finding) {
-	text := "the history store is unusable: "
-	findings = s.SetupFindings()
-	if reached, primaries := s.Reach(); 0 < reached && reached < primaries {
-		text = fmt.Sprintf("the history store is unusable for the topics of %d of its %d primaries: ",
-			primaries-reached, primaries)
-	}
-	problem := s.Problem()
-	if problem == "" {
-		return findings
-	}
-	return append(findings, checks.HistoryStoreDown.Finding(checks.Details{
-		Subject: "history-store", Text: text + problem,
-		Meaning: "Publishes to topics with a history fail, and clients that resume may be unable to join them. Other topics are not affected. " +
-			"Routers that can use Redis take over the topics of the others after about 10 s.",
-		Advice: "Check that the Redis server runs, has memory left, permits the commands in docs/redis.md, and has as " +
-			"many replicas as history_wait. Skein connects again within seconds.",
-	}))
-}
-
-// writerFindings names the routers that write to the same histories, although gossip does not list them.
-func writerFindings(s *historystore.Store) []*adminv1.Finding {
-	strangers := s.Writers.Strangers()
-	if len(strangers) == 0 {
-		return nil
-	}
-	return checks.HistoryStoreShared.Findings(checks.Details{
-		Subject: "history-store",
-		Text:    fmt.Sprintf("routers outside this fleet write to the same histories: %q", strangers),
-		Meaning: "In topics with a history, the clients of this fleet also receive the messages of these routers.",
-		Advice: "If they belong to another fleet, give that fleet its own name in redis-fleet. " +
-			"If they belong to this one, repair the network between the routers, or correct their option join.",
-	})
-}
-
-func observeStore(meter metric.Meter, s history.Store) error {
-	all := metrics.New(meter)
-	available := all.Gauge("skein.router.history.available", "", "1 while the history store works")
-	return all.Observe(func(o metric.Observer) { metrics.Bool(o, available, s.Problem() == "") })
 }

@@ -19,7 +19,7 @@ func TestDoctorSaysHowMuchOfTheStoreIsUnusable(t *testing.T) {
 		3: "the history store is unusable: ", // as when it is full
 	} {
 		store.Reach = func() (int, int) { return reached, 3 }
-		if got := storeFindings(store); len(got) != 1 || !strings.HasPrefix(got[0].GetText(), want) {
+		if got := store.Findings(); len(got) != 1 || !strings.HasPrefix(got[0].GetText(), want) {
 			t.Errorf("%d of 3 primaries respond: got %v, want one finding that begins with %q", reached, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"sync/atomic"
@@ -8,12 +8,13 @@ import (
 	"github.com/skein-mesh/skein/pkg/metrics"
 )
 
-// counts has the events that show whether histories keep their promise. The exchange and the API
+// Counts has the events that show whether histories keep their promise. The exchange and the API
 // for backends report them.
-type counts struct{ repetitions, recovered, gaps atomic.Uint64 }
+type Counts struct{ repetitions, recovered, gaps atomic.Uint64 }
 
-func newCounts(meter metric.Meter) (*counts, error) {
-	c, all := &counts{}, metrics.New(meter)
+// NewCounts registers their metrics.
+func NewCounts(meter metric.Meter) (*Counts, error) {
+	c, all := &Counts{}, metrics.New(meter)
 	repetitions := all.Counter("skein.router.repetitions", "", "publishes that were acknowledged and not delivered again, because the history has their key")
 	resumes := all.Counter("skein.router.resumes", "", "topics that subscribing backends resumed at a cursor, by result: recovered, or gap if messages are lost")
 	return c, all.Observe(func(o metric.Observer) {
@@ -24,7 +25,7 @@ func newCounts(meter metric.Meter) (*counts, error) {
 }
 
 // Resumed counts a topic of a subscription with a cursor.
-func (c *counts) Resumed(recovered bool) {
+func (c *Counts) Resumed(recovered bool) {
 	if recovered {
 		c.recovered.Add(1)
 	} else {

@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"context"
@@ -12,11 +12,11 @@ import (
 // isolationInterval is the time between two checks whether this router is cut off.
 const isolationInterval = time.Second
 
-// logIsolation logs when this router begins and ends to refuse publishes, until ctx ends.
-func (r *Router) logIsolation(ctx context.Context) error {
-	log := r.deps.Telemetry.Log
+// LogIsolation logs when this router begins and ends to refuse publishes, until ctx ends.
+func (m *Monitor) LogIsolation(ctx context.Context) error {
+	log := m.Log
 	for isolated := false; wait.Sleep(ctx, isolationInterval); {
-		if r.exchange.Isolated() == isolated {
+		if m.Exchange.Isolated() == isolated {
 			continue
 		}
 		if isolated = !isolated; isolated {
@@ -28,13 +28,13 @@ func (r *Router) logIsolation(ctx context.Context) error {
 	return nil
 }
 
-// isolationFindings describes the same for skein doctor.
-func (r *Router) isolationFindings() []*adminv1.Finding {
-	if !r.exchange.Isolated() {
+// IsolationFindings describes the same for skein doctor.
+func (m *Monitor) IsolationFindings() []*adminv1.Finding {
+	if !m.Exchange.Isolated() {
 		return nil
 	}
 	return checks.RouterCutOff.Findings(checks.Details{
-		Subject: r.deps.Membership.Self().ID, Text: "the router has lost all edges and at least half of the routers",
+		Subject: m.Membership.Self().ID, Text: "the router has lost all edges and at least half of the routers",
 		Meaning: "It refuses publishes and reads of histories, because the fleet may continue without it.",
 		Advice:  "Repair its network. If the other processes have ended, start an edge or another router.",
 	})

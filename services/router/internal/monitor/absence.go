@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"context"
@@ -21,11 +21,11 @@ const absenceAdvice = "Bring its machine back, or power it off and then start on
 	"clients then refetch for the last time. With history-store in Redis, they need not refetch at all."
 
 // absence returns the routers because of which clients refetch. Only histories in memory are affected.
-func (r *Router) absence() ownership.Notice {
-	if r.deps.store != nil || r.topics().HistoryLimits() == nil {
+func (m *Monitor) absence() ownership.Notice {
+	if m.Stored || m.Topics().HistoryLimits() == nil {
 		return ownership.Notice{}
 	}
-	return r.status.Absence()
+	return m.Status.Absence()
 }
 
 // nextRefetch says when clients refetch next.
@@ -39,12 +39,12 @@ func nextRefetch(n ownership.Notice, now time.Time) string {
 	return "in " + max(n.Next.Sub(now), 0).Round(time.Second).String()
 }
 
-// logAbsences logs which routers are absent, and each refetch that they cause, until ctx ends.
-func (r *Router) logAbsences(ctx context.Context) error {
-	log := r.deps.Telemetry.Log
+// LogAbsences logs which routers are absent, and each refetch that they cause, until ctx ends.
+func (m *Monitor) LogAbsences(ctx context.Context) error {
+	log := m.Log
 	var logged ownership.Notice
 	for wait.Sleep(ctx, absenceInterval) {
-		n := r.absence()
+		n := m.absence()
 		next := nextRefetch(n, time.Now())
 		if n.Ends > logged.Ends {
 			log.WarnContext(ctx, "clients refetch their state, because an absent router may have accepted messages "+
@@ -63,10 +63,10 @@ func (r *Router) logAbsences(ctx context.Context) error {
 	return nil
 }
 
-// absenceFindings describes the same for skein doctor, for as long as refetches are scheduled. A fleet that has
+// AbsenceFindings describes the same for skein doctor, for as long as refetches are scheduled. A fleet that has
 // become smaller for good is healthy after that.
-func (r *Router) absenceFindings() []*adminv1.Finding {
-	n, now := r.absence(), time.Now()
+func (m *Monitor) AbsenceFindings() []*adminv1.Finding {
+	n, now := m.absence(), time.Now()
 	if n.Next.IsZero() {
 		return nil
 	}

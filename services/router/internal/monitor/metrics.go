@@ -1,14 +1,15 @@
-package router
+package monitor
 
 import (
 	"go.opentelemetry.io/otel/metric"
 
 	"github.com/skein-mesh/skein/pkg/metrics"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/history"
 )
 
-// queues is implemented by the parts of a router that have send queues.
-type queues interface{ Queued() map[string]int } // bytes by receiver
+// Queues is implemented by the parts of a router that have send queues.
+type Queues interface{ Queued() map[string]int } // bytes by receiver
 
 func sum(bytes map[string]int) (total int) {
 	for _, n := range bytes {
@@ -17,7 +18,8 @@ func sum(bytes map[string]int) (total int) {
 	return total
 }
 
-func observe(meter metric.Meter, x *exchange.Exchange, edges, peers queues) error {
+// Observe registers the metrics of the exchange and its send queues.
+func Observe(meter metric.Meter, x *exchange.Exchange, edges, peers Queues) error {
 	all := metrics.New(meter)
 	publishes := all.Counter("skein.router.publishes", "", "received publishes, by source")
 	deliveries := all.Counter("skein.router.deliveries", "", "messages queued for edges, routers and backends, by reason")
@@ -67,4 +69,11 @@ func observe(meter metric.Meter, x *exchange.Exchange, edges, peers queues) erro
 		metrics.Int(o, histories, s.Histories)
 		metrics.Int(o, historyBytes, s.HistoryBytes)
 	})
+}
+
+// ObserveStore registers the metric of a history store.
+func ObserveStore(meter metric.Meter, s history.Store) error {
+	all := metrics.New(meter)
+	available := all.Gauge("skein.router.history.available", "", "1 while the history store works")
+	return all.Observe(func(o metric.Observer) { metrics.Bool(o, available, s.Problem() == "") })
 }

@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"cmp"
@@ -26,14 +26,14 @@ type storeSpans struct {
 	store  []attribute.KeyValue
 }
 
-// storeAttributes describes history-store, without its credentials.
-func (c Config) storeAttributes() []attribute.KeyValue {
+// StoreAttributes describes the store at an address. name has only its hosts and its path, without credentials.
+func StoreAttributes(address, name string) []attribute.KeyValue {
 	all := []attribute.KeyValue{semconv.DBCollectionName("history")}
-	if c.storeName() == MemoryStore { // a program may have passed a store of its own
+	scheme, _, isURL := strings.Cut(address, "://")
+	if !isURL { // a program may have passed a store of its own
 		return all
 	}
-	scheme, _, _ := strings.Cut(c.HistoryStore, "://")
-	hosts, database, _ := strings.Cut(c.storeName(), "/")
+	hosts, database, _ := strings.Cut(name, "/")
 	if strings.HasSuffix(scheme, "+sentinel") {
 		_, database, _ = strings.Cut(database, "/")
 	}

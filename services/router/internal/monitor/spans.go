@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ type spans struct {
 	storeSpans
 
 	tracer telemetry.Tracer
-	counts *counts
+	counts *Counts
 }
 
 var (
@@ -30,8 +30,9 @@ var (
 	_ topiclog.Trace            = spans{}
 )
 
-func newSpans(cfg Config, tracer telemetry.Tracer, counted *counts) spans {
-	return spans{storeSpans{tracer, cfg.storeAttributes()}, tracer, counted}
+// NewTrace returns the trace for an exchange. store is the result of [StoreAttributes].
+func NewTrace(tracer telemetry.Tracer, store []attribute.KeyValue, counted *Counts) exchange.Trace {
+	return spans{storeSpans{tracer, store}, tracer, counted}
 }
 
 // Order implements [exchange.Trace].

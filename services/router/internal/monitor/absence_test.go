@@ -1,4 +1,4 @@
-package router
+package monitor
 
 import (
 	"log/slog"
@@ -8,14 +8,12 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/namespace"
-	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/pkg/telemetry/logtest"
-	"github.com/skein-mesh/skein/services/router/internal/historystore"
 	"github.com/skein-mesh/skein/services/router/internal/ownership"
 )
 
 // withHistory returns as much of a router as its reports of an absence need.
-func withHistory(t *testing.T, history namespace.History) (*Router, *logtest.Buffer) {
+func withHistory(t *testing.T, history namespace.History) (*Monitor, *logtest.Buffer) {
 	t.Helper()
 	rooms := namespace.Namespace{Topics: "room:*", History: history}
 	rooms.SetDefaults()
@@ -23,18 +21,19 @@ func withHistory(t *testing.T, history namespace.History) (*Router, *logtest.Buf
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, log := &Router{deps: Deps{Telemetry: telemetry.Nop()}, status: &ownership.Status{}}, &logtest.Buffer{}
-	r.deps.Telemetry.Log = slog.New(slog.NewTextHandler(log, nil))
-	r.settings.Store(&settings{topics: topics})
-	return r, log
+	log := &logtest.Buffer{}
+	return &Monitor{
+		Status: &ownership.Status{}, Topics: func() *namespace.Set { return topics },
+		Log: slog.New(slog.NewTextHandler(log, nil)),
+	}, log
 }
 
 var someHistory = namespace.History{Size: 10, TTL: time.Hour, Bytes: 1 << 20}
 
 func TestOperatorsLearnOfAnAbsenceAndOfEachRefetch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		r, log := withHistory(t, someHistory)
-		go func() { _ = r.logAbsences(t.Context()) }()
+		m, log := withHistory(t, someHistory)
+		go func() { _ = m.LogAbsences(t.Context()) }()
 		began, absent := time.Now(), []string{"y", "x"}
 		time.Sleep(absenceInterval / 2) // virtual time
 		for _, step := range []struct {
@@ -54,13 +53,13 @@ func TestOperatorsLearnOfAnAbsenceAndOfEachRefetch(t *testing.T) {
 			{ownership.Notice{Ends: 2, Cause: absent[1:]}, `in memory lack" routers=[x] next_refetch=none`, ""},
 		} {
 			before := len(log.String())
-			r.status.Set(step.notice, false)
+			m.Status.Set(step.notice, false)
 			time.Sleep(2 * absenceInterval) // virtual time
 			if got := log.String()[before:]; strings.Count(got, "\n") != 1 || !strings.Contains(got, step.log) {
 				t.Errorf("got the log %q, want one line with %q", got, step.log)
 			}
 			var got string
-			for _, f := range r.absenceFindings() {
+			for _, f := range m.AbsenceFindings() {
 				got += f.GetText()
 			}
 			if got != step.finding {
@@ -73,10 +72,10 @@ func TestOperatorsLearnOfAnAbsenceAndOfEachRefetch(t *testing.T) {
 func TestAbsenceMattersOnlyToHistoriesInMemory(t *testing.T) {
 	without, _ := withHistory(t, namespace.History{})
 	stored, _ := withHistory(t, someHistory)
-	stored.deps.store = &historystore.Store{}
-	for _, r := range []*Router{without, stored} {
-		r.status.Set(ownership.Notice{Routers: []string{"x"}, Next: time.Now()}, false)
-		if got := r.absenceFindings(); got != nil {
+	stored.Stored = true
+	for _, m := range []*Monitor{without, stored} {
+		m.Status.Set(ownership.Notice{Routers: []string{"x"}, Next: time.Now()}, false)
+		if got := m.AbsenceFindings(); got != nil {
 			t.Errorf("got %v, want no finding", got)
 		}
 	}
