@@ -32,7 +32,9 @@ func (r *Router) newChain(publishes *entrance.PublishStep) (grpccall.Chain, erro
 }
 
 // awaitFleet is a [grpc.UnaryServerInterceptor] that delays the methods that need the fleet.
-func (r *Router) awaitFleet(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (r *Router) awaitFleet(
+	ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (any, error) {
 	if entrance.NeedsFleet(info.FullMethod) {
 		select {
 		case <-r.started:

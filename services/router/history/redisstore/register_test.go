@@ -13,8 +13,10 @@ import (
 	"github.com/skein-mesh/skein/tests/redistest"
 )
 
+type writers = *historystore.Writers
+
 // alone lets a router compare its list with a fleet in which it is the only one.
-func alone(l *historystore.Writers, id string) {
+func alone(l writers, id string) {
 	unlisted := func(ring.Member) meshv1.State { return meshv1.State_STATE_UNSPECIFIED }
 	l.Compare(historystore.Fleet{Self: ring.Member{ID: id, Incarnation: 1}, State: unlisted}, time.Now())
 }
@@ -31,7 +33,7 @@ func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
 			routers := map[string]redisstore.Options{
 				"a": {}, "b": {}, "other fleet": {Fleet: "staging"}, "other cluster": {Cluster: "staging"},
 			}
-			server, lists := address(t), map[string]*historystore.Writers{}
+			server, lists := address(t), map[string]writers{}
 			for id, o := range routers {
 				lists[id] = historystore.NewWriters("")
 				o.Address, o.Writers = server, lists[id]
@@ -52,19 +54,19 @@ func TestRoutersFindThoseWithTheSameHistories(t *testing.T) {
 
 func TestPositionIsAProofOnlyInItsEra(t *testing.T) {
 	t.Parallel()
-	settle := func(l *historystore.Writers, settled bool) {
+	settle := func(l writers, settled bool) {
 		l.Compare(historystore.Fleet{Unsettled: !settled}, time.Now())
 	}
 	for _, c := range []struct {
 		name      string
-		meanwhile func(l *historystore.Writers, readHead func())
+		meanwhile func(l writers, readHead func())
 		continues bool
 	}{
-		{"nothing happens", func(*historystore.Writers, func()) {}, true},
-		{"the view changes unplanned", func(l *historystore.Writers, _ func()) { l.Interrupt() }, false},
-		{"read during a contest", func(l *historystore.Writers, read func()) { settle(l, false); read() }, false},
-		{"read before its end", func(l *historystore.Writers, read func()) { settle(l, false); read(); settle(l, true) }, false},
-		{"read after its end", func(l *historystore.Writers, read func()) { settle(l, false); settle(l, true); read() }, true},
+		{"nothing happens", func(writers, func()) {}, true},
+		{"the view changes unplanned", func(l writers, _ func()) { l.Interrupt() }, false},
+		{"read during a contest", func(l writers, read func()) { settle(l, false); read() }, false},
+		{"read before its end", func(l writers, read func()) { settle(l, false); read(); settle(l, true) }, false},
+		{"read after its end", func(l writers, read func()) { settle(l, false); settle(l, true); read() }, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -26,7 +26,8 @@ func (s *Store) healthFindings() (findings []*adminv1.Finding) {
 	}
 	return append(findings, checks.HistoryStoreDown.Finding(checks.Details{
 		Subject: "history-store", Text: text + problem,
-		Meaning: "Publishes to topics with a history fail, and clients that resume may be unable to join them. Other topics are not affected. " +
+		Meaning: "Publishes to topics with a history fail, and clients that resume may be unable to " +
+			"join them. Other topics are not affected. " +
 			"Routers that can use Redis take over the topics of the others after about 10 s.",
 		Advice: "Check that the Redis server runs, has memory left, permits the commands in docs/redis.md, and has as " +
 			"many replicas as history_wait. Skein connects again within seconds.",

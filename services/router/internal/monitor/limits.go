@@ -39,7 +39,8 @@ func (m *Monitor) LogLosses(ctx context.Context) error {
 			log.WarnContext(ctx, "histories lost while their owner changed, their clients have to reload", "histories", n)
 		}
 		if n := s.Evicted - logged.Evicted; n > 0 {
-			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers", "messages", n, "bytes", s.HistoryBytes)
+			log.WarnContext(ctx, "histories are full, removed messages early; raise history-memory or add routers",
+				"messages", n, "bytes", s.HistoryBytes)
 		}
 		m.countLimits(s)
 		logged = s

@@ -167,7 +167,9 @@ func TestNoLogBeginsBeforeACutOffRouterHasStopped(t *testing.T) {
 func TestFormerOwnerReportsItsDoubtsBeforeItReleasesTheTopic(t *testing.T) {
 	for _, untilMove := range []time.Duration{0, tick, time.Minute} {
 		s := &store{err: errors.New("no response")}
-		f := newFleet(Config{Limits: all, Store: historystore.Adapt(s)}, Config{Limits: all, Store: historystore.Adapt(&store{})})
+		f := newFleet(
+			Config{Limits: all, Store: historystore.Adapt(s)},
+			Config{Limits: all, Store: historystore.Adapt(&store{})})
 		r := f.routers[0]
 		r.publish("t", "a", 0)
 		f.run(untilMove)

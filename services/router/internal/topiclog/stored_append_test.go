@@ -46,7 +46,9 @@ func TestWaitingPublishOvertakesNoneThatWillBeRepeated(t *testing.T) {
 
 func TestOnlyAnAppendDelaysTheReleaseOfItsTopic(t *testing.T) {
 	s := &store{}
-	f := newFleet(Config{Limits: all, Store: historystore.Adapt(s)}, Config{Limits: all, Store: historystore.Adapt(&store{})})
+	f := newFleet(
+		Config{Limits: all, Store: historystore.Adapt(s)},
+		Config{Limits: all, Store: historystore.Adapt(&store{})})
 	r := f.routers[0]
 	r.publish("t", "a", 0)
 	equal(t, "while this router owns the topic", r.AppendsForOthers(), false)

@@ -44,7 +44,9 @@ func TestRelationsBetweenTimes(t *testing.T) {
 		"the heads are read until a previous owner's appends have ended": {
 			longestAppend, topiclog.UnreleasedTime,
 		},
-		"a lease outlasts a failed registration": {2 * (historystore.RegisterInterval + redis.CallTimeout), historystore.Lease},
+		"a lease outlasts a failed registration": {
+			2 * (historystore.RegisterInterval + redis.CallTimeout), historystore.Lease,
+		},
 	} {
 		if r.first > r.second {
 			t.Errorf("%s: that needs %v to be at most %v", reason, r.first, r.second)
