@@ -10,13 +10,16 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/telemetry"
+	"github.com/skein-mesh/skein/pkg/token"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/longpoll"
+	"github.com/skein-mesh/skein/services/edge/replay"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -56,6 +59,15 @@ func (e *Edge) newMounts() ([]socket.Mount, http.Handler, error) {
 	}
 	return mounts, e.pages(), nil
 }
+
+// The interfaces between these parts are released and cannot grow, so the parts look for these methods at run time.
+var (
+	_ protocol.TracedHistories = (*replay.Reader)(nil)
+	_ session.PacedConn        = transport.Outbox(nil)
+	_ session.RevocableTokens  = (*token.Verifier)(nil)
+	_ sse.Expiring             = (*session.Session)(nil)
+	_ transport.EndHandler     = (*session.Session)(nil)
+)
 
 // newMountServer creates the server of a mount.
 func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, error) {

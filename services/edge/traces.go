@@ -19,6 +19,8 @@ import (
 // traces records the requests of clients. It implements [session.Tracer] and [protocol.Recorder].
 type traces struct{ tracer telemetry.Tracer }
 
+var _ protocol.Recorder = traces{}
+
 // tracesOf returns nil if the process never records, so that sessions skip all work for spans.
 func tracesOf(t telemetry.Tracer) session.Tracer {
 	if t == (telemetry.Tracer{}) { // any other one may find its collector later

@@ -30,15 +30,24 @@ type Source interface {
 	ReadHistory(req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
 }
 
-// TracedSource is a [Source] whose calls can continue a trace.
-type TracedSource interface {
+// tracedSource is a [Source] whose calls can continue a trace.
+type tracedSource interface {
 	ReadHistoryWithin(trace []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error))
+}
+
+type untraced struct{ Source }
+
+// ReadHistoryWithin ignores the trace.
+func (s untraced) ReadHistoryWithin(
+	_ []byte, req *meshv1.ReadHistoryRequest, done func(*meshv1.ReadHistoryResponse, error),
+) {
+	s.ReadHistory(req, done)
 }
 
 // Reader reads histories. It implements [hub.Histories]. All methods may be called
 // concurrently.
 type Reader struct {
-	source Source
+	source tracedSource
 	decode func(*meshv1.Broadcast) channel.Broadcast
 
 	mu      sync.Mutex // guards the fields below
@@ -48,7 +57,11 @@ type Reader struct {
 
 // New returns a reader. decode converts the broadcasts of routers.
 func New(source Source, decode func(*meshv1.Broadcast) channel.Broadcast) *Reader {
-	return &Reader{source: source, decode: decode, batches: map[key]*batch{}}
+	traced, ok := source.(tracedSource)
+	if !ok {
+		traced = untraced{source}
+	}
+	return &Reader{source: traced, decode: decode, batches: map[key]*batch{}}
 }
 
 // key identifies reads that one call can serve.
@@ -129,11 +142,7 @@ type call struct {
 func (c *call) next(after uint64) {
 	req := &meshv1.ReadHistoryRequest{Topic: c.key.topic, Epoch: c.epoch, Offset: after, Latest: uint32(c.latest)} //nolint:gosec // a small number
 	done := func(resp *meshv1.ReadHistoryResponse, err error) { c.handle(after, resp, err) }
-	if source, ok := c.reader.source.(TracedSource); ok {
-		source.ReadHistoryWithin(c.trace, req, done)
-	} else {
-		c.reader.source.ReadHistory(req, done)
-	}
+	c.reader.source.ReadHistoryWithin(c.trace, req, done)
 }
 
 // retryInterval is the time between two calls while no router has the history.

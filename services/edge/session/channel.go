@@ -40,6 +40,7 @@ type filter struct {
 
 var (
 	_ hub.Excluder = (*Channel)(nil)
+	_ Watcher      = (*Channel)(nil)
 	_ hub.Follower = (*Channel)(nil)
 )
 

@@ -58,7 +58,10 @@ type Conn interface {
 	UseChunks()
 }
 
-var _ traits.Conn = (*Stream)(nil)
+var (
+	_ traits.Conn          = (*Stream)(nil)
+	_ transport.EndHandler = (*Stream)(nil)
+)
 
 // Stream is the [transport.Conn] of a session, and the [transport.Handler] of a [Conn].
 type Stream struct {
