@@ -14,7 +14,7 @@ func (e *Edge) activity() *fleetv1.Activity {
 		Closed: e.clients.closed(), RejectedJoins: e.clients.rejectedJoins(),
 		RejectedSockets: e.rejections("socket refused"), JoinRejections: e.rejections("join refused"),
 		DeliveryP50Ms: delivery.Quantile(0.5), DeliveryP99Ms: delivery.Quantile(0.99),
-		SlowClients: e.slowest(), Handlers: e.callout.Activity(),
+		SlowClients: e.monitor.Slowest(), Handlers: e.callout.Activity(),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 	"github.com/skein-mesh/skein/services/edge/internal/rights"
 	"github.com/skein-mesh/skein/services/edge/internal/traits"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
@@ -59,16 +60,19 @@ func (p *mountServer) authorize(ctx context.Context, r *handshake.Request) (sess
 		const body = "this edge is not ready, try another one"
 		return session.Client{}, handshake.Refusal{Status: http.StatusServiceUnavailable, Body: body}
 	}
-	ctx = p.edge.within(ctx, r)
+	if p.edge.cfg.TraceClients {
+		ctx = monitor.ClientTrace(ctx, r)
+	}
 	within := telemetry.Bytes(ctx)
-	var span *connectSpan
+	var span *monitor.ConnectSpan
 	if p.current().CallsHandler() {
-		ctx, span = p.edge.beginConnect(ctx, r)
+		id := channel.Connection{Edge: p.edge.cfg.ID, Incarnation: p.edge.incarnation, ID: r.Connection}
+		ctx, span = monitor.BeginConnect(ctx, p.edge.deps.Telemetry.Tracer, id)
 	}
 	client, refusal := p.decide(ctx, r)
 	client.Trace = within
 	if span != nil {
-		span.end(client, refusal)
+		span.Finish(client, refusal)
 	}
 	return client, refusal
 }

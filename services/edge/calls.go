@@ -18,7 +18,7 @@ func (e calls) Call(ctx context.Context, call *meshv1.EdgeCall) *meshv1.EdgeResp
 	case call.GetPoll() != nil:
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Poll{Poll: e.poll(ctx, call.GetPoll())}}
 	case call.GetInspect() != nil:
-		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Inspected{Inspected: e.inspect(call.GetInspect())}}
+		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Inspected{Inspected: e.monitor.Inspect(call.GetInspect())}}
 	case call.GetDescribe():
 		return &meshv1.EdgeResponse{Response: &meshv1.EdgeResponse_Node{Node: e.describe()}}
 	case call.GetSetLogLevel() != nil:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/drain"
 	"github.com/skein-mesh/skein/services/edge/socket"
 	"github.com/skein-mesh/skein/services/edge/transport"
@@ -67,6 +68,11 @@ func (cs *clients) conns(yield func(conn) bool) {
 	}
 }
 
+// all is like conns, for other packages.
+func (cs *clients) all(yield func(transport.Conn) bool) {
+	cs.conns(func(c conn) bool { return yield(c.Conn) })
+}
+
 // connsByUser yields the connections with their users, which may be empty.
 func (cs *clients) connsByUser(yield func(string, transport.Conn) bool) {
 	for c := range cs.conns {
@@ -97,6 +103,13 @@ func (cs *clients) movable(yield func(drain.Conn) bool) {
 func (cs *clients) refuse(on bool) {
 	for s := range cs.servers {
 		s.Refuse(on)
+	}
+}
+
+// closeUnready closes all connections. They came before the first router, and should try another edge.
+func (cs *clients) closeUnready() {
+	for c := range cs.conns {
+		c.Close(wsframe.CodeRestart, "this edge is not ready")
 	}
 }
 

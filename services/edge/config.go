@@ -3,6 +3,7 @@ package edge
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -296,4 +297,11 @@ func (c Config) sessionLimits(m Mount) session.Limits {
 	l.Channels, l.Rate = m.MaxJoins, m.PushesPerSecond
 	l.Unanswered, l.RefusalDelay, l.Grace = c.MaxPendingPushes, c.JoinRejection, c.TokenGrace
 	return l
+}
+
+// hasBuiltInNamespaces reports whether nothing has replaced or changed the list of [Default]. An equal list
+// from a file is a decision of the operator.
+func (c Config) hasBuiltInNamespaces() bool {
+	return len(c.builtIn) > 0 && reflect.DeepEqual(c.Namespaces, namespace.Default()) &&
+		&c.Namespaces[0] == &c.builtIn[0]
 }

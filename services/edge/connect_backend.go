@@ -8,6 +8,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/callout"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
+	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 )
 
 // connectBackend calls the connect handler. It implements [admit.Backend].
@@ -19,9 +20,7 @@ type connectBackend struct {
 // Connect implements [admit.Backend].
 func (a connectBackend) Connect(ctx context.Context, r *handshake.Request, claims []byte) (admit.ConnectResponse, error) {
 	resp, err := a.Callout.Connect(ctx, r, claims)
-	if span, traced := ctx.Value(connectSpanKey{}).(*connectSpan); traced {
-		span.responded(resp.User, resp.Refused, resp.Reason, err)
-	}
+	monitor.ConnectResponded(ctx, resp.User, resp.Refused, resp.Reason, err)
 	return admit.ConnectResponse{
 		User: resp.User, Assigns: resp.Assigns, Claims: resp.Claims, Refused: resp.Refused, Status: resp.Status, Reason: resp.Reason,
 	}, a.blame(err)

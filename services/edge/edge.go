@@ -40,6 +40,7 @@ import (
 	"github.com/skein-mesh/skein/services/edge/hub"
 	"github.com/skein-mesh/skein/services/edge/internal/backoff"
 	"github.com/skein-mesh/skein/services/edge/internal/endings"
+	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 	"github.com/skein-mesh/skein/services/edge/internal/pacing"
 	"github.com/skein-mesh/skein/services/edge/internal/userlimit"
 	"github.com/skein-mesh/skein/services/edge/presence"
@@ -123,7 +124,8 @@ type Edge struct {
 	requests    *backoff.Budget // for streams that open, and for broadcasts over HTTP
 	users       userlimit.Table
 	rejected    *refusal.Recent // rejected connections and joins, for operators
-	slow        *slowClients
+	monitor     *monitor.Connections
+	conflict    *monitor.Conflict
 	seeds       *seeds.Watcher
 	hub         *hub.Hub
 	histories   *replay.Reader
@@ -151,8 +153,6 @@ type Edge struct {
 	settings  atomic.Pointer[settings]
 	reloading sync.Mutex // held for a whole reload
 
-	openByOmission atomic.Bool // the edge has served clients for a while without the rules of its routers
-
 	connections atomic.Uint64             // last connection id
 	discovered  atomic.Pointer[time.Time] // when a presence instance last reported that it sends the weight to load balancers; nil for never
 }
@@ -165,10 +165,11 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 	e := &Edge{
 		cfg: cfg, deps: deps, incarnation: cluster.NewIncarnation(), startTime: time.Now(), impatient: make(chan struct{}),
 		addresses: new(socket.Addresses), refusals: admit.NewRefusals(cfg.RefusalThrottle),
-		rejected: refusal.NewRecent(deps.Telemetry.Log), slow: &slowClients{}, endings: endings.New(endings.DefaultBytes),
+		rejected: refusal.NewRecent(deps.Telemetry.Log), endings: endings.New(endings.DefaultBytes),
 		memory: session.NewBudget(0), restart: make(chan struct{}), served: make(chan struct{}),
 	}
 	e.settings.Store(&settings{Config: cfg}) // This is a placeholder: deriving the full settings needs the parts.
+	e.monitor = &monitor.Connections{Edge: cfg.ID, Incarnation: e.incarnation, All: e.clients.all, Endings: e.endings}
 	e.review = &review{edge: e, wake: make(chan struct{}, 1)}
 	e.node = node.New(node.Options{
 		ID: cfg.ID, Incarnation: e.incarnation, Service: "edge", Version: version.Version, Telemetry: deps.Telemetry, StartsTraces: true,
@@ -208,7 +209,7 @@ func New(cfg Config, deps Deps) (*Edge, error) {
 		Engine:    socket.Engine(cfg.Engine),
 		Writer:    socket.Writer(cfg.Writer),
 		Scarce:    report.Scarce(deps.Memory),
-		Slow:      e.slow.add,
+		Slow:      e.monitor.Slow.Add,
 		Loops:     cfg.Loops,
 		Rejected:  e.rejected,
 		Abort:     e.impatient,
@@ -244,6 +245,7 @@ func (e *Edge) newParts() error {
 		Seeds:  e.seeds, Dial: e.deps.Dial, Calls: calls{e}, Log: tel.Log, Meter: tel.Meter, Tracer: tel.Tracer, Watchdog: tel.Loops,
 	})
 	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces())
+	e.conflict = &monitor.Conflict{Edge: cfg.ID, Current: e.uplink.Conflict, Held: e.clients.closeUnready, Log: tel.Log}
 	calling := cfg.callouts()
 	calling.Incarnation = e.incarnation
 	e.callout, err = callout.New(calling, callout.Deps{
@@ -264,7 +266,7 @@ func (e *Edge) newParts() error {
 	e.node.AddFindings(e.tokenKeyFindings)
 	e.node.AddFindings(e.looseFindings)
 	e.node.AddFindings(e.rejected.RenewalFindings)
-	e.node.AddFindings(e.conflictFindings)
+	e.node.AddFindings(e.conflict.Findings)
 	e.node.AddFindings(e.uplink.Findings)
 	if only := e.deps.Solo; only != nil && only.Copies != nil {
 		e.node.AddFindings(only.Copies.Findings)
@@ -342,7 +344,7 @@ func (e *Edge) Ready() error {
 	case draining:
 		return errDraining
 	case !e.uplink.Ready():
-		return cmp.Or(e.missingRules(), e.noOwners())
+		return cmp.Or(e.conflict.Unready(), e.noOwners())
 	}
 	_, full := e.overload.status()
 	return full
@@ -382,7 +384,7 @@ func (e *Edge) Run(ctx context.Context) error {
 		e.reporter,
 		e.pacer.poller,
 		e.review,
-		lifecycle.Func(e.watchConflict),
+		e.conflict,
 		lifecycle.Func(e.serve),
 	)
 	if err := lifecycle.Run(ctx, components...); err != nil {

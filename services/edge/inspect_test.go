@@ -112,11 +112,3 @@ func TestSetSampling(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
-
-func TestConnectionWithoutASessionHasNoUserAndNoTopic(t *testing.T) {
-	for what, want := range map[*meshv1.Inspect]bool{{}: true, {User: "ada"}: false, {Topic: "room:1"}: false} {
-		if got := (inspected{}).matches(what); got != want {
-			t.Errorf("it matches {%v}: %t, want %t", what, got, want)
-		}
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/handshake"
+	"github.com/skein-mesh/skein/services/edge/internal/monitor"
 	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 	"github.com/skein-mesh/skein/services/edge/internal/sse"
 	"github.com/skein-mesh/skein/services/edge/internal/traits"
@@ -83,7 +84,7 @@ func (e *Edge) newMountServer(m Mount, names *namespace.Set) (*mountServer, erro
 	}
 	p.sessions, err = session.NewShared(session.Deps{
 		Hub: e.hub, Mesh: e.uplink, Histories: e.histories, Edge: e.cfg.ID, Mount: m.Path, Namespaces: names,
-		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: tracesOf(tel.Tracer), Meter: tel.Meter,
+		Backend: e.callout, Tokens: e.tokens, Presence: e.presence, Occupants: countedOccupants{e.occupants, &e.users, &e.clients}, Tracer: monitor.SessionTracer(tel.Tracer), Meter: tel.Meter,
 		Incarnation: e.incarnation, OpaqueEdge: cluster.OpaqueID(e.cfg.ID),
 		Opaque: cluster.OpaqueID, CloseOnError: m.CloseOnError, CloseReasonEvent: m.CloseReasonEvent,
 		Budget: e.memory, Endings: e.endings, Steps: e.rejected,

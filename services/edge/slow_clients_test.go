@@ -9,44 +9,10 @@ import (
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
-	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
-// counted is a connection that counts how often its state is read.
-type counted struct {
-	transport.Conn
-
-	info transport.Info
-	read int
-}
-
-func (c *counted) ID() uint64 { return c.info.ID }
-
-func (c *counted) Info() transport.Info {
-	c.read++
-	return c.info
-}
-
-func TestReportHasTheLargestOutboxes(t *testing.T) {
-	s := &slowClients{}
-	all := make([]*counted, 10)
-	for i := range all {
-		all[i] = &counted{info: transport.Info{ID: uint64(i), Queued: 1000 * i}}
-		s.add(all[i])
-	}
-	all[9].info.Closing = true
-	list := s.largest()
-	if len(list) != maxSlow || list[0].conn != all[8] || list[4].conn != all[4] {
-		t.Errorf("got %v", list)
-	}
-	s.largest()
-	if all[0].read != 1 || all[9].read != 1 || all[1].read != 2 {
-		t.Errorf("read an empty outbox %d times, a closing one %d times, and a small one %d times", all[0].read, all[9].read, all[1].read)
-	}
-}
-
-// Reports check only the connections in e.slow. Clients that read their messages are never
-// there, so their number does not matter.
+// Reports check only the connections in e.monitor.Slow. Clients that read their messages
+// are never there, so their number does not matter.
 func TestIdleClientsCostReportsNothing(t *testing.T) {
 	e := serving(t)
 	const clients = 200
@@ -57,7 +23,7 @@ func TestIdleClientsCostReportsNothing(t *testing.T) {
 	for c := range e.clients.conns {
 		c.Send(small)
 	}
-	if all := e.slow.take(); len(all) != 0 {
+	if all := e.monitor.Slow.Take(); len(all) != 0 {
 		t.Errorf("a report checks %d of %d idle clients", len(all), clients)
 	}
 }

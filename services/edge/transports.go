@@ -57,7 +57,7 @@ func (p *mountServer) newLongPoll(m Mount) httpTransport {
 			Window: m.LongPollWindow, OutboxBytes: int(e.cfg.OutboxBytes), BodyBytes: int(m.MaxMessageSize),
 		},
 		Scarce: report.Scarce(e.deps.Memory),
-		Slow:   e.slow.add,
+		Slow:   e.monitor.Slow.Add,
 		Log:    e.deps.Telemetry.Log,
 		Meter:  e.deps.Telemetry.Meter,
 		Solo:   e.deps.Solo,

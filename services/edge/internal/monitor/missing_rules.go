@@ -1,22 +1,29 @@
-package edge
+package monitor
 
 import (
 	"context"
 	"fmt"
-	"reflect"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/internal/wait"
-	"github.com/skein-mesh/skein/pkg/namespace"
-	"github.com/skein-mesh/skein/pkg/wsframe"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/edge/uplink"
 )
 
-// This file shows operators a conflict between the built-in namespaces and the rules of the routers. The
+// Conflict shows operators a conflict between the built-in namespaces and the rules of the routers. The
 // uplink finds it, and keeps an edge that has not served clients yet from starting to.
+type Conflict struct {
+	Edge    string
+	Current func() uplink.Conflict
+	Held    func() // is called repeatedly while the conflict keeps the edge unready
+	Log     *slog.Logger
+
+	openByOmission atomic.Bool // the edge has served clients for a while without the rules of its routers
+}
 
 const (
 	conflictCheck = 250 * time.Millisecond
@@ -28,30 +35,23 @@ const (
 		`restart it. If all topics should be open, say so with namespaces: [{topics: "*"}].`
 )
 
-// hasBuiltInNamespaces reports whether nothing has replaced or changed the list of [Default]. An equal list
-// from a file is a decision of the operator.
-func (c Config) hasBuiltInNamespaces() bool {
-	return len(c.builtIn) > 0 && reflect.DeepEqual(c.Namespaces, namespace.Default()) &&
-		&c.Namespaces[0] == &c.builtIn[0]
-}
-
 // describeConflict is the part of the texts that both states have.
 func describeConflict(c uplink.Conflict) string {
 	return fmt.Sprintf("has no namespaces of its own, but at router %s, %s", c.Router, c.Rule)
 }
 
-// missingRules returns the reason why a conflict keeps the edge unready, or nil.
-func (e *Edge) missingRules() error {
-	if c := e.uplink.Conflict(); c.Held {
+// Unready returns the reason why a conflict keeps the edge unready, or nil.
+func (m *Conflict) Unready() error {
+	if c := m.Current(); c.Held {
 		return fmt.Errorf("this edge %s; give it the same namespaces", describeConflict(c))
 	}
 	return nil
 }
 
-// conflictFindings describes a conflict.
-func (e *Edge) conflictFindings() []*adminv1.Finding {
-	c := e.uplink.Conflict()
-	if c.Rule == "" || !c.Held && !e.openByOmission.Load() {
+// Findings describes a conflict.
+func (m *Conflict) Findings() []*adminv1.Finding {
+	c := m.Current()
+	if c.Rule == "" || !c.Held && !m.openByOmission.Load() {
 		return nil
 	}
 	check, meaning := checks.EdgeOpen, "Anybody who can connect to this edge can join, read and push to every topic."
@@ -60,35 +60,33 @@ func (e *Edge) conflictFindings() []*adminv1.Finding {
 		meaning = "It stays unready and rejects all clients, because anybody could join every topic there."
 	}
 	return check.Findings(checks.Details{
-		Subject: e.cfg.ID, Text: "edge " + e.cfg.ID + " " + describeConflict(c),
+		Subject: m.Edge, Text: "edge " + m.Edge + " " + describeConflict(c),
 		Meaning: meaning, Advice: conflictFix,
 	})
 }
 
-// watchConflict logs a conflict while it lasts.
-func (e *Edge) watchConflict(ctx context.Context) error {
+// Run logs a conflict while it lasts.
+func (m *Conflict) Run(ctx context.Context) error {
 	var lines loglimit.Allowance
 	for agreed := time.Now(); wait.Sleep(ctx, conflictCheck); {
-		c, now := e.uplink.Conflict(), time.Now()
+		c, now := m.Current(), time.Now()
 		if c.Rule == "" {
 			agreed, lines = now, loglimit.Allowance{}
 		}
 		open := !c.Held && now.Sub(agreed) >= conflictGrace
-		e.openByOmission.Store(open)
+		m.openByOmission.Store(open)
 		if c.Held {
-			for conn := range e.clients.conns { // They came before the first router, and should try another edge.
-				conn.Close(wsframe.CodeRestart, "this edge is not ready")
-			}
+			m.Held()
 		}
 		if (open || c.Held) && lines.Take(now, conflictReminder, 1) {
-			e.logConflict(ctx, c)
+			m.logConflict(ctx, c)
 		}
 	}
 	return nil
 }
 
-func (e *Edge) logConflict(ctx context.Context, c uplink.Conflict) {
-	log := e.deps.Telemetry.Log.With("router", c.Router, "rule", c.Rule, "fix", conflictFix)
+func (m *Conflict) logConflict(ctx context.Context, c uplink.Conflict) {
+	log := m.Log.With("router", c.Router, "rule", c.Rule, "fix", conflictFix)
 	if c.Held {
 		log.ErrorContext(ctx, "staying unready, because this edge lacks the rules of its routers")
 	} else {

@@ -1,11 +1,10 @@
-package edge
+package monitor
 
 import (
 	"cmp"
 	"slices"
 	"sync"
 
-	"github.com/skein-mesh/skein/pkg/cluster"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
@@ -13,15 +12,15 @@ import (
 // maxSlow is the number of slow clients in a load report.
 const maxSlow = 5
 
-// slowClients contains the connections whose outbox became long and was not empty at the
+// SlowClients contains the connections whose outbox became long and was not empty at the
 // last report. Reports check only these, so all other clients cost nothing.
-type slowClients struct {
+type SlowClients struct {
 	mu    sync.Mutex // guards conns
 	conns map[transport.Conn]struct{}
 }
 
-// add adds a connection. It is called with locks of the hub held, and only takes mu.
-func (s *slowClients) add(c transport.Conn) {
+// Add adds a connection. It is called with locks of the hub held, and only takes mu.
+func (s *SlowClients) Add(c transport.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
@@ -30,8 +29,8 @@ func (s *slowClients) add(c transport.Conn) {
 	s.conns[c] = struct{}{}
 }
 
-// take empties the set.
-func (s *slowClients) take() map[transport.Conn]struct{} {
+// Take empties the set.
+func (s *SlowClients) Take() map[transport.Conn]struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	taken := s.conns
@@ -48,11 +47,11 @@ type slowClient struct {
 // largest returns the connections with the largest outboxes, the largest first. It removes
 // those that are closing or have an empty outbox. A connection whose outbox becomes long
 // in the meantime is added again.
-func (s *slowClients) largest() []slowClient {
+func (s *SlowClients) largest() []slowClient {
 	var all []slowClient
-	for c := range s.take() {
+	for c := range s.Take() {
 		if i := c.Info(); i.Queued > 0 && !i.Closing {
-			s.add(c)
+			s.Add(c)
 			all = append(all, slowClient{c, i.Queued})
 		}
 	}
@@ -62,12 +61,11 @@ func (s *slowClients) largest() []slowClient {
 	return all[:min(len(all), maxSlow)]
 }
 
-// slowest returns the slowest clients for the load report.
-func (e *Edge) slowest() (all []*fleetv1.SlowClient) {
-	for _, c := range e.slow.largest() {
-		id := cluster.ConnectionID{Edge: e.cfg.ID, Incarnation: e.incarnation, Number: c.conn.ID()}
-		slow := &fleetv1.SlowClient{ConnectionId: id.String(), QueueBytes: uint64(max(c.queued, 0))}
-		if s := (conn{c.conn}).session(); s != nil {
+// Slowest returns the slowest clients for the load report.
+func (cs *Connections) Slowest() (all []*fleetv1.SlowClient) {
+	for _, c := range cs.Slow.largest() {
+		slow := &fleetv1.SlowClient{ConnectionId: cs.id(c.conn.ID()), QueueBytes: uint64(max(c.queued, 0))}
+		if s := sessionOf(c.conn); s != nil {
 			slow.User = s.Info().User
 		}
 		all = append(all, slow)

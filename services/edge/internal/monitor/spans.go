@@ -1,4 +1,4 @@
-package edge
+package monitor
 
 import (
 	"context"
@@ -21,8 +21,8 @@ type traces struct{ tracer telemetry.Tracer }
 
 var _ protocol.Recorder = traces{}
 
-// tracesOf returns nil if the process never records, so that sessions skip all work for spans.
-func tracesOf(t telemetry.Tracer) session.Tracer {
+// SessionTracer returns nil if the process never records, so that sessions skip all work for spans.
+func SessionTracer(t telemetry.Tracer) session.Tracer {
 	if t == (telemetry.Tracer{}) { // any other one may find its collector later
 		return nil
 	}
@@ -105,11 +105,8 @@ func describe(span trace.Span, r protocol.Report) {
 // headers of a WebSocket.
 const paramTrace = "traceparent"
 
-// within adds the trace context of a client's request to ctx, if clients are trusted.
-func (e *Edge) within(ctx context.Context, r *handshake.Request) context.Context {
-	if !e.cfg.TraceClients {
-		return ctx
-	}
+// ClientTrace adds the trace context of a client's request to ctx.
+func ClientTrace(ctx context.Context, r *handshake.Request) context.Context {
 	if value := r.Params.Get(paramTrace); value != "" {
 		return telemetry.FromHeader(ctx, http.Header{"Traceparent": {value}, "Tracestate": {r.Params.Get("tracestate")}})
 	}

@@ -1,7 +1,8 @@
-package edge
+package monitor
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -10,12 +11,33 @@ import (
 	"github.com/skein-mesh/skein/pkg/cluster"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	"github.com/skein-mesh/skein/services/edge/internal/endings"
 	"github.com/skein-mesh/skein/services/edge/session"
 	"github.com/skein-mesh/skein/services/edge/transport"
 )
 
 // maxInspected is the maximum number of connections in a response.
 const maxInspected = 1000
+
+// Connections describes the clients of an edge. All methods may be called concurrently.
+type Connections struct {
+	Edge        string
+	Incarnation uint64
+	All         iter.Seq[transport.Conn]
+	Endings     *endings.List
+	Slow        SlowClients
+}
+
+// id returns the name of a connection in the fleet.
+func (cs *Connections) id(number uint64) string {
+	return cluster.ConnectionID{Edge: cs.Edge, Incarnation: cs.Incarnation, Number: number}.String()
+}
+
+// sessionOf returns nil before the session exists.
+func sessionOf(c transport.Conn) *session.Session {
+	s, _ := c.Handler().(*session.Session)
+	return s
+}
 
 // inspected is a connection with its state.
 type inspected struct {
@@ -24,17 +46,17 @@ type inspected struct {
 	session *session.Session // nil before the session exists
 }
 
-// inspect finds connections. Like disconnect, it checks all of them.
-func (e calls) inspect(what *meshv1.Inspect) *meshv1.Inspected {
+// Inspect finds connections. It checks all of them.
+func (cs *Connections) Inspect(what *meshv1.Inspect) *meshv1.Inspected {
 	var found []inspected
-	for c := range e.clients.conns {
-		if i := (inspected{c.Info(), c.session()}); i.matches(what) {
+	for c := range cs.All {
+		if i := (inspected{c.Info(), sessionOf(c)}); i.matches(what) {
 			found = append(found, i)
 		}
 	}
 	result := &meshv1.Inspected{Matched: uint64(len(found))}
 	if what.GetAfter() == nil {
-		result.Endings = e.endingsOf(what.GetUser(), what.GetTopic())
+		result.Endings = cs.endingsOf(what.GetUser(), what.GetTopic())
 	}
 	slices.SortFunc(found, func(a, b inspected) int {
 		byID := cmp.Compare(a.ID, b.ID)
@@ -44,27 +66,27 @@ func (e calls) inspect(what *meshv1.Inspect) *meshv1.Inspected {
 		return byID
 	})
 	if after := what.GetAfter(); after != nil && what.GetMinQueueBytes() == 0 {
-		found = slices.DeleteFunc(found, func(c inspected) bool { return !e.follows(c.ID, after) })
+		found = slices.DeleteFunc(found, func(c inspected) bool { return !cs.follows(c.ID, after) })
 	}
 	for _, c := range found[:min(len(found), int(what.GetLimit()), maxInspected)] {
-		result.Connections = append(result.Connections, c.describe(e.Edge, what.GetTopics()))
+		result.Connections = append(result.Connections, c.describe(cs, what.GetTopics()))
 	}
 	return result
 }
 
 // endingsOf returns the endings of a user. With a topic, it omits those of other topics.
-func (e calls) endingsOf(user, topic string) []*adminv1.Ending {
+func (cs *Connections) endingsOf(user, topic string) []*adminv1.Ending {
 	var all []*adminv1.Ending
-	for _, entry := range e.endings.Of(user) {
+	for _, entry := range cs.Endings.Of(user) {
 		if topic != "" && entry.Topic != "" && entry.Topic != topic {
 			continue
 		}
 		ending := &adminv1.Ending{
 			Time: timestamppb.New(entry.Time), Kind: entry.Kind.String(), Topic: entry.Topic, Reason: entry.Reason, Detail: entry.Detail,
-			Count: entry.Count, Edge: e.cfg.ID,
+			Count: entry.Count, Edge: cs.Edge,
 		}
 		if entry.Connection != 0 {
-			ending.ConnectionId = cluster.ConnectionID{Edge: e.cfg.ID, Incarnation: e.incarnation, Number: entry.Connection}.String()
+			ending.ConnectionId = cs.id(entry.Connection)
 		}
 		all = append(all, ending)
 	}
@@ -73,8 +95,8 @@ func (e calls) endingsOf(user, topic string) []*adminv1.Ending {
 
 // follows reports whether a connection of this edge comes after another one in lists. They
 // are sorted by edge, incarnation and id.
-func (e calls) follows(id uint64, after *meshv1.Connection) bool {
-	return cmp.Or(cmp.Compare(e.cfg.ID, after.GetEdge()), cmp.Compare(e.incarnation, after.GetIncarnation()), cmp.Compare(id, after.GetId())) > 0
+func (cs *Connections) follows(id uint64, after *meshv1.Connection) bool {
+	return cmp.Or(cmp.Compare(cs.Edge, after.GetEdge()), cmp.Compare(cs.Incarnation, after.GetIncarnation()), cmp.Compare(id, after.GetId())) > 0
 }
 
 func (c inspected) matches(what *meshv1.Inspect) bool {
@@ -88,10 +110,9 @@ func (c inspected) matches(what *meshv1.Inspect) bool {
 	return c.session.Has(what.GetUser(), what.GetTopic())
 }
 
-func (c inspected) describe(e *Edge, topics bool) *adminv1.ConnectionInfo {
-	id := cluster.ConnectionID{Edge: e.cfg.ID, Incarnation: e.incarnation, Number: c.ID}
+func (c inspected) describe(cs *Connections, topics bool) *adminv1.ConnectionInfo {
 	info := &adminv1.ConnectionInfo{
-		Edge: e.cfg.ID, ConnectionId: id.String(), Transport: string(c.Transport), Mount: c.Mount, Address: c.Address.Unmap().String(),
+		Edge: cs.Edge, ConnectionId: cs.id(c.ID), Transport: string(c.Transport), Mount: c.Mount, Address: c.Address.Unmap().String(),
 		Age: durationpb.New(c.Age), IdleTime: durationpb.New(c.IdleTime), QueueBytes: uint64(max(c.Queued, 0)), Closing: c.Closing,
 	}
 	if c.session == nil {

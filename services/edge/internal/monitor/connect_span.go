@@ -1,4 +1,4 @@
-package edge
+package monitor
 
 import (
 	"cmp"
@@ -10,13 +10,14 @@ import (
 
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/edge/handshake"
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
-// connectSpan covers all that a client waits for at a mount with a handler: its origin, the keys for its token,
+// ConnectSpan covers all that a client waits for at a mount with a handler: its origin, the keys for its token,
 // the handler, and the delay of a rejection.
-type connectSpan struct {
+type ConnectSpan struct {
 	trace.Span
 
 	failed bool // the span has the reason of the connect handler
@@ -24,20 +25,23 @@ type connectSpan struct {
 
 type connectSpanKey struct{}
 
-// beginConnect returns nil if the request is not recorded.
-func (e *Edge) beginConnect(ctx context.Context, r *handshake.Request) (context.Context, *connectSpan) {
-	ctx, span := e.deps.Telemetry.Tracer.Begin(ctx, "", "edge connect", trace.SpanKindServer)
+// BeginConnect returns nil if the request is not recorded.
+func BeginConnect(ctx context.Context, tracer telemetry.Tracer, id channel.Connection) (context.Context, *ConnectSpan) {
+	ctx, span := tracer.Begin(ctx, "", "edge connect", trace.SpanKindServer)
 	if span == nil {
 		return ctx, nil
 	}
-	id := channel.Connection{Edge: e.cfg.ID, Incarnation: e.incarnation, ID: r.Connection}
 	tracing.Text(span, tracing.Connection, id.Text())
-	own := &connectSpan{Span: span}
+	own := &ConnectSpan{Span: span}
 	return context.WithValue(ctx, connectSpanKey{}, own), own
 }
 
-// responded records the result of the connect handler.
-func (s *connectSpan) responded(user string, refused bool, reason string, err error) {
+// ConnectResponded records the result of the connect handler, if ctx comes from [BeginConnect].
+func ConnectResponded(ctx context.Context, user string, refused bool, reason string, err error) {
+	s, traced := ctx.Value(connectSpanKey{}).(*ConnectSpan)
+	if !traced {
+		return
+	}
 	tracing.Text(s, tracing.User, user)
 	s.failed = refused || err != nil
 	if refused {
@@ -47,8 +51,8 @@ func (s *connectSpan) responded(user string, refused bool, reason string, err er
 	}
 }
 
-// end includes the time for which the transport will delay a rejection.
-func (s *connectSpan) end(client session.Client, refusal handshake.Refusal) {
+// Finish includes the time for which the transport will delay a rejection.
+func (s *ConnectSpan) Finish(client session.Client, refusal handshake.Refusal) {
 	tracing.Text(s, tracing.User, client.SocketUser())
 	reason := cmp.Or(client.Rejected, refusal.Body, http.StatusText(refusal.Status))
 	switch {
