@@ -32,9 +32,6 @@ type Push struct {
 	renewal    *renewal
 }
 
-// Channel returns the channel of the push.
-func (p *Push) Channel() *Channel { return p.c }
-
 // Span returns the span of a push to a handler, and otherwise nil.
 func (p *Push) Span() *Span {
 	if p.call == nil {
