@@ -1,11 +1,9 @@
 package router
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
 
 	"github.com/skein-mesh/skein/internal/handleraddr"
@@ -95,17 +93,6 @@ func (c Config) validateHTTP() error {
 			"set tls-cert, tls-key and tls-ca, or set insecure if you trust the network", c.HTTP)
 	}
 	return nil
-}
-
-// ListenHTTP listens on the address of the HTTP API. It returns nil if the API is
-// disabled.
-//
-// Deprecated: Use [daemon.Daemon.Listen], which also limits the connections.
-func (c Config) ListenHTTP(ctx context.Context) (net.Listener, error) {
-	if c.HTTP == "" {
-		return nil, nil
-	}
-	return cluster.Listen(ctx, "http", c.HTTP)
 }
 
 // Validate returns all errors in l.

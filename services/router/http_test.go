@@ -36,7 +36,7 @@ func serveHTTP(t *testing.T, security rpc.Security) (address string, stop func()
 	t.Helper()
 	cfg := router.Default()
 	cfg.HTTP = "127.0.0.1:0"
-	listener, err := cfg.ListenHTTP(t.Context())
+	listener, err := cluster.Listen(t.Context(), "http", cfg.HTTP)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,10 +85,13 @@ type Deps struct {
 	Dial    func(address string) (*grpc.ClientConn, error) // connects to a router; must not block
 	Log     *slog.Logger
 	Meter   metric.Meter
-	// Flush calls done when the hub has the deliveries that some routers have queued. Without it,
-	// routers leave the broadcasts of handlers in their responses.
+	// Flush is FlushUntil without a position.
+	//
+	// Deprecated: Set FlushUntil, which can save a round trip.
 	Flush func(routers []string, done func())
-	// FlushUntil takes the place of Flush. last is the latest delivery of one of the routers, or nil.
+	// FlushUntil calls done when the hub has the deliveries that some routers have queued. Without it,
+	// routers leave the broadcasts of handlers in their responses.
+	// last is the latest delivery of one of the routers, or nil.
 	FlushUntil func(routers []string, last *meshv1.Position, done func())
 	// Telemetry records the spans and metrics of gRPC for the calls; nil for none.
 	Telemetry *telemetry.Telemetry

@@ -147,7 +147,8 @@ func inWorld(t *testing.T, cfg Config, test func(t *testing.T, w *world)) {
 		w := &world{t: t, reader: sdkmetric.NewManualReader(), listeners: map[string]*bufconn.Listener{}, servers: map[string]*grpc.Server{}}
 		var err error
 		w.Callout, err = New(cfg, Deps{
-			Routers: w, Flush: func(_ []string, done func()) { done() }, Dial: w.dial, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
+			Routers: w, FlushUntil: func(_ []string, _ *meshv1.Position, done func()) { done() },
+			Dial: w.dial, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 			Meter: sdkmetric.NewMeterProvider(sdkmetric.WithReader(w.reader)).Meter("test"),
 		})
 		if err != nil {

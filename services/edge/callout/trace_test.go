@@ -3,6 +3,7 @@ package callout
 import (
 	"bytes"
 	"context"
+	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -15,9 +16,11 @@ import (
 	"github.com/skein-mesh/skein/services/edge/session"
 )
 
+var sampled = http.Header{"Traceparent": {"00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01"}}
+
 func TestCallContinuesTheTrace(t *testing.T) {
 	inWorld(t, defaults(), func(t *testing.T, w *world) {
-		trace := telemetry.Bytes(telemetry.FromTraceparent(t.Context(), "00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01"))
+		trace := telemetry.Bytes(telemetry.FromHeader(t.Context(), sampled))
 		ctx, cancel := w.within(w.spec(callstream.Join, room("room:*"), session.Caller{Topic: "room:1", Trace: trace}))
 		defer cancel()
 		if got := telemetry.Bytes(ctx); len(got) != 25 || !bytes.Equal(got, trace) {
@@ -58,7 +61,7 @@ func TestOnlyAQueuedCallHasASpanForItsWait(t *testing.T) {
 			time.Sleep(100 * time.Millisecond) // virtual time
 			return nil
 		}})
-		parent := telemetry.FromTraceparent(t.Context(), "00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01")
+		parent := telemetry.FromHeader(t.Context(), sampled)
 		ns, who := room("room:*"), session.Caller{Topic: "room:1", Trace: telemetry.Bytes(parent)}
 		for range 2 {
 			w.Join(ns, who, session.Payload{Data: []byte("{}")}, func(session.JoinResponse, error) {})

@@ -19,7 +19,7 @@ func BenchmarkHandshakeCost(b *testing.B) {
 				_, _ = handshake.ParseParams(text)
 				s, _ := handshake.ParseSubprotocols([]string{text})
 				s.Choose([]string{"phoenix"})
-				handshake.OffersDeflate([]string{text})
+				handshake.AcceptDeflate([]string{text})
 				handshake.VisibleHeader(http.Header{"X-Text": {text}})
 			}
 		}

@@ -16,9 +16,6 @@ const deflateName = "permessage-deflate"
 // deflateResponse accepts an offer, and asks both sides to compress each message alone.
 const deflateResponse = deflateName + "; server_no_context_takeover; client_no_context_takeover"
 
-// OffersDeflate reports whether [AcceptDeflate] accepts an offer.
-func OffersDeflate(lines []string) bool { return AcceptDeflate(lines) != "" }
-
 // AcceptDeflate returns the response to the lines of a Sec-WebSocket-Extensions header, or ""
 // if they contain no acceptable offer of permessage-deflate.
 //

@@ -179,7 +179,7 @@ func TestVisibleHeader(t *testing.T) {
 	}
 }
 
-func TestOffersDeflate(t *testing.T) {
+func TestAcceptDeflate(t *testing.T) {
 	for header, want := range map[string]bool{
 		"":                                                                                          false,
 		"permessage-deflate":                                                                        true,
@@ -225,14 +225,14 @@ func TestOffersDeflate(t *testing.T) {
 		"permessage-deflate; Server_No_Context_Takeover":                                            false,
 		"permessage-deflate; client_max_window_bits; server_max_window_bits=15, bzip2; level=\"9\"": true,
 	} {
-		if got := handshake.OffersDeflate([]string{header}); got != want {
+		if got := handshake.AcceptDeflate([]string{header}) != ""; got != want {
 			t.Errorf("%q: %t", header, got)
 		}
 	}
-	if !handshake.OffersDeflate([]string{"bzip2", "permessage-deflate"}) {
+	if handshake.AcceptDeflate([]string{"bzip2", "permessage-deflate"}) == "" {
 		t.Error("the second line was ignored")
 	}
-	if handshake.OffersDeflate([]string{"permessage-deflate", "=("}) {
+	if handshake.AcceptDeflate([]string{"permessage-deflate", "=("}) != "" {
 		t.Error("a malformed header was accepted")
 	}
 }
@@ -257,7 +257,7 @@ func FuzzParse(f *testing.F) {
 		if chosen, ok := s.Choose([]string{"a", "b"}); ok && chosen != "" && !strings.Contains(protocols, chosen) {
 			t.Fatalf("chose %q of %q", chosen, protocols)
 		}
-		if handshake.OffersDeflate([]string{extensions}) && !strings.Contains(extensions, "permessage-deflate") {
+		if handshake.AcceptDeflate([]string{extensions}) != "" && !strings.Contains(extensions, "permessage-deflate") {
 			t.Fatalf("accepted %q", extensions)
 		}
 		for name, values := range handshake.VisibleHeader(http.Header{"X-" + query: {protocols}, "Sec-Websocket-Protocol": {protocols}}) {

@@ -37,18 +37,6 @@ func (p *Page) Recovers(since channel.Position) bool {
 	return follow.Recovered(since, first, p.Last)
 }
 
-// After returns the number of broadcasts at the end of the page that follow a position. It
-// returns false if the page lacks some of them.
-func (p *Page) After(at channel.Position) (n int, complete bool) {
-	if at == (channel.Position{}) || at == p.Last {
-		return 0, true
-	}
-	if !p.Recovers(at) || p.Broadcasts[len(p.Broadcasts)-1].Position != p.Last {
-		return 0, false
-	}
-	return int(p.Last.Offset - at.Offset), true //nolint:gosec // at most the length
-}
-
 // Frames returns the last n broadcasts as frames. All clients share them.
 func (p *Page) Frames(n int, f Format) []wsframe.Frame {
 	p.mu.Lock()

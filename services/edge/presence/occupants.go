@@ -14,15 +14,6 @@ import (
 // maxUserLen is the maximum size of a user with events, in bytes. Handlers have the same limit.
 const maxUserLen = 1024
 
-// Occupants returns the part of the tracker that sessions report their users and topics to, or
-// nil if no backend receives events.
-func (t *Tracker) Occupants() session.Occupants {
-	if t.events().EventsHandler == "" {
-		return nil
-	}
-	return occupants{t}
-}
-
 // occupants remembers what each socket and channel is counted for. Sessions need no memory for
 // that while events are off.
 type occupants struct{ tracker *Tracker }

@@ -30,7 +30,8 @@ func TestOccupantsReportFirstAndLastClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o, counted, owner, previous := tracker.Occupants(), &tracker.core.occupancies, &occupancyLog{}, &occupancyLog{}
+	o := tracker.Follow(func() *namespace.BackendEvents { return &events })
+	counted, owner, previous := &tracker.core.occupancies, &occupancyLog{}, &occupancyLog{}
 	counted.now = func() time.Time { return time.Unix(1e9, 0) }
 	tracker.core.adopt(ring.New(ring.Member{ID: "p1"}))
 	store := func(from port, at int64) {

@@ -20,16 +20,6 @@ type Addresses struct {
 	count map[netip.Addr]int // by network
 }
 
-// NewAddresses returns a counter with a limit for each address; 0 means no limit.
-func NewAddresses(limit int) *Addresses {
-	if limit == 0 {
-		return nil
-	}
-	a := new(Addresses)
-	a.SetLimit(limit, func(func(netip.Addr) bool) {})
-	return a
-}
-
 // SetLimit changes the limit for new connections; 0 means no limit. The zero Addresses counts
 // nothing until it has a limit. It then counts the addresses of the open connections.
 func (a *Addresses) SetLimit(limit int, open iter.Seq[netip.Addr]) {

@@ -19,7 +19,7 @@ func TestLimitOfAnAddressCountsIPv6Networks(t *testing.T) {
 		"another address of the 64": {"2001:db8::1", "2001:db8::ffff:1", false},
 		"another 64":                {"2001:db8:0:1::1", "2001:db8:0:2::1", true},
 	} {
-		addresses := socket.NewAddresses(1)
+		addresses := perAddress(1)
 		first, second := netip.MustParseAddr(c.first), netip.MustParseAddr(c.second)
 		if !addresses.Enter(first) {
 			t.Errorf("%s: the first connection is over the limit", name)
@@ -33,4 +33,11 @@ func TestLimitOfAnAddressCountsIPv6Networks(t *testing.T) {
 			t.Errorf("%s: a closed connection still counts", name)
 		}
 	}
+}
+
+// perAddress returns a counter without connections.
+func perAddress(limit int) *socket.Addresses {
+	a := new(socket.Addresses)
+	a.SetLimit(limit, func(func(netip.Addr) bool) {})
+	return a
 }

@@ -321,7 +321,7 @@ func TestFallbackMayPanic(t *testing.T) {
 
 // Several transports can share the counter of an address.
 func TestAddressesAreShared(t *testing.T) {
-	addresses := socket.NewAddresses(2)
+	addresses := perAddress(2)
 	s := start(t, socket.Options{Mounts: at(echoes), Addresses: addresses})
 	local := net.IPv4(127, 0, 0, 1)
 	addr := (&net.TCPAddr{IP: local}).AddrPort().Addr().Unmap()

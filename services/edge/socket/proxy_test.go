@@ -248,7 +248,7 @@ func TestPortScanIsNoRefusal(t *testing.T) {
 
 func TestSocketsOfAnAddressAreCountedBehindABalancer(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Balancers: loopback, Addresses: socket.NewAddresses(1)})
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Balancers: loopback, Addresses: perAddress(1)})
 		to := tcp("192.0.2.1:443")
 		first := dialBehind(t, s, header(t, 2, tcp("192.0.2.7:1"), to))
 		dialBehind(t, s, header(t, 2, tcp("192.0.2.8:1"), to))

@@ -300,7 +300,7 @@ func TestSlowHeadIsCutOff(t *testing.T) {
 
 func TestSocketsPerAddress(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
-		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Addresses: socket.NewAddresses(2)})
+		s := start(t, socket.Options{Engine: e.engine, Writer: e.writer, Addresses: perAddress(2)})
 		first, second := dial(t, s), dial(t, s)
 		first.text("a")
 		first.expect("a")

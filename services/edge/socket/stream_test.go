@@ -144,7 +144,7 @@ func TestOnlyHTTP11GetsChunks(t *testing.T) {
 func TestStreamsShareTheLimitsOfSockets(t *testing.T) {
 	onEngines(t, func(t *testing.T, e mode) {
 		const eventSource = "Accept: text/event-stream\r\n"
-		s, _ := startStreams(t, e, socket.Options{Addresses: socket.NewAddresses(1)})
+		s, _ := startStreams(t, e, socket.Options{Addresses: perAddress(1)})
 		requestStream(t, s, "")
 		_, response := requestStream(t, s, "")
 		wantBody(t, response, http.StatusTooManyRequests, "too many sockets from this address")

@@ -25,11 +25,9 @@ func (b *barrier) reached() bool {
 	return b.seq <= b.stream.acked
 }
 
-// Flush calls done when the hub has the deliveries that the routers with these ids had queued
+// FlushUntil calls done when the hub has the deliveries that the routers with these ids had queued
 // before the call. It does not wait for a router that has left, nor for longer than [OwnerTimeout].
-func (u *Uplink) Flush(routers []string, done func()) { u.FlushUntil(routers, nil, done) }
-
-// FlushUntil is Flush without a round trip to the router that has queued last. last may be nil.
+// It needs no round trip to the router that has queued last. last may be nil.
 func (u *Uplink) FlushUntil(routers []string, last *meshv1.Position, done func()) {
 	for i, id := range routers {
 		if u.core.await(id, last, func() { u.FlushUntil(routers[i+1:], last, done) }) {

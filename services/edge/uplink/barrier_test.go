@@ -25,7 +25,7 @@ func TestBarrierEnds(t *testing.T) {
 			b, calls := newBench(t), 0
 			r1, r2 := b.attach("r1", both), b.attach("r2", both)
 			r1.carryAll()
-			(&Uplink{core: b.core}).Flush([]string{"unknown", "r1"}, func() { calls++ })
+			(&Uplink{core: b.core}).FlushUntil([]string{"unknown", "r1"}, nil, func() { calls++ })
 			r1.ackInterest(both.GetHash()) // of the steps before the barrier
 			acknowledge(r2)
 			if b.pass(time.Second); calls != 0 {

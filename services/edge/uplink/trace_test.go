@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"net/http"
 	"testing"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -33,9 +34,11 @@ func traced(t *testing.T, ratio float64) (*Uplink, *tracetest.SpanRecorder) {
 	}), spans
 }
 
+var sampled = http.Header{"Traceparent": {"00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01"}}
+
 func TestDeliveryContinuesTheTraceOfItsMessage(t *testing.T) {
 	u, spans := traced(t, 0)
-	parent := telemetry.FromTraceparent(t.Context(), "00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01")
+	parent := telemetry.FromHeader(t.Context(), sampled)
 	u.deliver(&three{}, &meshv1.Broadcast{Topic: "room:1", Trace: telemetry.Bytes(parent), Epoch: 1, Offset: 2})
 	ended := spans.Ended()
 	if len(ended) != 1 || ended[0].Name() != "edge deliver" || ended[0].Parent().SpanID().String() != "1112131415161718" {

@@ -26,7 +26,9 @@ func TestSpanOfEachMessageNamesItsKey(t *testing.T) {
 	batch := &routerv1.PublishBatchRequest{Messages: messages}
 	publish := func(ctx context.Context, _ any) (any, error) { return s.PublishBatch(ctx, batch) }
 	ctx = metadata.NewIncomingContext(ctx, metadata.Pairs("authorization", "Bearer "+key))
-	if _, err := apikey.NewGate(nil, keys, false, nil).Unary(ctx, batch, &grpc.UnaryServerInfo{}, publish); err != nil {
+	var current apikey.Current
+	current.Replace(keys)
+	if _, err := current.Gate(nil, false, nil).Unary(ctx, batch, &grpc.UnaryServerInfo{}, publish); err != nil {
 		t.Fatal(err)
 	}
 	recorder.Expect(t,

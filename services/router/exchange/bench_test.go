@@ -123,6 +123,12 @@ func (b *bench) attach(id string) (*exchange.Edge, *tap) {
 	return e, stream
 }
 
+// lose breaks the stream of an edge, and waits until the router has given it up.
+func (b *bench) lose(e *exchange.Edge) {
+	b.StreamLost(e)
+	b.after(exchange.AwayTime)
+}
+
 func (b *bench) announce(e *exchange.Edge, topics ...string) {
 	b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: topics})
 }

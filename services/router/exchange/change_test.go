@@ -47,7 +47,7 @@ func TestReleasedAfterEveryFence(t *testing.T) {
 	b.SetMembers([]*meshv1.Member{member("other", ready), member("third", ready), member("self", ready)})
 	hash := b.View().GetHash()
 	b.Fenced(first, p1.fences[len(p1.fences)-1])
-	b.Detach(second)
+	b.Fenced(second, p2.fences[len(p2.fences)-1])
 	if link.released() == hash {
 		t.Error("released before the third edge returned the fence")
 	}

@@ -58,14 +58,6 @@ func (x *Exchange) StreamLost(e *Edge) {
 	x.wake()
 }
 
-// Detach removes an edge that does not reconnect. It can be called repeatedly.
-func (x *Exchange) Detach(e *Edge) {
-	x.begin()
-	defer x.commit()
-	x.audience.Edges.Detach(e.edge)
-	x.wake()
-}
-
 // Interest applies one change to the topics of an edge. It returns the hash of a view
 // that this router had after it had applied the complete change.
 func (x *Exchange) Interest(e *Edge, i *meshv1.Interest) (view uint64) {

@@ -52,7 +52,7 @@ func TestReceivers(t *testing.T) {
 		"a detached edge gets nothing": {
 			func(b *bench, e *exchange.Edge) {
 				b.announce(e, "room:1")
-				b.Detach(e)
+				b.lose(e)
 				b.Interest(e, &meshv1.Interest{View: b.View().GetHash(), Reset_: true, Complete: true, Add: []string{"room:1"}})
 			},
 			nil, nil,
@@ -106,7 +106,7 @@ func TestTopicsAreListedInOrderAndBounded(t *testing.T) {
 			t.Errorf("%d of %q: %d from %.40q, more: %v", c.limit, c.prefix, len(got), got, more)
 		}
 	}
-	b.Detach(e)
+	b.lose(e)
 	if got, more := b.Topics("", "", 10); len(got) > 0 || more {
 		t.Errorf("of a detached edge: %q", got)
 	}
@@ -125,7 +125,7 @@ func TestSweepLeavesNoRow(t *testing.T) {
 	if n := b.Stats().EdgeInterests; n != 10000 {
 		t.Errorf("%d interest entries", n)
 	}
-	b.Detach(first)
+	b.lose(first)
 	b.announce(second, "room:1")
 	if !b.Tick() {
 		t.Error("nothing to sweep")

@@ -24,12 +24,6 @@ func (x *Exchange) ReadHistory(ctx context.Context, req *meshv1.ReadHistoryReque
 	return page, "", err
 }
 
-// History is [Exchange.ReadHistory] for histories in memory, whose reads neither wait nor fail.
-func (x *Exchange) History(req *meshv1.ReadHistoryRequest) (page *meshv1.ReadHistoryResponse, owner string) {
-	page, owner, _ = x.ReadHistory(context.Background(), req) //nolint:forbidigo // the signature has no context
-	return page, owner
-}
-
 // SetHistories replaces History and HistoryRules of [Options]. All streams continue, and so do the
 // histories of the topics that still have one.
 func (x *Exchange) SetHistories(limits func(topic string) *namespace.History, rules *meshv1.HistoryRules) {

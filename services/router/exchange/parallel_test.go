@@ -75,7 +75,7 @@ func TestConcurrentCallsKeepTheOrderOfEachTopic(t *testing.T) {
 					for topic := range last {
 						x.Publish(exchange.FromEdge, &quiet{}, keyed(topic, fmt.Sprint(caller, i), ""))
 						x.Interest(e, &meshv1.Interest{Reset_: i%50 == 0, Add: []string{topic}})
-						x.History(&meshv1.ReadHistoryRequest{Topic: topic, Latest: 1})
+						x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: topic, Latest: 1})
 					}
 					x.Tick()
 				}
@@ -92,7 +92,7 @@ func TestKeysOfOtherSitesCountForEachTopic(t *testing.T) {
 	b := newBench(t)
 	_, stream := b.attach("e")
 	for i := range 2000 {
-		b.PublishFromSite(keyed(topicName(i%1000), "one key", "west"))
+		b.Publish(exchange.FromSite, b, keyed(topicName(i%1000), "one key", "west"))
 	}
 	if len(stream.got) != 1000 {
 		t.Errorf("%d deliveries", len(stream.got))
@@ -104,9 +104,9 @@ func TestRouterThatHungConfirmsNoCursor(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	x := exchange.New(exchange.Options{ID: "self", Now: func() time.Time { return now }, History: all})
 	x.SetMembers([]*meshv1.Member{member("self", ready)})
-	before, _ := x.History(&meshv1.ReadHistoryRequest{Topic: "t"})
+	before, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t"})
 	now = now.Add(exchange.HangTime)
-	if page, _ := x.History(&meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()}); page.GetComplete() {
+	if page, _, _ := x.ReadHistory(t.Context(), &meshv1.ReadHistoryRequest{Topic: "t", Epoch: before.GetEpoch()}); page.GetComplete() {
 		t.Errorf("got %v after %v", page, before)
 	}
 }

@@ -56,8 +56,7 @@ func TestCutDividesTheDeliveriesOfAPeer(t *testing.T) {
 		g.deliver(&meshv1.Broadcast{Topic: "t", Event: "before"})
 		pass(b, in)
 		g.deliver(&meshv1.Broadcast{Topic: "t", Event: "after"})
-		b.DeliverFromPeer(&meshv1.Broadcast{Topic: "t", Event: "unnamed"})
-		if want := []string{"after", "unnamed"}; !slices.Equal(g.got, want) {
+		if want := []string{"after"}; !slices.Equal(g.got, want) {
 			t.Errorf("%s: got %q, want %q", name, g.got, want)
 		}
 	}

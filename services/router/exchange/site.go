@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"github.com/skein-mesh/skein/pkg/ring"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	"github.com/skein-mesh/skein/services/router/internal/publish"
 )
@@ -19,14 +18,6 @@ type Bridge interface {
 	// Receives reports whether this router receives the publishes of a group. If it does
 	// not, it will soon. While the other sites are unreachable, the result is true.
 	Receives(group int) bool
-}
-
-// PublishFromSite handles a publish of another site, which needs a key. Several routers
-// receive it; only the owner of the topic and its predecessor continue.
-func (x *Exchange) PublishFromSite(m *meshv1.Publish) {
-	if x.OwnedLately(m.GetBroadcast().GetTopic()) {
-		x.Publish(FromSite, nil, m)
-	}
 }
 
 // notDelivered acknowledges a publish that the log has refused, or already had. The refusal of
@@ -47,17 +38,6 @@ func (x *Exchange) OwnedLately(topic string) bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.owners.OwnedLately(topic, x.opts.Now())
-}
-
-// Interests reports for each group of topics whether this router has subscribers or a history
-// of one of its topics.
-func (x *Exchange) Interests() (groups [ring.Groups]bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for g := range groups {
-		groups[g] = x.audience.Needs(g) || x.logs.Needs(g)
-	}
-	return groups
 }
 
 // SiteInterrupted reports that publishes of other sites may be lost. Subscribers that resume

@@ -63,10 +63,7 @@ func (x *Exchange) SubscriptionsDone(id string, link Link, seq uint64) {
 	}
 }
 
-// DeliverFromPeer delivers a broadcast that a peer ordered to the backends of this
-// router.
-func (x *Exchange) DeliverFromPeer(b *meshv1.Broadcast) { x.deliverFrom("", b) }
-
+// deliverFrom delivers a broadcast that a peer ordered to the backends of this router.
 func (x *Exchange) deliverFrom(peer string, b *meshv1.Broadcast) {
 	group := ring.Group(b.GetTopic())
 	x.inGroup(group, func() {

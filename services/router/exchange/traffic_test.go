@@ -77,7 +77,7 @@ func TestOwnTopics(t *testing.T) {
 	if n := b.OwnTopics(); n != 3 {
 		t.Errorf("%d topics, want 3", n)
 	}
-	b.Detach(one)
+	b.lose(one)
 	b.after(time.Minute)
 	if n := b.OwnTopics(); n != 2 {
 		t.Errorf("%d topics after an edge has left, want 2", n)

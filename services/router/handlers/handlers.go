@@ -45,7 +45,7 @@ type Config struct {
 	MinCalls   int      // concurrent calls that each target gets whatever its capacity
 	WaitBytes  int      // maximum size of the calls that wait for one target; 0 for the default
 	Secrets    []string // sign the requests to HTTP handlers
-	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith] or [Config.DialOptions]
+	Headers    []string // "Name: value" for all requests; gRPC connections need [Deps.DialWith]
 	FinalSlash bool     // the paths of HTTP handlers end with a slash
 	SecretFile string   // has further secrets; empty for none
 }

@@ -18,16 +18,6 @@ func (c Config) headers() (webhook.Headers, error) {
 	return headers, nil
 }
 
-// DialOptions returns the options for [Dial] that send [Config.Headers] to gRPC backends.
-func (c Config) DialOptions() ([]grpc.DialOption, error) {
-	headers, err := c.headers()
-	fixed := metadataOf(headers)
-	if len(fixed) == 0 {
-		return nil, err
-	}
-	return []grpc.DialOption{grpc.WithPerRPCCredentials(sentMetadata(func() map[string]string { return fixed }))}, nil
-}
-
 func metadataOf(headers webhook.Headers) map[string]string {
 	metadata := map[string]string{}
 	for name, values := range headers {

@@ -123,7 +123,7 @@ func serveWith(t *testing.T, b *backend, access httpapi.Access) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server.PublishDirectly(rpc.Security{}.Direct(nil, telemetry.Nop()))
+	server.PublishDirectly(grpccall.Chain{}.Direct(telemetry.Nop()))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- server.Run(ctx) }()

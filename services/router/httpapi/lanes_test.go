@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/rpc"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 	"github.com/skein-mesh/skein/services/router/httpapi"
@@ -213,7 +214,7 @@ func TestListenerCanOfferHTTP2(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server.PublishDirectly(rpc.Security{}.Direct(nil, telemetry.Nop()))
+	server.PublishDirectly(grpccall.Chain{}.Direct(telemetry.Nop()))
 	done := make(chan error, 1)
 	go func() { done <- server.Run(t.Context()) }()
 	t.Cleanup(func() { <-done })

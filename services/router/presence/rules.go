@@ -12,13 +12,8 @@ import (
 // rules rejects calls whose result would always be empty. nil rejects nothing.
 type rules func() (*namespace.Set, namespace.BackendEvents)
 
-// WithRules makes s reject calls about topics that presence does not track, and returns s. Call it
+// WithCurrentRules makes s reject calls about topics that presence does not track, and returns s. Call it
 // before s serves.
-func (s *Server) WithRules(topics *namespace.Set, events namespace.BackendEvents) *Server {
-	return s.WithCurrentRules(func() (*namespace.Set, namespace.BackendEvents) { return topics, events })
-}
-
-// WithCurrentRules is [Server.WithRules] for rules that can change.
 func (s *Server) WithCurrentRules(current func() (*namespace.Set, namespace.BackendEvents)) *Server {
 	s.rules = current
 	return s
