@@ -68,16 +68,9 @@ type Gate struct {
 	refusals *refusal.Log
 }
 
-// NewGate returns the gate of a server. Without TLS, no caller has a certificate. Then
-// every process that reaches the port may make the calls between services and, unless
-// there are keys, all other calls.
-func NewGate(rules Rules, keys *Keys, tls bool, refusals *refusal.Log) *Gate {
-	current := &Current{}
-	current.Replace(keys)
-	return current.Gate(rules, tls, refusals)
-}
-
-// Gate is [NewGate] with the keys that c has at the time of each call.
+// Gate returns the gate of a server, which uses the keys that c has at the time of each call.
+// Without TLS, no caller has a certificate. Then every process that reaches the port may make
+// the calls between services and, unless there are keys, all other calls.
 func (c *Current) Gate(rules Rules, tls bool, refusals *refusal.Log) *Gate {
 	return &Gate{rules: rules, keys: c, tls: tls, refusals: refusals}
 }

@@ -36,11 +36,8 @@ type Reader struct {
 	read  int   // bytes that the client read in the period
 }
 
-// Fits reports whether the queue of the client may contain the given number of bytes.
-// It reads the clock only above the limit.
-func (r *Reader) Fits(waiting int, l Limits) bool { return r.fits(waiting, 0, l) }
-
-// fits is Fits with additional room for a client that keeps reading.
+// fits reports whether the queue of the client may contain the given number of bytes. A client that keeps
+// reading gets the additional room. It reads the clock only above the limit.
 func (r *Reader) fits(waiting, room int, l Limits) bool {
 	if waiting <= l.Bytes {
 		r.since = 0

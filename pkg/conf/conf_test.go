@@ -262,7 +262,7 @@ func TestYAMLReadsBack(t *testing.T) {
 		t.Errorf("got %+v, %v\nfrom\n%s", got, err, YAML(cfg))
 	}
 	cfg.Key = "hunter2"
-	if text := YAML(cfg) + Markdown(cfg); strings.Contains(text, "hunter2") {
+	if text := YAML(cfg) + new(Reference).Markdown("", cfg); strings.Contains(text, "hunter2") {
 		t.Error("a secret was printed")
 	}
 }
@@ -276,7 +276,7 @@ func TestReferenceSpellsOptionsAsKeys(t *testing.T) {
 
 func TestMarkdown(t *testing.T) {
 	want := "| `--outbox-bytes` | `SKEIN_OUTBOX_BYTES` | `outbox_bytes` | `1024` | maximum number of pending bytes for one socket |\n"
-	if got := Markdown(defaults()); !strings.Contains(got, want) {
+	if got := new(Reference).Markdown("", defaults()); !strings.Contains(got, want) {
 		t.Errorf("got\n%s", got)
 	}
 }
@@ -290,7 +290,7 @@ func TestOptionsAreBelowHeadings(t *testing.T) {
 		ID   string `conf:"id" usage:"name"`
 		Key  string `conf:"tls-key" usage:"file"`
 	}
-	text := Markdown(&service{})
+	text := new(Reference).Markdown("", &service{})
 	at := -1
 	for _, want := range []string{"### Main options\n", "`--id`", "### TLS\n", "`--tls-cert`", "`--tls-key`", "### Other options\n", "### Tuning\n", "`--buffer-bytes`"} {
 		next := strings.Index(text, want)

@@ -11,17 +11,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Markdown returns a table of all options of cfg with flag, variable, YAML key, default
-// and meaning. The defaults are the current values of cfg. Below this table, each option
-// that is a list of mappings has a table of its keys.
-func Markdown(cfg Config) string { return new(Reference).Markdown("", cfg) }
-
 // Reference documents several programs on one page. The zero value is an empty page.
 type Reference struct {
 	first map[string]string // the first program with each row, and with each table of keys
 }
 
-// Markdown is like the function [Markdown], but only names the options that an earlier program
+// Markdown returns a table of all options of cfg with flag, variable, YAML key, default
+// and meaning. The defaults are the current values of cfg. Below this table, each option
+// that is a list of mappings has a table of its keys.
+//
+// It only names the options that an earlier program
 // has with the same default and meaning. It links to the heading with the name of that program.
 func (r *Reference) Markdown(program string, cfg Config) string {
 	var b, below strings.Builder

@@ -189,7 +189,7 @@ func TestTableReadsBack(t *testing.T) {
 
 func TestTableIsDocumented(t *testing.T) {
 	cfg := &painted{Shades: []shade{{Name: "a", Colour: "grey", Fade: time.Minute, Key: "hunter2", Tint: tint{Names: []string{"x"}}}}}
-	text := Markdown(cfg)
+	text := new(Reference).Markdown("", cfg)
 	for _, want := range []string{
 		"| `--shades` | `SKEIN_SHADES` | `shades` | `[{name: \"a\", fade: 1m0s, tint: {names: [\"x\"]}}]` | the shades ([keys of an element](#the-keys-of-shades)) |\n",
 		"\nEach element of `shades` has:\n\n| Key | Default | Meaning |\n|---|---|---|\n| `name` |  | of the shade |\n",

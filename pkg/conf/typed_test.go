@@ -203,7 +203,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 		"https://a/@team":                       "https://a/@team",
 	} {
 		cfg, err := loadTyped(t, "--connect=invalid", "--store="+url, "--file=hunter2d", "--keys", "hunter2a", "hunter2b", "-keys=hunter2c")
-		if all := err.Error() + YAML(cfg) + Markdown(cfg); strings.Contains(all, "hunter2") || Redact(url) != want {
+		if all := err.Error() + YAML(cfg) + new(Reference).Markdown("", cfg); strings.Contains(all, "hunter2") || Redact(url) != want {
 			t.Errorf("%s became %s in\n%s", url, Redact(url), all)
 		}
 	}

@@ -1,7 +1,10 @@
 package telemetry
 
 import (
+	"context"
+
 	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 )
 
@@ -13,4 +16,11 @@ func Fail(span trace.Span, err error) {
 		span.RecordError(err)
 		span.SetStatus(codes.Error, err.Error())
 	}
+}
+
+// FromTraceparent is [FromHeader] for the value of the header.
+//
+// Deprecated: Use [FromHeader].
+func FromTraceparent(ctx context.Context, value string) context.Context {
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{"traceparent": value})
 }

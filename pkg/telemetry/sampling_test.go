@@ -223,7 +223,7 @@ func FuzzFromTraceparent(f *testing.F) {
 	f.Add("00-0102030405060708090a0b0c0d0e0f10-0102030405060708-01")
 	f.Add("ff-0-0-0")
 	f.Fuzz(func(t *testing.T, value string) {
-		if b := Bytes(FromTraceparent(context.Background(), value)); b != nil && len(b) != 25 {
+		if b := Bytes(FromHeader(context.Background(), http.Header{"Traceparent": {value}})); b != nil && len(b) != 25 {
 			t.Errorf("%q is %x", value, b)
 		}
 	})

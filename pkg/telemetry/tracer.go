@@ -118,17 +118,8 @@ func (t Tracer) Continue(b []byte, topic, name string, kind trace.SpanKind) ([]b
 	return Bytes(ctx), span
 }
 
-// traceparent is the name of the W3C trace context, as a header or as a parameter.
-// Browsers need the parameter, because they cannot set headers of a WebSocket.
-const traceparent = "traceparent"
-
 // FromHeader returns ctx with the trace context of a request. It returns ctx itself if
 // the request has none, or a malformed one.
 func FromHeader(ctx context.Context, header http.Header) context.Context {
 	return propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(header))
-}
-
-// FromTraceparent is [FromHeader] for the value of the header.
-func FromTraceparent(ctx context.Context, value string) context.Context {
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{traceparent: value})
 }

@@ -42,7 +42,7 @@ func TestChartKnowsTheReloadableOptions(t *testing.T) {
 
 func TestEveryOptionHasAHeading(t *testing.T) {
 	for _, c := range configurations() {
-		text := conf.Markdown(c.config)
+		text := new(conf.Reference).Markdown("", c.config)
 		if _, other, found := strings.Cut(text, "### "+conf.OtherOptions); found {
 			t.Errorf("add these options of %s to pkg/conf/sections.go:\n%s", c.command, other)
 		}
@@ -60,7 +60,7 @@ func TestReferenceDescribesEachOptionOnce(t *testing.T) {
 	page := configDocs()
 	sections := strings.Split(page, "\n## ")[1:]
 	for i, c := range configurations() {
-		for _, row := range regexp.MustCompile("(?m)^\\| (`--\\S+`).*$|^Each element.*$").FindAllStringSubmatch(conf.Markdown(c.config), -1) {
+		for _, row := range regexp.MustCompile("(?m)^\\| (`--\\S+`).*$|^Each element.*$").FindAllStringSubmatch(new(conf.Reference).Markdown("", c.config), -1) {
 			if n := strings.Count(page, row[0]); n != 1 || !strings.Contains(sections[i], row[1]) {
 				t.Errorf("%s: the page has this line %d times, or the section does not name it: %s", c.command, n, row[0])
 			}

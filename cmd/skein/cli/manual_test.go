@@ -127,7 +127,7 @@ func TestDocumentedDefaults(t *testing.T) {
 	stated := regexp.MustCompile("([0-9][0-9,]*) ?(ms|s|KiB|MiB|)(?: users| per second| for each socket)? \\(`([a-z_-]+)`[,)]")
 	checked, reference, usual := 0, map[string]string{}, map[string]string{}
 	for _, c := range configurations() {
-		reference[c.name], usual[c.name] = conf.Markdown(c.config), skein(t, nil, "", "config", "show", c.name).stdout
+		reference[c.name], usual[c.name] = new(conf.Reference).Markdown("", c.config), skein(t, nil, "", "config", "show", c.name).stdout
 	}
 	for page, text := range guides(t) {
 		for _, match := range stated.FindAllStringSubmatch(text, -1) {

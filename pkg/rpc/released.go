@@ -11,6 +11,8 @@ import (
 // Direct returns what a server with [Security.Gate] does around a unary call, for requests of
 // another protocol that call the service as a function: metrics, the log of errors, and the check
 // of the key. The context needs the incoming metadata and the peer. The caller records the span.
+//
+// Deprecated: Call the service through a gRPC server with the options of [Security.Gate].
 func (s Security) Direct(rules apikey.Rules, tel *telemetry.Telemetry) grpc.UnaryServerInterceptor {
 	var links []grpc.ServerOption
 	if s.refusals != nil {
