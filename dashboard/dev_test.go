@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/skein-mesh/skein/cmd/skein/dev"
+	"github.com/skein-mesh/skein/cmd/skein/dev" //nolint:staticcheck // its package server is internal to cmd/skein
 	"github.com/skein-mesh/skein/pkg/cluster/seeds"
 	"github.com/skein-mesh/skein/pkg/lifecycle"
 	"github.com/skein-mesh/skein/pkg/rpc"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/skein-mesh/skein/cmd/skein/dev"
+	"github.com/skein-mesh/skein/cmd/skein/dev" //nolint:staticcheck // its package server is internal to cmd/skein
 )
 
 func TestEveryWayToCreateAMetricIsFoundOrFails(t *testing.T) {

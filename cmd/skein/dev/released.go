@@ -1,6 +1,8 @@
 // Package dev runs a whole fleet in one process: one edge, one router and one
 // presence instance, which talk over in-memory connections. Only the public
 // port is open, unless flags enable the APIs.
+//
+// Deprecated: Start the command skein dev, or run it with package cli.
 package dev
 
 import (
