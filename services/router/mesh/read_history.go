@@ -29,10 +29,12 @@ func (m *Mesh) ReadHistory(
 ) (*meshv1.ReadHistoryResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
+	deadline, _ := ctx.Deadline()
 	for {
 		page, owner, err := m.exchange.ReadHistory(ctx, req)
 		conn, reachable := m.Conn(owner)
 		switch {
+		case err != nil && !time.Now().Before(deadline): // the wait for an owner has left the store too little time
 		case err != nil:
 			return nil, status.Error(codes.Unavailable, storeFailed+err.Error())
 		case page != nil:
