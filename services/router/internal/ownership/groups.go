@@ -146,7 +146,12 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	if now.Sub(w.deterred) > probeLifetime {
 		w.deterred, w.heard = now, now
 	}
-	return now.Sub(w.deterred) < GatherTime
+	if now.Sub(w.deterred) < GatherTime {
+		return true
+	}
+	w.probe = nil // the routers that it named have not responded either
+	g.judge(now)
+	return false
 }
 
 func (g *Groups) witness(edge string) *witness {
