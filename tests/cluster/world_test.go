@@ -190,8 +190,13 @@ func (w *world) verifyDelivery() {
 func (w *world) verifyIdle() {
 	w.t.Helper()
 	const d = 4 * time.Second
-	before := w.network.writes()
-	time.Sleep(d) // virtual time
+	var before map[string]int
+	eventually(w.t, repairTime, "a time without the late notice of a fault, after which applications reload", func() bool {
+		notices := w.checker.Notices()
+		before = w.network.writes()
+		time.Sleep(d) // virtual time
+		return w.checker.Notices() == notices
+	})
 	for connection, n := range w.network.writes() {
 		w.checker.Idle(connection, n-before[connection], d)
 	}

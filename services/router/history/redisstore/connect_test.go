@@ -3,6 +3,7 @@ package redisstore_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -41,7 +42,7 @@ func TestFirstCallsWaitForTheFirstConnection(t *testing.T) {
 func TestFirstCallsFindTheirShards(t *testing.T) {
 	t.Parallel()
 	both, address := shards(t, 20)
-	topics := append(both[0].topics, both[1].topics...)
+	topics := slices.Concat(both[0].topics, both[1].topics)
 	results := appendEach(start(t, redisstore.Options{Address: address, Log: telemetry.Nop().Log}), topics...)
 	for range topics {
 		if r := <-results; r.err != nil {
