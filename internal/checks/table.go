@@ -67,7 +67,7 @@ var (
 	HandlerDown    = fault("handler-down", trouble, 0, "skeinhandlerfails")
 	HandlerCrashes = fault("handler-crashes", notice, 0, "skeinhandlerfails")
 	EventsDelayed  = fault("events-delayed", notice, 0, otherProblems)
-	OutboxFailing  = fault("outbox-failing", notice, 0, otherProblems)
+	OutboxFailing  = fault("outbox-failing", trouble, 0, "skeinoutboxstalls")
 	OutboxWaiting  = fault("outbox-waiting", trouble, 0, otherProblems)
 	OutboxPublic   = fault("outbox-public", trouble, 0, otherProblems)
 )
