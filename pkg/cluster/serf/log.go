@@ -25,6 +25,9 @@ const routine = "serf: attempting reconnect"
 // health check or a probe that has timed out. Another fleet would have sent its name.
 const unlabelled = `memberlist: discarding stream with unacceptable label ""`
 
+// unread is the beginning of the line for such a connection that is reset, or stays silent.
+const unread = "memberlist: failed to receive and remove the stream label header"
+
 // lines converts each line to a log record.
 type lines struct {
 	to       *slog.Logger
@@ -34,7 +37,7 @@ type lines struct {
 // Write implements io.Writer.
 func (l lines) Write(line []byte) (int, error) {
 	level, text := splitLevel(line)
-	if strings.HasPrefix(text, routine) || strings.HasPrefix(text, unlabelled) {
+	if strings.HasPrefix(text, routine) || strings.HasPrefix(text, unlabelled) || strings.HasPrefix(text, unread) {
 		l.to.Debug(text)
 		return len(line), nil
 	}

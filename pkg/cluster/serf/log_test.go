@@ -43,6 +43,9 @@ func TestEmptyConnectionIsNoOtherCluster(t *testing.T) {
 		`[ERR] memberlist: discarding stream with unacceptable label "": from=10.0.0.1:4711`:      0,
 		`[ERR] memberlist: discarding stream with unacceptable label "other": from=10.0.0.1:4711`: 1,
 		`[ERR] memberlist: discarding packet with unacceptable label "": from=10.0.0.1:4711`:      1,
+
+		`[ERR] memberlist: failed to receive and remove the stream label header: read: connection reset by peer`: 0,
+		`[ERR] memberlist: failed to receive and remove the stream label header: i/o timeout`:                    0,
 	} {
 		var out bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&out, nil))
