@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -46,6 +47,11 @@ type backendHealth struct {
 	problem   string    // of the latest failed call
 	busy      bool      // the backend has refused that call because of its load
 
+	// Failures also expire when the calls stop, so the log waits for a sign of recovery.
+	outage time.Time // when the first failure since the last recovery was logged
+	works  bool      // a call has succeeded since the latest failure, or a backend that was only unreachable is back
+	faulty bool      // the latest response was an error or invalid, which a health check cannot disprove
+
 	// A crash repeats with the same input, so it is reported however many other calls succeed.
 	crashes   int       // without a pause of crashTime
 	crashedAt time.Time // of the latest one
@@ -60,9 +66,11 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 	switch o {
 	case answered:
 		h.current.succeeded++
+		h.works, h.faulty = true, false
 	case timeout, unavailable, overloaded, crashed, invalidResponse:
 		h.current.failed++
 		h.problem, h.busy = reasonOf(err), o == overloaded
+		h.works, h.faulty = false, h.faulty || o == crashed || o == invalidResponse
 	case cancelled, unconfigured, skipped, refused:
 		return
 	}
@@ -88,9 +96,10 @@ func (h *backendHealth) checked(ctx context.Context, err error) {
 	switch {
 	case err != nil:
 		h.current.failed++
-		h.problem, h.busy = reasonOf(err), false
+		h.problem, h.busy, h.works = reasonOf(err), false, false
 	case h.unchecked: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
+		h.works = !h.faulty
 	}
 	h.unchecked = err != nil
 	h.update(ctx)
@@ -116,9 +125,13 @@ func (h *backendHealth) update(ctx context.Context) {
 	switch {
 	case fails && h.since.IsZero():
 		h.since = time.Now()
+		h.outage = cmp.Or(h.outage, h.since)
 		h.log.WarnContext(ctx, "handler fails", "handler", h.target, "topics", h.topics(), "error", h.problem)
-	case !fails && !h.since.IsZero():
-		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics(), "after", time.Since(h.since))
+	case !fails && h.works && !h.outage.IsZero():
+		h.log.WarnContext(ctx, "handler recovered", "handler", h.target, "topics", h.topics(),
+			"after", time.Since(h.outage))
+		h.since, h.outage = time.Time{}, time.Time{}
+	case !fails:
 		h.since = time.Time{}
 	}
 }

@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -116,5 +117,37 @@ func TestOneUnreachableInstanceIsNotReported(t *testing.T) {
 		if got := w.subjects(); got != pair {
 			t.Errorf("found %q", got)
 		}
+	})
+}
+
+func TestAHandlerRecoversOnlyWithASuccess(t *testing.T) {
+	inWorld(t, 8, chat("passthrough:///chat:1"), func(t *testing.T, w *world) {
+		var repaired atomic.Bool
+		app := &fake{before: func(context.Context, string) error {
+			if repaired.Load() {
+				return nil
+			}
+			return errors.New("bad signature")
+		}}
+		recoveries := func(want int) {
+			t.Helper()
+			time.Sleep(time.Minute) // virtual time
+			if got := w.log.Count("handler recovered"); got != want {
+				t.Fatalf("got %d recoveries, want %d:\n%s", got, want, w.log.String())
+			}
+		}
+		w.serve("connect:1", &fake{})
+		w.serve("chat:1", app)
+		if w.call(t.Context(), "join", "room:1") == nil {
+			t.Fatal("the join has succeeded")
+		}
+		recoveries(0)
+		w.kill("chat:1")
+		recoveries(0)
+		w.serve("chat:1", app)
+		recoveries(0)
+		repaired.Store(true)
+		w.expect(w.call(t.Context(), "join", "room:1"), codes.OK)
+		recoveries(1)
 	})
 }
