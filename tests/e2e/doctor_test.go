@@ -15,7 +15,7 @@ import (
 )
 
 // finding is one finding of skein doctor -o json.
-type finding struct{ Check, Subject, Text string }
+type finding struct{ Check, Subject, Text, Do string }
 
 // findings returns the findings of skein doctor.
 func (f *fleet) findings(t *testing.T) []finding {

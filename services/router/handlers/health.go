@@ -170,7 +170,7 @@ func (h *backendHealth) down() *adminv1.Finding {
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
 			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
 		Meaning: "Clients cannot connect or join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
-		Advice:  "Check that the backend runs, that Skein reaches its address, and its log. If it redirects or rejects the host, set handler_headers.",
+		Advice:  adviceFor(h.problem),
 	})
 }
 

@@ -1,0 +1,35 @@
+package handlers
+
+import (
+	"slices"
+	"strings"
+)
+
+// adviceFor returns what an operator can do about the error of a failing handler. gRPC keeps only the text of an
+// error of its transport.
+func adviceFor(problem string) string {
+	has := func(parts ...string) bool {
+		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(problem, part) })
+	}
+	switch {
+	case has("unknown authority"):
+		return "Skein does not trust its certificate. Set handler_tls_ca to the CA that has issued it."
+	case has("x509:"):
+		return "Give it a valid certificate for the host in its address, or use a host that its certificate names."
+	case has("tls: certificate required", "tls: bad certificate", "tls: unknown certificate"):
+		return "It demands a client certificate. Set handler_tls_ca, tls_cert and tls_key, and let it trust their CA."
+	case has("does not look like a TLS handshake", "HTTP response to HTTPS client"):
+		return "Its port has no TLS. Begin its address with grpc:// for gRPC, or with http:// for HTTP."
+	case has("ALPN", "no application protocol"):
+		return "Its port has TLS, but no HTTP/2. Enable that for gRPC, or begin its address with https:// for HTTP."
+	case has("server preface", "frame too large"):
+		return "Its port accepts connections, but does not respond with gRPC. If it needs TLS, begin its address " +
+			"with grpcs://. For an HTTP handler, use http:// or https://. Otherwise read its log."
+	case has("HTTPS server", "HTTPS port"):
+		return "Its port needs TLS. Begin its address with https://."
+	case has("malformed HTTP"):
+		return "Its port does not respond with HTTP/1. Begin its address with grpc:// for gRPC, or https:// for TLS."
+	}
+	return "Check that the backend runs, that Skein reaches its address, and its log. Check the scheme too: TLS needs " +
+		"https:// or grpcs://. If it redirects or rejects the host, set handler_headers."
+}
