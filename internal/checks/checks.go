@@ -19,6 +19,7 @@ type Class struct {
 	Note     bool          // doctor exits with 0 instead of 1
 	Headline string        // replaces "Nothing is wrong" above a note; may be empty
 	Apart    bool          // processes send it in NodeInfo.notes, which doctors before 0.8.0 do not read
+	SentAs   string        // the note that older doctors show instead; empty if they know this one
 }
 
 // Row is a check of the table. Only a row can make a finding, and only this package can make a row.
@@ -37,7 +38,11 @@ func (r Row) Name() string { return r.class.Name }
 
 // Finding returns a finding of this check.
 func (r Row) Finding(d Details) *adminv1.Finding {
-	return &adminv1.Finding{Check: r.Name(), Subject: d.Subject, Text: d.Text, Meaning: d.Meaning, Advice: d.Advice}
+	f := &adminv1.Finding{Check: r.Name(), Subject: d.Subject, Text: d.Text, Meaning: d.Meaning, Advice: d.Advice}
+	if r.class.SentAs != "" {
+		f.Check, f.SpecificCheck = r.class.SentAs, r.Name()
+	}
+	return f
 }
 
 // Findings returns a list with one finding of this check.
@@ -53,4 +58,12 @@ func Named(name string) Class {
 		return table[i]
 	}
 	return Class{Name: name, Level: notice, Runbook: otherProblems}
+}
+
+// Of returns the most specific check of a finding that this release knows.
+func Of(f *adminv1.Finding) Class {
+	if specific := Named(f.GetSpecificCheck()); specific.Note {
+		return specific
+	}
+	return Named(f.GetCheck())
 }

@@ -91,12 +91,16 @@ var (
 	SecondServer = note("second-server", notice, 0, otherProblems, since080,
 		"Nothing has failed here, but another copy of skein serve seems to share the clients")
 
+	// The operator may have chosen this text.
+	DoubtfulSecret = note("doubtful-secret", notice, 0, otherProblems, asExampleKey,
+		"Nothing has failed, but others may be able to guess a secret")
+
 	// The demo of Compose has such keys on purpose, and scripts wait until doctor succeeds there.
 	ExampleKey = note("example-key", notice, 0, otherProblems, before080,
 		"Nothing has failed, but public example keys are in use, so this is not safe for production")
 
 	// A process may be meant to allow more than the others.
-	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", before080,
+	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", since080,
 		"Nothing has failed, but some processes allow what others forbid")
 
 	// Released applications rely on the rules that strict turns off.
@@ -125,11 +129,18 @@ const (
 )
 
 // older says how a note reaches older doctors, which exit with 1 for every name that they do not know as a note.
-type older struct{ apart bool }
+type older struct {
+	apart  bool
+	sentAs string
+}
 
 var (
 	before080 = older{}
 	since080  = older{apart: true}
+
+	// Each later note borrows the name of an older one.
+	asExampleKey    = older{sentAs: "example-key"}
+	asUnevenOptions = older{sentAs: "uneven-options", apart: true} // which has no headline
 )
 
 // table is complete when the package is initialized.
@@ -143,7 +154,8 @@ func fault(name string, level fleetv1.Level, delay time.Duration, runbook string
 // note adds a check that a correct setup can cause, so doctor exits with 0.
 func note(name string, level fleetv1.Level, delay time.Duration, runbook string, o older, headline string) Row {
 	return add(Class{
-		Name: name, Level: level, Delay: delay, Runbook: runbook, Note: true, Headline: headline, Apart: o.apart,
+		Name: name, Level: level, Delay: delay, Runbook: runbook, Note: true, Headline: headline,
+		Apart: o.apart, SentAs: o.sentAs,
 	})
 }
 

@@ -16,7 +16,7 @@ type Finding struct {
 
 // FindingOf converts a finding from the form in which processes send it.
 func FindingOf(f *adminv1.Finding) Finding {
-	return Finding{Check(f.GetCheck()), f.GetSubject(), f.GetText(), f.GetMeaning(), f.GetAdvice()}
+	return Finding{Check(checks.Of(f).Name), f.GetSubject(), f.GetText(), f.GetMeaning(), f.GetAdvice()}
 }
 
 func newFinding(check checks.Row, subject, text, meaning, do string) Finding {

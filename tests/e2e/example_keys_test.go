@@ -57,7 +57,7 @@ strict: true`, dir))
 	write("api.keys", own)
 	write("token.keys", "change-me-before-this-goes-to-production")
 	logged(t, server, `"option":"token-keys","problem":"has a secret that others may guess`)
-	doctorPrints("^Nothing has failed, but others may", "Note example-key: token-keys has a secret")
+	doctorPrints("^Nothing has failed, but others may", "Note doubtful-secret: token-keys has a secret")
 
 	write("token.keys", "# "+read("token.key")+"\n"+own)
 	doctorPrints("^Nothing is wrong")

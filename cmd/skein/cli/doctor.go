@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,6 @@ import (
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
 	"github.com/skein-mesh/skein/cmd/skein/internal/output"
 	"github.com/skein-mesh/skein/internal/checks"
-	"github.com/skein-mesh/skein/internal/keyfile"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/doctor"
@@ -100,9 +98,6 @@ func diagnose(ctx context.Context, api *command.Client, duration time.Duration) 
 // isNote reports whether f leaves the exit code at 0.
 func isNote(f doctor.Finding) bool { return checks.Named(string(f.Check)).Note }
 
-// isDoubtful reports whether f is about a text that may be no secret. It has the check of example keys.
-func isDoubtful(f doctor.Finding) bool { return strings.Contains(f.Text, keyfile.Doubtful) }
-
 func (d diagnosis) headline() string {
 	switch {
 	case len(d.Findings) > 0:
@@ -111,9 +106,6 @@ func (d diagnosis) headline() string {
 		return "Nothing is wrong"
 	}
 	for _, c := range checks.All() {
-		if c.Name == checks.ExampleKey.Name() && slices.ContainsFunc(d.Notes, isDoubtful) {
-			return "Nothing has failed, but others may be able to guess a secret"
-		}
 		noted := slices.ContainsFunc(d.Notes, func(f doctor.Finding) bool { return string(f.Check) == c.Name })
 		if noted && c.Headline != "" {
 			return c.Headline

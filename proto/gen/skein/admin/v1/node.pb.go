@@ -544,7 +544,10 @@ type Finding struct {
 	// Meaning is the effect on clients.
 	Meaning string `protobuf:"bytes,4,opt,name=meaning,proto3" json:"meaning,omitempty"`
 	// Advice is what an operator can do.
-	Advice        string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
+	Advice string `protobuf:"bytes,5,opt,name=advice,proto3" json:"advice,omitempty"`
+	// SpecificCheck is the kind of a note that was added after 0.8.0. `skein doctor` fails for a
+	// kind that it does not know, so check then names an older note to use instead.
+	SpecificCheck string `protobuf:"bytes,6,opt,name=specific_check,json=specificCheck,proto3" json:"specific_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,6 +613,13 @@ func (x *Finding) GetMeaning() string {
 func (x *Finding) GetAdvice() string {
 	if x != nil {
 		return x.Advice
+	}
+	return ""
+}
+
+func (x *Finding) GetSpecificCheck() string {
+	if x != nil {
+		return x.SpecificCheck
 	}
 	return ""
 }
@@ -989,13 +999,14 @@ const file_skein_admin_v1_node_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\achanged\x18\x02 \x03(\tR\achanged\x12#\n" +
 	"\rneeds_restart\x18\x03 \x03(\tR\fneedsRestart\x12\x18\n" +
-	"\aproblem\x18\x04 \x01(\tR\aproblem\"\x7f\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\"\xa6\x01\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
 	"\ameaning\x18\x04 \x01(\tR\ameaning\x12\x16\n" +
-	"\x06advice\x18\x05 \x01(\tR\x06advice\"\x86\x01\n" +
+	"\x06advice\x18\x05 \x01(\tR\x06advice\x12%\n" +
+	"\x0especific_check\x18\x06 \x01(\tR\rspecificCheck\"\x86\x01\n" +
 	"\bRefusals\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x122\n" +
