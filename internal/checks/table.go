@@ -35,7 +35,6 @@ var (
 var (
 	StepFails         = fault("step-fails", trouble, 0, "following-a-message")
 	ClientsRejected   = fault("clients-rejected", trouble, 0, otherProblems)
-	ClaimChanges      = fault("claim-changes", notice, 0, otherProblems)
 	EdgeNotReady      = fault("edge-not-ready", notice, 10*time.Second, "skeinedgenotready")
 	EdgeFull          = fault("edge-full", trouble, 2*time.Second, "skeinedgefull")
 	EdgeSlow          = fault("edge-slow", trouble, 2*time.Second, "skeindeliveryslow")
@@ -116,6 +115,9 @@ var (
 	HandlerQueues     = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
 	HandlerSaturated  = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")
 	LimitReached      = note("limit-reached", notice, 0, otherProblems, since080, "")
+
+	// Real changes of some users' rights look the same.
+	ClaimChanges = note("claim-changes", notice, 0, otherProblems, asUnevenOptions, "")
 
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second, otherProblems, since080, "")

@@ -107,7 +107,8 @@ func (r *Recent) RenewalFindings() []*adminv1.Finding {
 		Text:    "renewed tokens keep ending channels or sockets, because these claims change: " + claims,
 		Meaning: "A handler has decided about the old claims, so the client must join or connect again. " +
 			"Without a history, it misses the messages in between.",
-		Advice: "Add the claims on which no handler and no rule depends to token_volatile_claims. " +
+		Advice: "If the rights of these users have changed, do nothing: a listed role would let demoted users stay. " +
+			"Otherwise add the claims on which no handler and no rule depends to token_volatile_claims. " +
 			"Of a claim that is an object, add only such members, as in session.age.",
 	})
 }
