@@ -119,6 +119,9 @@ var (
 	// Real changes of some users' rights look the same.
 	ClaimChanges = note("claim-changes", notice, 0, otherProblems, asUnevenOptions, "")
 
+	// An application may use tokens only to identify its users.
+	TokensOptional = note("tokens-optional", notice, 0, otherProblems, asUnevenOptions, "")
+
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second, otherProblems, since080, "")
 )

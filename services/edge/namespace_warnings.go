@@ -11,7 +11,7 @@ import (
 
 // Warnings returns the settings that are risky or have no effect.
 func (c Config) Warnings() []conf.Warning {
-	return slices.Concat(c.unusedOptions(), c.mountWarnings(), c.namespaceWarnings())
+	return slices.Concat(c.unusedOptions(), c.optionalTokens(), c.mountWarnings(), c.namespaceWarnings())
 }
 
 // namespaceWarnings returns the rules of namespaces that do not fit how clients log in.

@@ -21,5 +21,11 @@ func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
 			Advice: "Repair the file before a restart. Skein reads it again within a second.",
 		}))
 	}
+	for _, w := range e.current().optionalTokens() {
+		all = append(all, checks.TokensOptional.Finding(checks.Details{
+			Subject: w.Option, Text: w.Option + ": " + w.Text, Advice: w.Fix,
+			Meaning: "A token restricts nothing, because its client can omit it.",
+		}))
+	}
 	return all
 }

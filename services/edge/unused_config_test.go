@@ -17,7 +17,7 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		"--connect-handler=app:1|--check-origin=Handler":    "",
 		"--token-audience=chat":                             "token-audience: has no effect",
 		"--token-jwks=https://auth.test":                    "token-audience is empty",
-		"--token-jwks=https://auth.test|--token-audience=*": "",
+		"--token-jwks=https://auth.test|--token-audience=*": "token-jwks: no rule requires a token",
 		"--supabase-keys=sb_1":                              "supabase-keys: has no effect",
 		"--supabase|--supabase-keys=sb_1":                   `mount "/socket": clients need none of supabase-keys`,
 		"--supabase|--supabase-keys=sb_1|--token-keys=a.key|--mounts=[{path: /socket, connect: token}]|--namespaces=[{topics: 'realtime:*'}]": "",
@@ -29,6 +29,12 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		"--mounts=[{path: '/ws/:id'}, {path: '/:tenant/ws'}]":                "mounts: long-poll cannot serve",
 		"--token-keys=a.key|--mounts=[{path: /a, connect: token}]":           "through /socket",
 		"--token-keys=a.key|--connect=token|--supabase|--supabase-keys=sb_1": "need no token",
+
+		"--token-keys=a.key|--strict": "token-keys: no rule requires a token",
+		"--token-keys=a.key|--namespaces=[{topics: a}, {topics: b, join: token}]": "",
+		"--token-keys=a.key|--namespaces=[{topics: 'user:{sub}'}]":                "",
+		"--token-keys=a.key|--connect-handler=app:1|--connect=handler":            "",
+		"--token-jwks=https://auth.test|--token-audience=*|--supabase":            "",
 	} {
 		cfg := Default()
 		err := conf.Load(&cfg, conf.Source{Name: "test", Stderr: io.Discard, Getenv: func(string) string { return "" }, Args: strings.Split(args, "|")})
