@@ -107,26 +107,35 @@ func Sort(members []Member) {
 	})
 }
 
-// Successor returns the process among members that has the id of self and started
+// Successor returns the process among members that has the id and role of self and started
 // later, if there is one. The fleet then ignores self, which must stop serving. It
 // must not end: a supervisor would start it again, as the later of the two, and so
 // they would replace each other forever.
 func Successor(members []Member, self Member) (Member, bool) {
-	i := slices.IndexFunc(members, func(m Member) bool { return m.ID == self.ID && m.Incarnation > self.Incarnation })
+	i := slices.IndexFunc(members, func(m Member) bool {
+		return m.ID == self.ID && m.Role == self.Role && m.Incarnation > self.Incarnation
+	})
 	if i < 0 {
 		return Member{}, false
 	}
 	return members[i], true
 }
 
-// Latest sorts members in place. If several members have the same id, it keeps only the
-// one with the largest incarnation, because the others are earlier processes.
+// Latest sorts members in place, and keeps one for each id. The id belongs to the role of its earliest
+// process, because a process of another role cannot be a restart of it. Within that role, the latest one counts.
 func Latest(members []Member) []Member {
-	later := make(map[string]uint64, len(members))
+	slices.SortStableFunc(members, func(a, b Member) int {
+		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(b.Role, a.Role))
+	})
+	kept := members[:0]
 	for _, m := range members {
-		later[m.ID] = max(later[m.ID], m.Incarnation)
+		switch last := len(kept) - 1; {
+		case last < 0 || kept[last].ID != m.ID:
+			kept = append(kept, m)
+		case kept[last].Role == m.Role && kept[last].Incarnation < m.Incarnation:
+			kept[last] = m
+		}
 	}
-	members = slices.DeleteFunc(members, func(m Member) bool { return m.Incarnation < later[m.ID] })
-	Sort(members)
-	return slices.CompactFunc(members, func(a, b Member) bool { return a.ID == b.ID })
+	Sort(kept)
+	return kept
 }

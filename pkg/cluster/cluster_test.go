@@ -83,8 +83,8 @@ func TestLatest(t *testing.T) {
 func TestLatestOfOneIDInTwoRoles(t *testing.T) {
 	router, presence := clustertest.Router("a"), clustertest.Router("a")
 	presence.Role, presence.Incarnation = cluster.RolePresence, 2
-	if got := cluster.Latest([]cluster.Member{router, presence}); !slices.Equal(got, []cluster.Member{presence}) {
-		t.Errorf("got %v: an id is unique in the fleet, whatever its role", got)
+	if got := cluster.Latest([]cluster.Member{router, presence}); !slices.Equal(got, []cluster.Member{router}) {
+		t.Errorf("got %v: an id stays with the role that had it first", got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	backend "github.com/skein-mesh/skein/client"
+	"github.com/skein-mesh/skein/pkg/cluster"
 	presencev1 "github.com/skein-mesh/skein/proto/gen/skein/presence/v1"
 )
 
@@ -98,6 +100,31 @@ func TestTwoRoutersWithOneIDLoseNoAcknowledgedMessage(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestAProcessNeverDisplacesOneOfAnotherRole(t *testing.T) {
+	for _, role := range []cluster.Role{cluster.RoleRouter, cluster.RolePresence} {
+		run(t, size{edges: 2, routers: 1, presence: 1}, func(c *fleet) {
+			id := c.routers[0].id
+			if role == cluster.RoleRouter {
+				id = c.presence[0].id
+			}
+			clients := c.joined("room:1")
+			end := c.publishAt(c.routers[0], "news", []string{"room:1"})
+			later, _, _ := c.membership(id, role, 5000)
+			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+			defer cancel()
+			if err := later.Run(ctx); !strings.Contains(fmt.Sprint(err), "its own id") {
+				t.Errorf("the later %s ends with %v, want an error about its id", role, err)
+			}
+			time.Sleep(3 * time.Second) // virtual time
+			acked := end()["room:1"]
+			time.Sleep(time.Second) // virtual time
+			if got := clients[0].numbers("room:1", "news"); len(got) < acked[len(acked)-1] {
+				t.Errorf("beside a later %s, %d of %d messages arrive", role, len(got), acked[len(acked)-1])
+			}
+		})
+	}
 }
 
 // publishAt publishes to topics through one router, like a backend. The returned function

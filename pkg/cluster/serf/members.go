@@ -2,7 +2,6 @@ package serf
 
 import (
 	"context"
-	"slices"
 
 	gossip "github.com/hashicorp/serf/serf"
 	"go.opentelemetry.io/otel/attribute"
@@ -79,18 +78,4 @@ func (s *Serf) complain(change gossip.MemberEvent) {
 			s.config.Log.Warn("gossip: member ignored", "name", node.Name, "error", err)
 		}
 	}
-}
-
-// watchID logs each later process that uses the id of this member.
-func (s *Serf) watchID() {
-	members := s.Members()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == s.self.ID })
-	if i < 0 || members[i].Incarnation == s.self.Incarnation || members[i].Incarnation == s.imposter.Incarnation {
-		return
-	}
-	s.imposter = members[i]
-	s.config.Log.Error("gossip: another process has this member's id and was started later; the fleet ignores this one",
-		"id", s.self.ID, "other", s.imposter.Address)
 }

@@ -124,10 +124,7 @@ func (s *Serf) firstJoin() {
 	members := s.Members()
 	for _, m := range members {
 		if err := version.Compatible(s.config.Self.Version, m.Version); err != nil {
-			select {
-			case s.foreign <- fmt.Errorf("join %s %s: %w", m.Role, m.ID, err):
-			default: // Run has the reason of an earlier attempt
-			}
+			s.fail(fmt.Errorf("join %s %s: %w", m.Role, m.ID, err))
 			return
 		}
 	}

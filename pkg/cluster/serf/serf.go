@@ -135,7 +135,7 @@ func New(c Config) (*Serf, error) {
 }
 
 // Run gossips until ctx ends, and then leaves the fleet. It fails if the members that it
-// finds first have an incompatible version.
+// finds first have an incompatible version, or if an earlier process of another role has its id.
 func (s *Serf) Run(ctx context.Context) error {
 	events := make(chan gossip.Event, eventBuffer)
 	agent, keys, err := s.create(events)
@@ -164,6 +164,14 @@ func (s *Serf) Run(ctx context.Context) error {
 	close(stopped) // serf sends events until it is shut down
 	<-following
 	return err
+}
+
+// fail ends Run, because this member must not be in the fleet.
+func (s *Serf) fail(reason error) {
+	select {
+	case s.foreign <- reason:
+	default: // Run has an earlier reason
+	}
 }
 
 // Self implements [cluster.Membership].
