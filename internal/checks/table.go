@@ -12,6 +12,8 @@ var (
 	VanishedRouter      = fault("vanished-router", trouble, 0, "skeinprocessdown")
 	VanishedEdge        = fault("vanished-edge", trouble, 0, "skeinprocessdown")
 	VanishedPresence    = fault("vanished-presence", trouble, 0, "skeinprocessdown")
+	DuplicateID         = fault("duplicate-id", trouble, 0, otherProblems)
+	NoRouter            = fault("no-router", trouble, 5*time.Second, "skeintoofewprocesses")
 	NoEdge              = fault("no-edge", trouble, 5*time.Second, "skeintoofewprocesses")
 	SingleEdge          = fault("single-edge", notice, 5*time.Second, "skeintoofewprocesses")
 	SingleRouter        = fault("single-router", notice, 5*time.Second, "skeintoofewprocesses")
@@ -121,6 +123,9 @@ var (
 
 	// An application may use tokens only to identify its users.
 	TokensOptional = note("tokens-optional", notice, 0, otherProblems, asUnevenOptions, "")
+
+	// Both processes work, because edges are no members.
+	AmbiguousID = note("ambiguous-id", notice, 0, otherProblems, asUnevenOptions, "")
 
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second, otherProblems, since080, "")

@@ -159,7 +159,11 @@ func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
 		processes = append(processes, Process{ID: m.ID, Router: true, Node: r.Processes[m.ID].Node})
 	}
 	for _, e := range fleet.Edges {
-		processes = append(processes, Process{ID: e.ID, Node: r.Processes[e.ID].Node, Load: e.Report})
+		p := Process{ID: e.ID, Load: e.Report}
+		if response := r.Processes[e.ID]; response.Members == nil { // otherwise a member has the same id
+			p.Node = response.Node
+		}
+		processes = append(processes, p)
 	}
 	all := Sum(processes)
 	for _, step := range all {

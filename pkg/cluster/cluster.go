@@ -68,6 +68,8 @@ type Gossip struct {
 	Encrypted bool   // with a gossip key
 	Loopback  bool   // only its own machine can reach it
 	OnlyTCP   string // the addresses of the members that do not respond over UDP, with commas
+
+	SameID [2]Member // two members that have shared an id for longer than a restart explains; zero for none
 }
 
 // Watcher is a [Membership] that notices when other processes fail.

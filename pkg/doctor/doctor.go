@@ -113,7 +113,7 @@ func Examine(f Fleet) []Finding {
 	var all []Finding
 	checks := []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
-		options, mixedRules, services, gossip,
+		options, mixedRules, services, gossip, ambiguousIDs,
 	}
 	if f.single() { // it has no process to compare with, or to move clients to
 		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}
@@ -134,6 +134,10 @@ func Lasting(earlier, later []Finding) []Finding {
 
 // members returns the routers and the presence instances.
 func (f Fleet) members() []Member { return slices.Concat(f.Routers, f.Presence) }
+
+func (f Fleet) hasMember(id string) bool {
+	return slices.ContainsFunc(f.members(), func(m Member) bool { return m.ID == id })
+}
 
 // differences lists the processes that have each value, the most common value first, or returns
 // "" if all have the same. describe returns the text before the ids of a value.

@@ -95,3 +95,18 @@ func gossip(f Fleet) []Finding {
 		"Make a key with skein keys gossip, set --gossip-key-file on all members, and remove --insecure.",
 	)}
 }
+
+// ambiguousIDs finds edges that have the id of a member.
+func ambiguousIDs(f Fleet) []Finding {
+	var all []Finding
+	for _, e := range f.Edges {
+		if f.hasMember(e.ID) {
+			all = append(all, newFinding(
+				checks.AmbiguousID, e.ID, "an edge and a router or presence instance have the same id "+e.ID,
+				"Both work, but doctor cannot check the settings of this edge, and other commands may miss it.",
+				"Give each process its own id, or omit the option id.",
+			))
+		}
+	}
+	return all
+}

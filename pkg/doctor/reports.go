@@ -64,7 +64,7 @@ func (f Fleet) runs(id string) bool {
 		slices.ContainsFunc(f.Edges, func(e Edge) bool { return e.ID == id })
 }
 
-// redundancy finds a fleet that cannot lose its only router or edge.
+// redundancy finds a fleet that lacks or cannot lose its only router or edge.
 func redundancy(f Fleet) []Finding {
 	if f.Local {
 		return nil
@@ -75,6 +75,13 @@ func redundancy(f Fleet) []Finding {
 		if r.Problem == "" {
 			routers = append(routers, r.ID)
 		}
+	}
+	if len(f.Routers) == 0 {
+		all = append(all, newFinding(
+			checks.NoRouter, "fleet", "the list of members has no router",
+			"Without a router, no message is delivered and no client can join a topic.",
+			"Start at least two routers. If they run, check their option join, and that each process has its own id.",
+		))
 	}
 	if len(routers) == 1 {
 		all = append(all, newFinding(

@@ -99,6 +99,9 @@ func (r Responses) Fleet() Fleet {
 		addRules(&f, m.ID, "", r.Processes[m.ID].Node)
 	}
 	for _, e := range f.Edges {
+		if f.hasMember(e.ID) { // the response under this id is the member's
+			continue
+		}
 		report(&f, e.ID, r.Processes[e.ID].Node)
 		addRules(&f, e.ID, e.Report.GetGroup(), r.Processes[e.ID].Node)
 	}

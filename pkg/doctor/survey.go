@@ -49,7 +49,9 @@ func CallMembers[M any](
 		defer s.mu.Unlock()
 		s.Members[id] = conn
 		for _, e := range r.Members.GetEdges() {
-			s.Edges[e.GetId()] = conn
+			if _, taken := members[e.GetId()]; !taken { // its response would replace the member's
+				s.Edges[e.GetId()] = conn
+			}
 		}
 		return r
 	})

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/refusal"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
@@ -38,4 +40,14 @@ func withoutUDP(addresses string) []*adminv1.Finding {
 		Meaning: "Members notice crashes late, take a process that stops for one that has crashed, and cannot rotate the gossip key.",
 		Advice:  "Allow UDP as well as TCP on the gossip ports, between all routers and presence instances.",
 	})
+}
+
+// sameID describes two members with the same id, if there are any.
+func sameID(pair [2]cluster.Member) []*adminv1.Finding {
+	a, b := pair[0], pair[1]
+	if a.ID == "" {
+		return nil
+	}
+	processes := fmt.Sprintf("the processes at %s (%s) and %s (%s)", a.Address, a.Role, b.Address, b.Role)
+	return []*adminv1.Finding{checks.SameID(a.ID, processes)}
 }

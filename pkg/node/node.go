@@ -78,6 +78,7 @@ func New(o Options) *Node {
 	if g, ok := o.Membership.(interface{ Gossip() cluster.Gossip }); ok {
 		n.gossip = g.Gossip
 		n.AddFindings(func() []*adminv1.Finding { return withoutUDP(g.Gossip().OnlyTCP) })
+		n.AddFindings(func() []*adminv1.Finding { return sameID(g.Gossip().SameID) })
 	}
 	if w, ok := o.Membership.(cluster.Watcher); ok {
 		n.AddFindings(func() []*adminv1.Finding { return vanished(w.Vanished()) })

@@ -232,6 +232,7 @@ func (r *Router) newNode(cfg Config) *node.Node {
 	process.Warn(conf.Warnings(&cfg))
 	process.AddFindings(r.monitor.LimitFindings)
 	process.AddFindings(r.handlers.Findings)
+	process.AddFindings(r.edges.Findings)
 	process.AddFindings(r.monitor.IsolationFindings)
 	process.AddFindings(r.split.Findings)
 	process.AddFindings(r.monitor.UnknownFindings)

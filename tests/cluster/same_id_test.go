@@ -127,6 +127,40 @@ func TestAProcessNeverDisplacesOneOfAnotherRole(t *testing.T) {
 	}
 }
 
+func TestTheOverviewNamesADuplicateIDButNoRestart(t *testing.T) {
+	run(t, size{edges: 2, routers: 2, presence: 2}, func(c *fleet) {
+		expect := func(want string) {
+			t.Helper()
+			for range 20 {
+				time.Sleep(time.Second) // virtual time
+				got := ""
+				for _, p := range c.overview(c.presence[0]).GetProblems() {
+					if p.GetCheck() == "duplicate-id" {
+						got += p.GetSubject()
+					}
+				}
+				if got != want {
+					t.Fatalf("got the duplicate ids %q, want %q", got, want)
+				}
+			}
+		}
+		twice := func(id string, later process) {
+			t.Helper()
+			time.Sleep(15 * time.Second) // virtual time
+			expect(id)
+			later.end(t)
+		}
+		r, p, e := c.routers[1], c.presence[1], c.edges[1]
+		c.kill(r)
+		c.addRouter(r.id)
+		expect("")
+		twice(e.id, c.addEdge(e.id).process)
+		twice(p.id, c.startPresence(p.id).process)
+		twice(r.id, c.addRouter(r.id).process)
+		expect("")
+	})
+}
+
 // publishAt publishes to topics through one router, like a backend. The returned function
 // stops it, and returns the numbers of the acknowledged messages.
 func (c *fleet) publishAt(at *routerNode, event string, topics []string) (end func() map[string][]int) {

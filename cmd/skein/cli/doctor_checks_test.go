@@ -42,3 +42,21 @@ func TestReleasedChecksKeepTheirClassification(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorNamesARouterThatHasLostItsID(t *testing.T) {
+	router, _, env := ward(t)
+	*router.members = (*router.members)[2:]
+	got := skein(t, env, "", "doctor", "--for", "0s")
+	if got.code != 1 || !strings.Contains(got.stdout, "same id r1") || !strings.Contains(got.stdout, "no-router") {
+		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
+	}
+}
+
+func TestAnEdgeWithTheIDOfAMemberIsANote(t *testing.T) {
+	_, presence, env := ward(t)
+	presence.self, (*presence.members)[2].Id = "e1", "e1"
+	got := skein(t, env, "", "doctor", "--for", "0s")
+	if got.code != 0 || !strings.Contains(got.stdout, "Note ambiguous-id") {
+		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
+	}
+}

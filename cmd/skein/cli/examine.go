@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/command"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -58,6 +59,11 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	all.CallEdges(ctx)
 	fleet, summaries := steps.Fleet(x.responses)
 	x.steps = summaries
+	// A router omits itself from the members while another process has its id.
+	if id := resp.GetSelf(); len(members) > 0 && members[id].GetRole() != adminv1.Role_ROLE_ROUTER {
+		found := doctor.FindingOf(checks.SameID(id, "the router that doctor has called and another process"))
+		fleet.Reports = append(fleet.Reports, doctor.Report{Finding: found})
+	}
 	return fleet, nil
 }
 

@@ -3,7 +3,9 @@ package serf
 import (
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 )
 
@@ -23,4 +25,39 @@ func (s *Serf) watchID() {
 		s.config.Log.Error("gossip: another process has this member's id and was started later; the fleet ignores this one",
 			"id", s.self.ID, "other", holder.Address)
 	}
+}
+
+// twins are two running members with the same id.
+type twins struct {
+	members [2]cluster.Member
+	since   time.Time
+}
+
+// lasting returns the members, unless one may be the restart of the other.
+func (t twins) lasting() [2]cluster.Member {
+	if time.Since(t.since) < checks.RestartOverlap {
+		return [2]cluster.Member{}
+	}
+	return t.members
+}
+
+// noteTwins remembers the first pair of members with the same id.
+func (s *Serf) noteTwins() {
+	all := slices.DeleteFunc(s.processes(), func(m cluster.Member) bool { return m.State == cluster.StateLeaving })
+	cluster.Sort(all)
+	var pair [2]cluster.Member
+	seen := map[string]cluster.Member{}
+	for _, m := range all {
+		if other, ok := seen[m.ID]; ok {
+			pair = [2]cluster.Member{other, m}
+			break
+		}
+		seen[m.ID] = m
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if pair[0].ID != s.twins.members[0].ID {
+		s.twins.since = time.Now()
+	}
+	s.twins.members = pair
 }

@@ -12,7 +12,10 @@ import (
 )
 
 // Members implements [cluster.Membership]. It omits members that failed or left gossip.
-func (s *Serf) Members() []cluster.Member {
+func (s *Serf) Members() []cluster.Member { return cluster.Latest(s.processes()) }
+
+// processes returns all processes that gossip, also those whose id belongs to another one.
+func (s *Serf) processes() []cluster.Member {
 	s.mu.Lock()
 	self, agent := s.self, s.agent
 	s.mu.Unlock()
@@ -29,7 +32,7 @@ func (s *Serf) Members() []cluster.Member {
 			members = append(members, m)
 		}
 	}
-	return cluster.Latest(members)
+	return members
 }
 
 // follow processes the events of serf until done is closed. It signals changes of members
@@ -55,6 +58,7 @@ func (s *Serf) handleChange(ctx context.Context, change gossip.MemberEvent) {
 	s.complain(change)
 	s.noteVanished(change)
 	s.watchID()
+	s.noteTwins()
 	wait.Wake(s.news)
 	wait.Wake(s.changed)
 }

@@ -79,6 +79,7 @@ type Serf struct {
 	agent    *gossip.Serf   // nil until Run created it
 	leaving  chan struct{}  // closed when the leave is complete; nil until it begins
 	imposter cluster.Member // the latest process that uses the id of this member
+	twins    twins
 	vanished []cluster.Vanished
 	joining  []*seed
 	onlyTCP  string             // see [cluster.Gossip]
@@ -203,7 +204,10 @@ func (s *Serf) GossipAddress() string {
 func (s *Serf) Gossip() cluster.Gossip {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return cluster.Gossip{Encrypted: len(s.config.Keys) > 0 || s.config.KeyFile != "", Loopback: cluster.Loopback(s.config.Gossip), OnlyTCP: s.onlyTCP}
+	return cluster.Gossip{
+		Encrypted: len(s.config.Keys) > 0 || s.config.KeyFile != "", Loopback: cluster.Loopback(s.config.Gossip),
+		OnlyTCP: s.onlyTCP, SameID: s.twins.lasting(),
+	}
 }
 
 // Created returns a channel that is closed when this member starts to gossip.

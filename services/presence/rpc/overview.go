@@ -146,6 +146,7 @@ func (o *overviews) call(ctx context.Context, members []cluster.Member) {
 	}
 	own, _ := admin{Service: s}.ListMembers(ctx, nil) // never fails
 	all.Processes[self] = doctor.Response{Members: own, Node: s.node.Describe(), Clock: doctor.Clock{Known: true}}
+	delete(all.Edges, self) // an edge may have the same id
 	for id := range all.Edges {
 		all.Processes[id] = o.processes[id]
 	}

@@ -39,7 +39,9 @@ func (i *instance) events() string {
 	}
 	var all []string
 	for _, e := range resp.GetTimeline().GetEvents() {
-		all = append(all, e.GetText()+" by "+e.GetBy())
+		if !strings.Contains(e.GetText(), "no router") { // these tests run none
+			all = append(all, e.GetText()+" by "+e.GetBy())
+		}
 	}
 	return strings.Join(all, "; ")
 }

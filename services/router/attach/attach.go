@@ -108,6 +108,8 @@ func (s *Server) attach(hello *meshv1.Hello, p *edgeStream) (replaced exchange.E
 	defer s.attaching.Unlock()
 	if p.edge, replaced, err = s.exchange.Attach(hello, p); err == nil {
 		s.enter(p)
+	} else if errors.Is(err, exchange.ErrEarlierIncarnation) {
+		s.rejectedTwin(hello.GetId())
 	}
 	return replaced, err
 }
@@ -125,6 +127,7 @@ type edgeStream struct {
 	gaps    map[string]bool  // topics with a gap notice in out; guarded by order
 	delayed atomic.Int64     // until when confirmations count as late, in microseconds since 1970
 	calls   calls
+	twin    twin // guarded by the mutex of the server
 
 	mu   sync.Mutex // held while attaching and detaching
 	over bool
