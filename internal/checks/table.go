@@ -36,7 +36,6 @@ var (
 // Faults of clients and load.
 var (
 	StepFails         = fault("step-fails", trouble, 0, "following-a-message")
-	ClientsRejected   = fault("clients-rejected", trouble, 0, otherProblems)
 	EdgeNotReady      = fault("edge-not-ready", notice, 10*time.Second, "skeinedgenotready")
 	EdgeFull          = fault("edge-full", trouble, 2*time.Second, "skeinedgefull")
 	EdgeSlow          = fault("edge-slow", trouble, 2*time.Second, "skeindeliveryslow")
@@ -113,6 +112,7 @@ var (
 
 	// Any visitor can cause these, with a wrong request or a burst.
 	StepRefuses       = note("step-refuses", notice, 0, "following-a-message", before080, "")
+	ClientsRejected   = note("clients-rejected", trouble, 0, otherProblems, asUnevenOptions, "")
 	HandlerRejectsAll = note("handler-rejects-all", notice, 0, otherProblems, before080, "")
 	HandlerQueues     = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
 	HandlerSaturated  = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")

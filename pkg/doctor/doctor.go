@@ -90,6 +90,8 @@ type Member struct {
 	NoReports bool // a presence instance that did not return the load reports
 
 	Activity *fleetv1.RouterActivity // of a router; nil if unknown
+
+	access access
 }
 
 // Edge is one edge.
@@ -113,7 +115,7 @@ func Examine(f Fleet) []Finding {
 	var all []Finding
 	checks := []func(Fleet) []Finding{
 		reach, redundancy, deliveries, queues, views, elections, attachments, readiness, planners, warnings, polls, overrides, clocks, versions,
-		options, mixedRules, services, gossip, ambiguousIDs,
+		options, mixedRules, services, gossip, ambiguousIDs, openPresence,
 	}
 	if f.single() { // it has no process to compare with, or to move clients to
 		checks = []func(Fleet) []Finding{deliveries, queues, readiness, overrides, overload}

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
@@ -17,20 +20,23 @@ type Response struct {
 	Clock   Clock
 	Problem string // why the process did not respond; empty if it did
 	Unknown bool   // the process was not called
+
+	access access
 }
 
 // CallMember calls a router or presence instance. It returns an error if the process does
 // not respond.
 func CallMember(ctx context.Context, client adminv1.AdminServiceClient, id string) (Response, error) {
-	members, err := client.ListMembers(ctx, &adminv1.ListMembersRequest{})
+	var called peer.Peer
+	members, err := client.ListMembers(ctx, &adminv1.ListMembersRequest{}, grpc.Peer(&called))
 	if err != nil {
-		return Response{}, err
+		return Response{access: accessOf(called, err)}, err
 	}
 	if members.GetSelf() != id {
 		return Response{Problem: members.GetSelf() + " responds there"}, nil
 	}
 	r := CallEdge(ctx, client, "")
-	r.Members = members
+	r.Members, r.access = members, accessOf(called, nil)
 	return r, nil
 }
 
@@ -114,7 +120,7 @@ func (r Response) member(m *adminv1.Member) Member {
 	gossip := r.Node.GetGossip()
 	return Member{
 		ID: m.GetId(), Address: m.GetAddress(), Version: m.GetVersion(), Ready: m.GetState() == adminv1.State_STATE_READY,
-		Problem: r.Problem, Unknown: r.Unknown, View: r.Members.GetView(), Clock: r.Clock,
+		Problem: r.Problem, Unknown: r.Unknown, View: r.Members.GetView(), Clock: r.Clock, access: r.access,
 		Exposed: gossip != nil && !gossip.GetEncrypted() && !gossip.GetLoopback(), Activity: r.Node.GetActivity(),
 	}
 }

@@ -63,12 +63,11 @@ func TestDoctorNamesPresenceWithoutTheAPIKeysOfTheRouters(t *testing.T) {
 	const keys = " --api-keys=[{name: a, file: a.key, scopes: [publish]}]"
 	for _, c := range []struct {
 		router, presence string
-		withTLS          bool
 		want             int
-	}{{keys, "", false, 1}, {keys, "", true, 0}, {keys, keys, false, 0}, {"", "", false, 0}} {
+	}{{keys, "", 1}, {keys, keys, 0}, {"", "", 0}} {
 		f := fleetWith(t, "r1"+c.router, "p1"+c.presence)
 		f.Rules[1].Service = "presence" // its api_keys have the same digest
-		if got := openPresence(f, c.withTLS); len(got) != c.want {
+		if got := verdicts(f); strings.Count(got, "need none") != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

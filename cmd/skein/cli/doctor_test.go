@@ -23,6 +23,7 @@ type patient struct {
 	adminv1.UnimplementedAdminServiceServer
 	fleetv1.UnimplementedFleetServiceServer
 	fleetv1.UnimplementedRebalanceServiceServer
+	fleetv1.UnimplementedOverviewServiceServer
 
 	// Static once it is asked.
 	self    string
@@ -35,6 +36,7 @@ type patient struct {
 	ill     bool // answers nothing
 
 	findings []*adminv1.Finding
+	problems []*fleetv1.Problem
 	refusals []*adminv1.Refusals
 }
 
@@ -69,6 +71,10 @@ func (p *patient) Status(context.Context, *fleetv1.StatusRequest) (*fleetv1.Stat
 	return &fleetv1.StatusResponse{Status: p.status}, nil
 }
 
+func (p *patient) WatchOverview(_ *fleetv1.WatchOverviewRequest, s fleetv1.OverviewService_WatchOverviewServer) error {
+	return s.Send(&fleetv1.WatchOverviewResponse{Overview: &fleetv1.Overview{Problems: p.problems}})
+}
+
 func healthyReport(id string) *fleetv1.Edge {
 	return &fleetv1.Edge{
 		Id: id, Version: "1.2.0", State: fleetv1.EdgeState_EDGE_STATE_READY, View: 0xaa, Planner: "p1", UptimeMs: 60_000,
@@ -89,6 +95,7 @@ func ward(t *testing.T) (router, presence *patient, env map[string]string) {
 			adminv1.RegisterAdminServiceServer(s, p)
 			fleetv1.RegisterFleetServiceServer(s, p)
 			fleetv1.RegisterRebalanceServiceServer(s, p)
+			fleetv1.RegisterOverviewServiceServer(s, p)
 		})
 		*members = append(*members, &adminv1.Member{
 			Id: id, Role: role, State: adminv1.State_STATE_READY, Address: address, Version: "1.2.0",
@@ -195,5 +202,14 @@ func TestDoctorOfOneProcess(t *testing.T) {
 func TestDoctorWithoutAFleet(t *testing.T) {
 	if got := skein(t, map[string]string{"SKEIN_ROUTER": unusedAddress(t)}, "", "doctor"); got.code != 1 || !strings.Contains(got.stderr, "cannot reach a router") {
 		t.Errorf("exit %d\n%s", got.code, got.stderr)
+	}
+}
+
+func TestDoctorNotesTheRejectionsThatTheDashboardShows(t *testing.T) {
+	_, presence, env := ward(t)
+	presence.problems = []*fleetv1.Problem{{Check: "clients-rejected", Text: "many"}, {Check: "edge-slow"}}
+	got := skein(t, env, "", "doctor")
+	if got.code != 0 || !strings.Contains(got.stdout, "Note clients-rejected: many") {
+		t.Errorf("exit %d\n%s%s", got.code, got.stdout, got.stderr)
 	}
 }

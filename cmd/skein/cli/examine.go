@@ -51,14 +51,17 @@ func (x *examination) run(ctx context.Context) (doctor.Fleet, error) {
 	}, api.Timeout, func(err error) string { return command.Plain(err).Error() })
 	x.members = all.Members
 	x.responses = doctor.Responses{Members: resp.GetMembers(), Processes: all.Processes, Loads: map[string]*fleetv1.Fleet{}}
+	var rejections []doctor.Report
 	for id, conn := range all.Members {
 		if members[id].GetRole() == adminv1.Role_ROLE_PRESENCE && all.Processes[id].Problem == "" {
 			x.loads(ctx, id, api.Bounded(conn))
+			rejections = append(rejections, x.rejections(ctx, conn)...)
 		}
 	}
 	all.CallEdges(ctx)
 	fleet, summaries := steps.Fleet(x.responses)
 	x.steps = summaries
+	fleet.Reports = append(fleet.Reports, rejections...)
 	// A router omits itself from the members while another process has its id.
 	if id := resp.GetSelf(); len(members) > 0 && members[id].GetRole() != adminv1.Role_ROLE_ROUTER {
 		found := doctor.FindingOf(checks.SameID(id, "the router that doctor has called and another process"))
@@ -88,4 +91,22 @@ func (x *examination) loads(ctx context.Context, id string, conn command.Conn) {
 	if err == nil {
 		x.responses.Status = planner.GetStatus()
 	}
+}
+
+// rejections reads the one check that needs a minute of observation from the overview of a presence instance.
+func (x *examination) rejections(ctx context.Context, conn *grpc.ClientConn) (all []doctor.Report) {
+	ctx, cancel := context.WithTimeout(ctx, x.api.Timeout)
+	defer cancel()
+	watch, err := fleetv1.NewOverviewServiceClient(conn).WatchOverview(ctx, &fleetv1.WatchOverviewRequest{})
+	if err != nil {
+		return nil // another check reports an instance that does not respond
+	}
+	latest, _ := watch.Recv() // likewise
+	for _, p := range latest.GetOverview().GetProblems() {
+		if p.GetCheck() == checks.ClientsRejected.Name() {
+			details := checks.Details{Subject: p.GetSubject(), Text: p.GetText(), Meaning: p.GetMeaning(), Advice: p.GetAdvice()}
+			all = append(all, doctor.Report{Finding: doctor.FindingOf(checks.ClientsRejected.Finding(details))})
+		}
+	}
+	return all
 }

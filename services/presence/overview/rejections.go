@@ -54,7 +54,7 @@ func (all *rejections) findings(now time.Time, edges []doctor.Edge) []doctor.Fin
 	return []doctor.Finding{doctor.FindingOf(checks.ClientsRejected.Finding(checks.Details{
 		Subject: "fleet", Text: "edges reject many clients: " + strings.Join(parts, ", "),
 		Meaning: fmt.Sprintf("Skein rejected %s attempts in the last minute, while %s connected.", number(total), counted(clients, "client is", "clients are")),
-		Advice:  "Run skein doctor for an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
+		Advice:  "The output of skein doctor ends with an example of each reason. Check the latest change of token keys, origins, namespaces or your handler.",
 	}))}
 }
 
