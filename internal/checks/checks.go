@@ -16,6 +16,7 @@ type Class struct {
 	Level    fleetv1.Level // in the dashboard
 	Delay    time.Duration // before the dashboard shows it, because many problems exist for a moment after a change
 	Runbook  string        // anchor of a section in docs/runbook.md
+	Guide    string        // the page in docs that explains a check without an alert
 	Note     bool          // doctor exits with 0 instead of 1
 	Headline string        // replaces "Nothing is wrong" above a note; may be empty
 	Apart    bool          // processes send it in NodeInfo.notes, which doctors before 0.8.0 do not read

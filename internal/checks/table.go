@@ -2,6 +2,7 @@
 package checks
 
 import (
+	"strings"
 	"time"
 
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -12,7 +13,7 @@ var (
 	VanishedRouter      = fault("vanished-router", trouble, 0, "skeinprocessdown")
 	VanishedEdge        = fault("vanished-edge", trouble, 0, "skeinprocessdown")
 	VanishedPresence    = fault("vanished-presence", trouble, 0, "skeinprocessdown")
-	DuplicateID         = fault("duplicate-id", trouble, 0, otherProblems)
+	DuplicateID         = fault("duplicate-id", trouble, 0, "troubleshooting.md#two-processes-have-the-same-id")
 	NoRouter            = fault("no-router", trouble, 5*time.Second, "skeintoofewprocesses")
 	NoEdge              = fault("no-edge", trouble, 5*time.Second, "skeintoofewprocesses")
 	SingleEdge          = fault("single-edge", notice, 5*time.Second, "skeintoofewprocesses")
@@ -20,17 +21,17 @@ var (
 	UnreachableOwner    = fault("unreachable-owner", trouble, 5*time.Second, "skeinrouterunreachable")
 	UnreachablePresence = fault("unreachable-presence", trouble, 5*time.Second, "skeinprocessdown")
 	ViewDisagreement    = fault("view-disagreement", trouble, 10*time.Second, "skeinviewsdisagree")
-	FleetSplit          = fault("fleet-split", trouble, 0, otherProblems)
-	RouterCutOff        = fault("router-cut-off", trouble, 0, otherProblems)
-	RouterUnknown       = fault("router-unknown", trouble, 0, otherProblems)
-	RouterAbsent        = fault("router-absent", notice, 0, otherProblems)
-	OtherCluster        = fault("other-cluster", notice, 0, otherProblems)
-	GossipWithoutUDP    = fault("gossip-without-udp", notice, 5*time.Second, otherProblems)
-	GossipWithoutKey    = fault("gossip-without-key", notice, 5*time.Second, otherProblems)
-	ClockSkew           = fault("clock-skew", notice, 5*time.Second, otherProblems)
-	MixedVersions       = fault("mixed-versions", notice, 10*time.Minute, otherProblems)
-	LoopStuck           = fault("loop-stuck", trouble, 0, otherProblems)
-	LogIncomplete       = fault("log-incomplete", notice, 0, otherProblems)
+	FleetSplit          = fault("fleet-split", trouble, 0, "reference/rare-failures.md#a-router-is-outside-its-fleet")
+	RouterCutOff        = fault("router-cut-off", trouble, 0, "reference/rare-failures.md#isolated-routers")
+	RouterUnknown       = fault("router-unknown", trouble, 0, "reference/addresses.md")
+	RouterAbsent        = fault("router-absent", notice, 0, "troubleshooting.md#clients-refetch-after-a-machine-was-lost")
+	OtherCluster        = fault("other-cluster", notice, 0, "security.md#several-fleets")
+	GossipWithoutUDP    = fault("gossip-without-udp", notice, 5*time.Second, "security.md#ports")
+	GossipWithoutKey    = fault("gossip-without-key", notice, 5*time.Second, "security.md#gossip-keys")
+	ClockSkew           = fault("clock-skew", notice, 5*time.Second, "runbook.md#skeindeliveryslow")
+	MixedVersions       = fault("mixed-versions", notice, 10*time.Minute, "upgrading.md#rolling-upgrade")
+	LoopStuck           = fault("loop-stuck", trouble, 0, "observability.md#health-checks")
+	LogIncomplete       = fault("log-incomplete", notice, 0, "observability.md#logs")
 )
 
 // Faults of clients and load.
@@ -42,61 +43,62 @@ var (
 	RouterQueue       = fault("router-queue", notice, 5*time.Second, "skeinqueuesgrow")
 	NoPlanner         = fault("no-planner", notice, 10*time.Second, "skeinnobodyplans")
 	IgnoredHints      = fault("ignored-hints", notice, 5*time.Second, "skeinedgenotpolled")
-	PlannerWarning    = fault("planner-warning", notice, 5*time.Second, otherProblems)
-	PausedRebalancing = fault("paused-rebalancing", notice, 0, otherProblems)
+	PlannerWarning    = fault("planner-warning", notice, 5*time.Second, "rebalancing.md")
+	PausedRebalancing = fault("paused-rebalancing", notice, 0, "rebalancing.md")
 )
 
 // Faults of the configuration. The dashboard calls edges every 10 s, so a difference must last longer.
 var (
-	Configuration         = fault("configuration", notice, 0, otherProblems)
+	Configuration         = fault("configuration", notice, 0, "configuration.md")
 	ConfigurationRejected = fault("configuration-rejected", trouble, 0, "skeinconfiginvalid")
-	ReloadNeeded          = fault("reload-needed", notice, 0, otherProblems)
+	ReloadNeeded          = fault("reload-needed", notice, 0, "reload.md#reload-one-process")
 	RestartNeeded         = fault("restart-needed", notice, 0, "skeinrestartneeded")
-	MixedOptions          = fault("mixed-options", notice, 5*time.Second, otherProblems)
-	MixedRules            = fault("mixed-rules", notice, 15*time.Second, "skeinrulesdiffer")
-	EdgeWithoutRules      = fault("edge-without-rules", trouble, 0, "skeinedgenotready")
-	EdgeOpen              = fault("edge-open", trouble, 0, "skeinrulesdiffer")
-	CertificateExpires    = fault("certificate-expires", notice, 0, "skeincertificateexpires")
-	CertificateRejected   = fault("certificate-rejected", notice, 0, otherProblems)
-	CertificateUnfit      = fault("certificate-unfit", trouble, 0, otherProblems)
-	TokenKeyFile          = fault("token-key-file", notice, 0, otherProblems)
+	MixedOptions          = fault("mixed-options", notice, 5*time.Second,
+		"reload.md#while-processes-have-different-settings")
+	MixedRules          = fault("mixed-rules", notice, 15*time.Second, "skeinrulesdiffer")
+	EdgeWithoutRules    = fault("edge-without-rules", trouble, 0, "skeinedgenotready")
+	EdgeOpen            = fault("edge-open", trouble, 0, "skeinrulesdiffer")
+	CertificateExpires  = fault("certificate-expires", notice, 0, "skeincertificateexpires")
+	CertificateRejected = fault("certificate-rejected", notice, 0, "rotate-secrets.md#certificates")
+	CertificateUnfit    = fault("certificate-unfit", trouble, 0, "rotate-secrets.md#certificates")
+	TokenKeyFile        = fault("token-key-file", notice, 0, "rotate-secrets.md#token-keys")
 )
 
 // Faults of the backend.
 var (
 	HandlerDown    = fault("handler-down", trouble, 0, "skeinhandlerfails")
 	HandlerCrashes = fault("handler-crashes", notice, 0, "skeinhandlerfails")
-	EventsDelayed  = fault("events-delayed", notice, 0, otherProblems)
+	EventsDelayed  = fault("events-delayed", notice, 0, "events.md#delivery")
 	OutboxFailing  = fault("outbox-failing", trouble, 0, "skeinoutboxstalls")
-	OutboxWaiting  = fault("outbox-waiting", trouble, 0, otherProblems)
-	OutboxPublic   = fault("outbox-public", trouble, 0, otherProblems)
+	OutboxWaiting  = fault("outbox-waiting", trouble, 0, "reference/outbox.md#two-fleets-on-one-database")
+	OutboxPublic   = fault("outbox-public", trouble, 0, "outbox.md#set-it-up")
 )
 
 // Faults of Redis and sites.
 var (
 	HistoryStoreDown   = fault("history-store-down", trouble, 0, "skeinhistorystoredown")
-	HistoryStoreShared = fault("history-store-shared", trouble, 0, otherProblems)
-	HistoryStoreEvicts = fault("history-store-evicts", notice, 0, otherProblems)
-	HistoryWaitLow     = fault("history-wait-low", notice, 0, otherProblems)
-	RouterStandby      = fault("router-standby", notice, 0, otherProblems)
+	HistoryStoreShared = fault("history-store-shared", trouble, 0, "redis.md#several-fleets-on-one-server")
+	HistoryStoreEvicts = fault("history-store-evicts", notice, 0, "redis.md#memory-and-load")
+	HistoryWaitLow     = fault("history-wait-low", notice, 0, "redis.md#replicas")
+	RouterStandby      = fault("router-standby", notice, 0, "reference/rare-failures.md#some-routers-cannot-reach-redis")
 	SiteCutOff         = fault("site-cut-off", trouble, 0, "skeinsitecutoff")
-	SiteNameReused     = fault("site-name-reused", trouble, 5*time.Second, otherProblems)
-	SiteUnknownFormat  = fault("site-unknown-format", trouble, 0, otherProblems)
-	SiteOtherDatabase  = fault("site-other-database", notice, 0, otherProblems)
+	SiteNameReused     = fault("site-name-reused", trouble, 5*time.Second, "sites.md")
+	SiteUnknownFormat  = fault("site-unknown-format", trouble, 0, "upgrading.md#stored-formats")
+	SiteOtherDatabase  = fault("site-other-database", notice, 0, "redis.md#several-fleets-on-one-server")
 )
 
 // Notes. Doctor prints the first headline that applies.
 var (
 	// Only a client attests to the other copy.
-	SecondServer = note("second-server", notice, 0, otherProblems, since080,
+	SecondServer = note("second-server", notice, 0, "one-server.md#run-exactly-one-copy", since080,
 		"Nothing has failed here, but another copy of skein serve seems to share the clients")
 
 	// The operator may have chosen this text.
-	DoubtfulSecret = note("doubtful-secret", notice, 0, otherProblems, asExampleKey,
+	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#text-that-is-no-secret", asExampleKey,
 		"Nothing has failed, but others may be able to guess a secret")
 
 	// The demo of Compose has such keys on purpose, and scripts wait until doctor succeeds there.
-	ExampleKey = note("example-key", notice, 0, otherProblems, before080,
+	ExampleKey = note("example-key", notice, 0, "rotate-secrets.md#example-keys", before080,
 		"Nothing has failed, but public example keys are in use, so this is not safe for production")
 
 	// A process may be meant to allow more than the others.
@@ -104,31 +106,34 @@ var (
 		"Nothing has failed, but some processes allow what others forbid")
 
 	// Released applications rely on the rules that strict turns off.
-	LooseConsent = note("loose-consent", notice, 0, otherProblems, before080,
+	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080,
 		"Nothing has failed, but without strict: true, clients may get in by accident")
 
 	// Managed services forbid this check, and their users cannot change that.
-	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, otherProblems, before080, "")
+	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services", before080, "")
 
 	// Any visitor can cause these, with a wrong request or a burst.
-	StepRefuses       = note("step-refuses", notice, 0, "following-a-message", before080, "")
-	ClientsRejected   = note("clients-rejected", trouble, 0, otherProblems, asUnevenOptions, "")
-	HandlerRejectsAll = note("handler-rejects-all", notice, 0, otherProblems, before080, "")
-	HandlerQueues     = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
-	HandlerSaturated  = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")
-	LimitReached      = note("limit-reached", notice, 0, otherProblems, since080, "")
+	StepRefuses     = note("step-refuses", notice, 0, "following-a-message", before080, "")
+	ClientsRejected = note("clients-rejected", trouble, 0,
+		"troubleshooting.md#clients-cannot-connect", asUnevenOptions, "")
+	HandlerRejectsAll = note("handler-rejects-all", notice, 0,
+		"reference/handler-calls.md#when-every-client-is-rejected", before080, "")
+	HandlerQueues    = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
+	HandlerSaturated = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")
+	LimitReached     = note("limit-reached", notice, 0, "limits.md", since080, "")
 
 	// Real changes of some users' rights look the same.
-	ClaimChanges = note("claim-changes", notice, 0, otherProblems, asUnevenOptions, "")
+	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token", asUnevenOptions, "")
 
 	// An application may use tokens only to identify its users.
-	TokensOptional = note("tokens-optional", notice, 0, otherProblems, asUnevenOptions, "")
+	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#require-a-token", asUnevenOptions, "")
 
 	// Both processes work, because edges are no members.
-	AmbiguousID = note("ambiguous-id", notice, 0, otherProblems, asUnevenOptions, "")
+	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions, "")
 
 	// An application may not notice that these options differ.
-	UnevenOptions = note("uneven-options", notice, 15*time.Second, otherProblems, since080, "")
+	UnevenOptions = note("uneven-options", notice, 15*time.Second,
+		"reload.md#while-processes-have-different-settings", since080, "")
 )
 
 const (
@@ -157,19 +162,23 @@ var (
 var table []Class
 
 // fault adds a check for which doctor exits with 1.
-func fault(name string, level fleetv1.Level, delay time.Duration, runbook string) Row {
-	return add(Class{Name: name, Level: level, Delay: delay, Runbook: runbook})
+func fault(name string, level fleetv1.Level, delay time.Duration, page string) Row {
+	return add(Class{Name: name, Level: level, Delay: delay, Runbook: page})
 }
 
 // note adds a check that a correct setup can cause, so doctor exits with 0.
-func note(name string, level fleetv1.Level, delay time.Duration, runbook string, o older, headline string) Row {
+func note(name string, level fleetv1.Level, delay time.Duration, page string, o older, headline string) Row {
 	return add(Class{
-		Name: name, Level: level, Delay: delay, Runbook: runbook, Note: true, Headline: headline,
+		Name: name, Level: level, Delay: delay, Runbook: page, Note: true, Headline: headline,
 		Apart: o.apart, SentAs: o.sentAs,
 	})
 }
 
+// add takes the section of an alert in the runbook, or a page of the manual, to which the runbook then links.
 func add(c Class) Row {
+	if strings.Contains(c.Runbook, ".md") {
+		c.Runbook, c.Guide = otherProblems, c.Runbook
+	}
 	table = append(table, c)
 	return Row{&c}
 }

@@ -25,6 +25,9 @@ func TestEveryCheckHasASectionInTheRunbook(t *testing.T) {
 		sections[strings.ReplaceAll(strings.ToLower(heading[1]), " ", "-")] = true
 	}
 	for _, s := range checks.All() {
+		if s.Runbook == Check("").Severity().Runbook && s.Guide == "" {
+			t.Errorf("%s has neither an alert nor a page of the manual", s.Name)
+		}
 		if !sections[s.Runbook] || s.Level == 0 {
 			t.Errorf("%s: level %s, and docs/runbook.md has no section %q", s.Name, s.Level, s.Runbook)
 		}

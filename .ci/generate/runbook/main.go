@@ -9,9 +9,12 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/skein-mesh/skein/internal/checks"
 )
 
 func main() {
@@ -74,7 +77,11 @@ Troubleshooting explains [the steps that doctor counts](troubleshooting.md#follo
 
 ## Problems without an alert
 
-- Doctor and the dashboard report [further problems](troubleshooting.md#problems-without-an-alert).
+Doctor and the dashboard print a fix with each of these checks. The links explain the background.
+
+%s
+Troubleshooting covers these cases:
+
 - <a id="clients-cannot-connect"></a>[Clients cannot connect](troubleshooting.md#clients-cannot-connect).
 - <a id="a-user-gets-no-messages"></a><a id="rejections-and-endings-of-a-user"></a>[A user gets no messages](troubleshooting.md#a-user-gets-no-messages).
 - <a id="checking-a-deployment"></a>You want to [check a deployment](troubleshooting.md#checking-a-deployment).
@@ -91,5 +98,17 @@ func write(w io.Writer, alerts []alert) {
 		fmt.Fprintf(w, "The alert has the severity `%s`, and fires %s:\n\n", a.Labels["severity"], when)
 		fmt.Fprintf(w, "```promql\n%s\n```\n", strings.TrimSpace(a.Expr))
 	}
-	fmt.Fprint(w, otherSections)
+	fmt.Fprintf(w, otherSections, guides())
+}
+
+// guides lists the checks that have no alert.
+func guides() string {
+	var lines []string
+	for _, c := range checks.All() {
+		if c.Guide != "" {
+			lines = append(lines, fmt.Sprintf("- [%s](%s)\n", c.Name, c.Guide))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/skein-mesh/skein/cmd/skein/internal/outbox"
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/conf"
 )
 
@@ -104,6 +105,9 @@ func TestDocumentedOptionsExist(t *testing.T) {
 	known := map[string]bool{}
 	for _, name := range regexp.MustCompile(`[a-z][a-z0-9_-]*`).FindAllString(strings.Join(sources, "\n"), -1) {
 		known[name] = true
+	}
+	for _, c := range checks.All() {
+		known[c.Name] = true
 	}
 	named := regexp.MustCompile("`(?:--([a-z][a-z0-9-]*[a-z0-9])|([a-z]+(?:[_-][a-z]+)+))[`: ]")
 	pages := guides(t)
