@@ -15,16 +15,28 @@ func (s *Serf) watchID() {
 	members := s.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	holder := members[slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == s.self.ID })]
-	switch {
-	case holder.Role != s.self.Role:
-		s.fail(fmt.Errorf("id: the %s process at %s already has the id %q; give each process its own id",
-			holder.Role, holder.Address, holder.ID))
+	holder := holderOf(s.self.ID, members)
+	switch err := idTaken(s.self, holder); {
+	case err != nil:
+		s.fail(err)
 	case holder.Incarnation != s.self.Incarnation && holder.Incarnation != s.imposter.Incarnation:
 		s.imposter = holder
 		s.config.Log.Error("gossip: another process has this member's id and was started later; the fleet ignores this one",
 			"id", s.self.ID, "other", holder.Address)
 	}
+}
+
+// holderOf returns the member with an id, which must be among members.
+func holderOf(id string, members []cluster.Member) cluster.Member {
+	return members[slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == id })]
+}
+
+func idTaken(self, holder cluster.Member) error {
+	if holder.Role == self.Role {
+		return nil
+	}
+	return fmt.Errorf("id: the %s process at %s already has the id %q; give each process its own id",
+		holder.Role, holder.Address, holder.ID)
 }
 
 // twins are two running members with the same id.

@@ -101,7 +101,11 @@ func (d *seed) attempt(ctx context.Context, known []string) (c contact) {
 	for i, address := range addresses {
 		if !slices.Contains(known, address) && d.agent.State() == gossip.SerfAlive {
 			// Serf would join one address after the other. memberlist logs the cause of a failure.
-			joins.Go(func() { _, errs[i] = d.agent.Memberlist().Join([]string{address}) })
+			joins.Go(func() {
+				if errs[i] = d.serf.checkID(address); errs[i] == nil {
+					_, errs[i] = d.agent.Memberlist().Join([]string{address})
+				}
+			})
 		}
 	}
 	joins.Wait()

@@ -68,7 +68,10 @@ type Serf struct {
 	created chan struct{} // closed once agent is set
 	foreign chan error    // receives the reason why this member must not join the fleet
 
-	joined atomic.Bool // a seed was reached, or there are no seeds
+	joined   atomic.Bool // a seed was reached, or there are no seeds
+	idIsFree atomic.Bool // another member has shown that no other role has the id
+
+	list memberlist.Config // without the delegates of serf; set before the seeds are joined
 
 	tags     sync.Mutex // held while tags are sent, so that they are sent in order
 	rotating sync.Mutex // held while this member rotates the keys of the fleet
@@ -283,6 +286,7 @@ func (s *Serf) create(events chan<- gossip.Event) (*gossip.Serf, keyring, error)
 		return nil, keyring{}, err
 	}
 	config.MemberlistConfig.Logger = probeLogger(config.Logger, s.noteProbe)
+	s.list = *config.MemberlistConfig
 	agent, err := gossip.Create(config)
 	if err != nil {
 		return nil, keyring{}, err
