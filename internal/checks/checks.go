@@ -50,13 +50,18 @@ func (r Row) Finding(d Details) *adminv1.Finding {
 func (r Row) Findings(d Details) []*adminv1.Finding { return []*adminv1.Finding{r.Finding(d)} }
 
 // All returns the checks in the order of the table.
-func All() []Class { return slices.Clone(table) }
+func All() (all []Class) {
+	for _, c := range table {
+		all = append(all, *c)
+	}
+	return all
+}
 
 // Named returns the check with a name. A check of a later release, or of a program that embeds Skein, is a notice
 // for which doctor exits with 1.
 func Named(name string) Class {
-	if i := slices.IndexFunc(table, func(c Class) bool { return c.Name == name }); i >= 0 {
-		return table[i]
+	if i := slices.IndexFunc(table, func(c *Class) bool { return c.Name == name }); i >= 0 {
+		return *table[i]
 	}
 	return Class{Name: name, Level: notice, Runbook: otherProblems}
 }

@@ -90,50 +90,50 @@ var (
 // Notes. Doctor prints the first headline that applies.
 var (
 	// Only a client attests to the other copy.
-	SecondServer = note("second-server", notice, 0, "one-server.md#run-exactly-one-copy", since080,
-		"Nothing has failed here, but another copy of skein serve seems to share the clients")
+	SecondServer = note("second-server", notice, 0, "one-server.md#run-exactly-one-copy", since080).
+			headline("Nothing has failed here, but another copy of skein serve seems to share the clients")
 
 	// The operator may have chosen this text.
-	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#text-that-is-no-secret", asExampleKey,
-		"Nothing has failed, but others may be able to guess a secret")
+	DoubtfulSecret = note("doubtful-secret", notice, 0, "rotate-secrets.md#text-that-is-no-secret", asExampleKey).
+			headline("Nothing has failed, but others may be able to guess a secret")
 
 	// The demo of Compose has such keys on purpose, and scripts wait until doctor succeeds there.
-	ExampleKey = note("example-key", notice, 0, "rotate-secrets.md#example-keys", before080,
-		"Nothing has failed, but public example keys are in use, so this is not safe for production")
+	ExampleKey = note("example-key", notice, 0, "rotate-secrets.md#example-keys", before080).
+			headline("Nothing has failed, but public example keys are in use, so this is not safe for production")
 
 	// A process may be meant to allow more than the others.
-	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", since080,
-		"Nothing has failed, but some processes allow what others forbid")
+	WeakerRules = note("weaker-rules", notice, 15*time.Second, "skeinrulesdiffer", since080).
+			headline("Nothing has failed, but some processes allow what others forbid")
 
 	// Released applications rely on the rules that strict turns off.
-	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080,
-		"Nothing has failed, but without strict: true, clients may get in by accident")
+	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080).
+			headline("Nothing has failed, but without strict: true, clients may get in by accident")
 
 	// Managed services forbid this check, and their users cannot change that.
-	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services", before080, "")
+	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services", before080)
 
 	// Any visitor can cause these, with a wrong request or a burst.
-	StepRefuses     = note("step-refuses", notice, 0, "following-a-message", before080, "")
+	StepRefuses     = note("step-refuses", notice, 0, "following-a-message", before080)
 	ClientsRejected = note("clients-rejected", trouble, 0,
-		"troubleshooting.md#clients-cannot-connect", asUnevenOptions, "")
+		"troubleshooting.md#clients-cannot-connect", asUnevenOptions)
 	HandlerRejectsAll = note("handler-rejects-all", notice, 0,
-		"reference/handler-calls.md#when-every-client-is-rejected", before080, "")
-	HandlerQueues    = note("handler-queues", notice, 0, "skeinhandlersaturated", before080, "")
-	HandlerSaturated = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080, "")
-	LimitReached     = note("limit-reached", notice, 0, "limits.md", since080, "")
+		"reference/handler-calls.md#when-every-client-is-rejected", before080)
+	HandlerQueues    = note("handler-queues", notice, 0, "skeinhandlersaturated", before080)
+	HandlerSaturated = note("handler-saturated", notice, 0, "skeinhandlersaturated", before080)
+	LimitReached     = note("limit-reached", notice, 0, "limits.md", since080)
 
 	// Real changes of some users' rights look the same.
-	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token", asUnevenOptions, "")
+	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token", asUnevenOptions)
 
 	// An application may use tokens only to identify its users.
-	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#require-a-token", asUnevenOptions, "")
+	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#require-a-token", asUnevenOptions)
 
 	// Both processes work, because edges are no members.
-	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions, "")
+	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions)
 
 	// An application may not notice that these options differ.
 	UnevenOptions = note("uneven-options", notice, 15*time.Second,
-		"reload.md#while-processes-have-different-settings", since080, "")
+		"reload.md#while-processes-have-different-settings", since080)
 )
 
 const (
@@ -159,7 +159,7 @@ var (
 )
 
 // table is complete when the package is initialized.
-var table []Class
+var table []*Class
 
 // fault adds a check for which doctor exits with 1.
 func fault(name string, level fleetv1.Level, delay time.Duration, page string) Row {
@@ -167,11 +167,15 @@ func fault(name string, level fleetv1.Level, delay time.Duration, page string) R
 }
 
 // note adds a check that a correct setup can cause, so doctor exits with 0.
-func note(name string, level fleetv1.Level, delay time.Duration, page string, o older, headline string) Row {
+func note(name string, level fleetv1.Level, delay time.Duration, page string, o older) Row {
 	return add(Class{
-		Name: name, Level: level, Delay: delay, Runbook: page, Note: true, Headline: headline,
-		Apart: o.apart, SentAs: o.sentAs,
+		Name: name, Level: level, Delay: delay, Runbook: page, Note: true, Apart: o.apart, SentAs: o.sentAs,
 	})
+}
+
+func (r Row) headline(text string) Row {
+	r.class.Headline = text
+	return r
 }
 
 // add takes the section of an alert in the runbook, or a page of the manual, to which the runbook then links.
@@ -179,6 +183,6 @@ func add(c Class) Row {
 	if strings.Contains(c.Runbook, ".md") {
 		c.Runbook, c.Guide = otherProblems, c.Runbook
 	}
-	table = append(table, c)
+	table = append(table, &c)
 	return Row{&c}
 }
