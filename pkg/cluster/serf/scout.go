@@ -65,6 +65,7 @@ type scout struct {
 
 var errScouting = errors.New("only reading the members")
 
+// NotifyMerge implements [memberlist.MergeDelegate].
 func (s *scout) NotifyMerge(nodes []*memberlist.Node) error {
 	s.responded = true
 	for _, node := range nodes {
@@ -80,6 +81,7 @@ func (s *scout) NotifyMerge(nodes []*memberlist.Node) error {
 	return errScouting
 }
 
+// DialTimeout implements [memberlist.Transport].
 func (s *scout) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	if s.dial != nil {
 		return s.dial.DialTimeout(address, timeout)
@@ -87,9 +89,20 @@ func (s *scout) DialTimeout(address string, timeout time.Duration) (net.Conn, er
 	return (&net.Dialer{Timeout: timeout}).Dial("tcp", address)
 }
 
-func (*scout) NotifyAlive(*memberlist.Node) error                  { return errScouting }
+// NotifyAlive implements [memberlist.AliveDelegate].
+func (*scout) NotifyAlive(*memberlist.Node) error { return errScouting }
+
+// FinalAdvertiseAddr implements [memberlist.Transport].
 func (*scout) FinalAdvertiseAddr(string, int) (net.IP, int, error) { return net.IPv6loopback, 0, nil }
-func (*scout) WriteTo([]byte, string) (time.Time, error)           { return time.Time{}, errScouting }
-func (*scout) PacketCh() <-chan *memberlist.Packet                 { return nil }
-func (*scout) StreamCh() <-chan net.Conn                           { return nil }
-func (*scout) Shutdown() error                                     { return nil }
+
+// WriteTo implements [memberlist.Transport].
+func (*scout) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errScouting }
+
+// PacketCh implements [memberlist.Transport].
+func (*scout) PacketCh() <-chan *memberlist.Packet { return nil }
+
+// StreamCh implements [memberlist.Transport].
+func (*scout) StreamCh() <-chan net.Conn { return nil }
+
+// Shutdown implements [memberlist.Transport].
+func (*scout) Shutdown() error { return nil }
