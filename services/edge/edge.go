@@ -33,6 +33,7 @@ import (
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/pkg/token"
 	"github.com/skein-mesh/skein/pkg/version"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 	"github.com/skein-mesh/skein/services/edge/admit"
 	"github.com/skein-mesh/skein/services/edge/callout"
 	"github.com/skein-mesh/skein/services/edge/drain"
@@ -263,7 +264,9 @@ func (e *Edge) newParts() error {
 		return err
 	}
 	e.rejected.At(steps.Delivery).Attempts = func() uint64 { return e.hub.Stats().Delivered }
-	e.node.AddFindings(e.tokenKeyFindings)
+	e.node.AddFindings(func() []*adminv1.Finding {
+		return monitor.TokenKeyFindings(e.tokens.FileProblems(), e.current().optionalTokens())
+	})
 	e.node.AddFindings(e.looseFindings)
 	e.node.AddFindings(e.rejected.RenewalFindings)
 	e.node.AddFindings(e.conflict.Findings)

@@ -1,16 +1,19 @@
-package edge
+package monitor
 
 import (
 	"strings"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/pkg/conf"
+	"github.com/skein-mesh/skein/pkg/token"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
-// tokenKeyFindings describes the key files that the edge does not use as they are.
-func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
+// TokenKeyFindings describes the key files that the edge does not use as they are, and the warnings about tokens
+// that no rule demands.
+func TokenKeyFindings(files []token.FileProblem, optional []conf.Warning) []*adminv1.Finding {
 	var all []*adminv1.Finding
-	for _, p := range e.tokens.FileProblems() {
+	for _, p := range files {
 		text, meaning := "a part of a token key file is no key: ", "Tokens that are signed with this part alone are rejected."
 		if p.Rejected {
 			text = "a changed token key file is not in use: "
@@ -21,7 +24,7 @@ func (e *Edge) tokenKeyFindings() []*adminv1.Finding {
 			Advice: "Repair the file before a restart. Skein reads it again within a second.",
 		}))
 	}
-	for _, w := range e.current().optionalTokens() {
+	for _, w := range optional {
 		all = append(all, checks.TokensOptional.Finding(checks.Details{
 			Subject: w.Option, Text: w.Option + ": " + w.Text, Advice: w.Fix,
 			Meaning: "A token restricts nothing, because its client can omit it.",
