@@ -118,6 +118,7 @@ func TestEdgeFollowsHints(t *testing.T) {
 	if code, reason := closing(t, first); code != 1012 || reason != "rebalance" {
 		t.Errorf("closed with %d %q", code, reason)
 	}
+	eventually(t, "the move is counted", func() bool { return e.sample().GetMoved() > 0 })
 	if line := agentLine(t, e); line != "up ready 42%" {
 		t.Errorf("the agent responded %q", line)
 	}
