@@ -17,7 +17,8 @@ func TokenKeyFindings(files []token.FileProblem, optional []conf.Warning) []*adm
 		text, meaning := "a part of a token key file is no key: ", "Tokens that are signed with this part alone are rejected."
 		if p.Rejected {
 			text = "a changed token key file is not in use: "
-			meaning = "Skein keeps the previous keys of the file. It rejects tokens of new keys, and accepts those of removed ones."
+			meaning = "Skein keeps the previous keys of the file. " +
+				"It rejects tokens of new keys, and accepts those of removed ones."
 		}
 		all = append(all, checks.TokenKeyFile.Finding(checks.Details{
 			Subject: p.File, Text: strings.ToValidUTF8(text+p.Text, "?"), Meaning: meaning,
