@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/redis/rueidis"
+
+	"github.com/skein-mesh/skein/internal/rawio"
 )
 
 // minVersion is the first version of Redis with sharded publish/subscribe.
@@ -26,13 +28,10 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 	options.DialCtxFn = func(ctx context.Context, address string, tcp *net.Dialer, secure *tls.Config) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, tcp.Timeout)
 		defer cancel()
-		switch {
-		case dialer != nil:
-			return dial(ctx, dialer, address)
-		case secure != nil:
-			return dial(ctx, &tls.Dialer{NetDialer: tcp, Config: secure}, address)
+		if dialer != nil {
+			return dial(ctx, dialer.DialContext, address, nil)
 		}
-		return dial(ctx, tcp, address)
+		return dial(ctx, rawio.Dialer(tcp.DialContext), address, secure)
 	}
 	client, err := rueidis.NewClient(options)
 	if err == nil {
@@ -56,21 +55,36 @@ func Connect(ctx context.Context, options rueidis.ClientOption, dialer Dialer) (
 
 // dial opens a connection whose unsent commands end with it. Otherwise the kernel sends them when
 // an outage is over, although their caller has reported a failure or has stopped.
-func dial(ctx context.Context, dialer Dialer, address string) (net.Conn, error) {
-	conn, err := dialer.DialContext(ctx, "tcp", address)
+func dial(ctx context.Context, open rawio.DialFunc, address string, secure *tls.Config) (net.Conn, error) {
+	conn, err := open(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	plain := conn
-	if secure, ok := conn.(*tls.Conn); ok {
-		plain = secure.NetConn()
-	}
-	if tcp, ok := plain.(interface{ SetLinger(seconds int) error }); ok {
+	if tcp, ok := belowTLS(conn).(interface{ SetLinger(seconds int) error }); ok {
 		if err := tcp.SetLinger(0); err != nil {
 			return nil, errors.Join(err, conn.Close())
 		}
 	}
-	return conn, nil
+	if secure == nil {
+		return conn, nil
+	}
+	if secure.ServerName == "" {
+		secure = secure.Clone()
+		secure.ServerName, _, _ = net.SplitHostPort(address) // it was just dialed
+	}
+	client := tls.Client(conn, secure)
+	if err := client.HandshakeContext(ctx); err != nil {
+		_ = conn.Close() // it has no commands
+		return nil, err
+	}
+	return client, nil
+}
+
+func belowTLS(conn net.Conn) net.Conn {
+	if secure, ok := conn.(*tls.Conn); ok {
+		return secure.NetConn()
+	}
+	return conn
 }
 
 // Verify returns an error if the server does not respond, is too old, or is a replica. A

@@ -28,6 +28,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
 )
@@ -118,7 +119,7 @@ func Serve(ctx context.Context, server *grpc.Server, listener net.Listener) erro
 // attempts. Tests add a dialer with [grpc.WithContextDialer].
 func Dial(address string, extra ...grpc.DialOption) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient(address, append([]grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithTransportCredentials(rawio.Credentials(insecure.NewCredentials())),
 		// Connections within the fleet must not use an HTTP proxy from the environment.
 		grpc.WithNoProxy(),
 		// Do not look for TXT records with a service configuration: without access to

@@ -70,7 +70,7 @@ type transport struct {
 func (t *transport) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	config := t.files.BackendConfig()
 	config.MinVersion = max(config.MinVersion, t.oldest)
-	secured, info, err := credentials.NewTLS(config).ClientHandshake(ctx, cmp.Or(t.name, authority), rawio.Wrap(conn))
+	secured, info, err := rawio.Credentials(credentials.NewTLS(config)).ClientHandshake(ctx, cmp.Or(t.name, authority), conn)
 	if err != nil {
 		t.refused(ctx, conn, err, "TLS: server refused")
 	}
@@ -160,7 +160,7 @@ func reasonOf(err error) refusal.Reason {
 // Plaintext returns credentials without encryption. Unless allowed is set, they reject
 // connections to other machines.
 func Plaintext(allowed bool, refusals *refusal.Log) credentials.TransportCredentials {
-	return &plaintext{insecure.NewCredentials(), allowed, refusals}
+	return &plaintext{rawio.Credentials(insecure.NewCredentials()), allowed, refusals}
 }
 
 type plaintext struct {
@@ -180,7 +180,7 @@ func (p *plaintext) ClientHandshake(ctx context.Context, authority string, conn 
 		p.refusals.Add(ctx, refusal.Plaintext, a.String(), "connection without TLS rejected", "error", ErrPlaintext)
 		return nil, nil, ErrPlaintext
 	}
-	return p.TransportCredentials.ClientHandshake(ctx, authority, rawio.Wrap(conn)) //nolint:wrapcheck // the error of the wrapped credentials is sufficient
+	return p.TransportCredentials.ClientHandshake(ctx, authority, conn) //nolint:wrapcheck // the error of the wrapped credentials is sufficient
 }
 
 // Clone implements [credentials.TransportCredentials].

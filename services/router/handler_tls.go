@@ -14,6 +14,7 @@ import (
 
 	"github.com/skein-mesh/skein/internal/handleraddr"
 	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/internal/rawio"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
 	"github.com/skein-mesh/skein/services/router/handlers"
@@ -42,7 +43,7 @@ func (d Deps) toHandlers(cfg Config, extra ...grpc.DialOption) (handlers.Deps, e
 	}
 	deps.DialWith = func(address string, headers grpc.DialOption) (*grpc.ClientConn, error) {
 		target, security := handleraddr.GRPC(address)
-		options := append(slices.Clip(extra), headers, grpc.WithTransportCredentials(transports[security]))
+		options := append(slices.Clip(extra), headers, grpc.WithTransportCredentials(rawio.Credentials(transports[security])))
 		return handlers.Dial(d.Telemetry, options...)(target)
 	}
 	return deps, nil

@@ -47,7 +47,7 @@ func TestFullServer(t *testing.T) {
 			if held < c.least {
 				t.Errorf("%d connections fit, want at least %d", held, c.least)
 			}
-			joinAll(t, client, "{}", "app:%d", 60) // more calls than there are free descriptors
+			joinAll(t, client, "{}", "app:", 60) // more calls than there are free descriptors
 			if !responds(t, a[0], "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n", "HTTP/1.1 200") {
 				t.Error("the health check failed")
 			}
@@ -76,11 +76,11 @@ func responds(t *testing.T, address, request, want string) bool {
 	return err == nil && string(got) == want
 }
 
-// joinAll joins n topics at once. topics is a format for their numbers.
-func joinAll(t *testing.T, client *wsclient.Conn, params, topics string, n int) {
+// joinAll joins n topics at once. Their names are the prefix and a number.
+func joinAll(t *testing.T, client *wsclient.Conn, params, prefix string, n int) {
 	t.Helper()
 	for i := range n {
-		if err := client.Text(fmt.Sprintf(`["1","1",%q,"phx_join",%s]`, fmt.Sprintf(topics, i), params)); err != nil {
+		if err := client.Text(fmt.Sprintf(`["1","1",%q,"phx_join",%s]`, fmt.Sprint(prefix, i), params)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/skein-mesh/skein/internal/keyfile"
+	"github.com/skein-mesh/skein/internal/rawio"
 )
 
 const (
@@ -95,6 +96,7 @@ func parseURL(text string) (endpoint, error) {
 	if slices.ContainsFunc(quoted, strayPassword.MatchString) {
 		return endpoint{}, errors.New("the password is part of another value; begin the parameters of a URL with ?, and separate them with &, or write it like " + exampleURL)
 	}
+	conn.DialFunc = rawio.Dialer(conn.DialFunc)
 	conn.DefaultQueryExecMode = pgx.QueryExecModeExec // poolers lose prepared statements
 	conn.RuntimeParams["client_encoding"] = "UTF8"
 	conn.RuntimeParams["application_name"] = cmp.Or(conn.RuntimeParams["application_name"], "skein outbox")

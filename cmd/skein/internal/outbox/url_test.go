@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/rawio"
 )
 
 func TestTLSParametersOfOtherClientsKeepTheirMeaning(t *testing.T) {
@@ -84,5 +86,23 @@ func TestPrismaNamesTheAuthorityWithSSLCert(t *testing.T) {
 	}
 	if c := e.ConnConfig.TLSConfig; c.RootCAs == nil || c.InsecureSkipVerify {
 		t.Error("the certificate of the server is not checked with the file")
+	}
+}
+
+func TestConnectionsUseTheTunedSystemCalls(t *testing.T) {
+	server := httptest.NewServer(nil)
+	defer server.Close()
+	address := server.Listener.Addr().String()
+	e, err := parseURL("postgres://" + address + "/app?connect_timeout=30")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn, err := e.ConnConfig.DialFunc(t.Context(), "tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if rawio.Wrap(conn) != conn {
+		t.Errorf("got an ordinary %T", conn)
 	}
 }
