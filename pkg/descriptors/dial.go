@@ -3,6 +3,7 @@ package descriptors
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/skein-mesh/skein/pkg/refusal"
@@ -21,6 +22,9 @@ func (l *Limiter) Dial(ctx context.Context, network, address string) (net.Conn, 
 	if !l.take(ctx, &l.dialed) {
 		limit := l.budget().Connections
 		l.refusals.Add(ctx, refusal.Descriptors, address, "connection not opened: "+ErrLimit.Error(), "connections", limit)
+		if ctx.Err() != nil { // Like a slow connect, this lets a call try again until its own deadline.
+			return nil, fmt.Errorf("%s: %w", ErrLimit.Error(), ctx.Err())
+		}
 		return nil, ErrLimit
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)

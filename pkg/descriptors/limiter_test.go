@@ -2,6 +2,7 @@ package descriptors
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -83,6 +84,9 @@ func TestOneServerWaitsForADescriptor(t *testing.T) {
 		defer cancel()
 		if first, second := s.take(ctx, &s.dialed), s.take(ctx, &s.dialed); !first || second {
 			t.Errorf("with one released descriptor, got %t and %t, want true and false", first, second)
+		}
+		if _, err := s.Dial(ctx, "tcp", "127.0.0.1:0"); errors.Is(err, ErrLimit) || !errors.Is(err, ctx.Err()) {
+			t.Errorf("got %v, want a timeout, after which a call of a handler is retried", err)
 		}
 	})
 }
