@@ -112,3 +112,12 @@ func TestReleasedLinksWork(t *testing.T) {
 		}
 	}
 }
+
+func TestMapHasEverySharedPackage(t *testing.T) {
+	_, section, _ := strings.Cut(pageText(t, "ARCHITECTURE.md"), "## Shared packages")
+	for _, p := range list(t, "./pkg/...", "./internal/...") {
+		if folder := strings.Join(strings.Split(p.path(), "/")[:2], "/"); !strings.Contains(section, "]("+folder+")") {
+			t.Errorf("add %s to the shared packages in ARCHITECTURE.md", folder)
+		}
+	}
+}
