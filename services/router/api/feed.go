@@ -35,6 +35,8 @@ type feed struct {
 	first    channel.Position    // of the message with which the follower of a feed that is not placed began
 	ready    []*meshv1.Broadcast // to be sent
 	lost     bool                // messages after them may be missing
+	doubted  bool                // the history of this named topic may have had messages that were not delivered
+	replaced bool                // another history has replaced it
 }
 
 func newFeed(topic string) *feed {
@@ -65,7 +67,10 @@ func (f *feed) Deliver(b *meshv1.Broadcast) {
 }
 
 // Lost implements [follow.Sink].
-func (f *feed) Lost(missed bool) { f.lost = f.lost || missed || f.resumes }
+func (f *feed) Lost(missed bool) {
+	f.replaced = true
+	f.lost = f.lost || missed || f.resumes || f.doubted
+}
 
 // Stray implements [follow.Sink].
 func (f *feed) Stray(b *meshv1.Broadcast) {
@@ -92,12 +97,13 @@ func (f *feed) add(e entry) {
 }
 
 // announced handles a head, or the doubt of [fanout.Follower]. The head that follows a doubt repairs a placed feed, but
-// no read can tell whether a message before the first one is missing. A prefix needs no such check, because a gap
-// between sites interrupts it anyway.
+// no read finds a message before the first one, or one of a history that has been replaced. A prefix needs no such
+// check, because a gap between sites interrupts it anyway.
 func (f *feed) announced(e entry) {
 	switch {
 	case e.At.Epoch == 0:
-		f.lost = f.lost || f.named && !f.placed
+		f.doubted = f.named
+		f.lost = f.lost || f.doubted && (!f.placed || f.replaced)
 	case f.placed || f.first.Epoch != 0:
 		f.follower.Add(e)
 	}

@@ -76,17 +76,19 @@ func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {
 		{"a prefix", &routerv1.TopicSubscription{Pattern: "t*"}, false},
 	}
 	for script, want := range map[string][4]string{
-		"a -b doubt head":    {"a b", "a b", "a ABORTED", "a b"},
-		"-a doubt head":      {"a", "a", "ABORTED", "ABORTED"},
-		"a -b c +b +c":       {"a b c", "a b c", "a b c", "a b c"},
-		"-a b +a":            {"a b", "a b", "b a", "b a"},
-		"-a head +a":         {"a", "a", "a", "a"},
-		"a -b -c -d head":    {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
-		"a epoch b":          {"a ABORTED", "a b", "a b", "a b"},
-		"epoch head a":       {"ABORTED", "a", "a", "a"},
-		"a epoch -b -c -d e": {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
-		"a skipped b":        {"a skipped b", "a skipped b", "a skipped b", "a skipped b"},
-		"a unlogged":         {"a ABORTED", "a unlogged", "a unlogged", "a unlogged"},
+		"a -b doubt head":       {"a b", "a b", "a ABORTED", "a b"},
+		"-a doubt head":         {"a", "a", "ABORTED", "ABORTED"},
+		"a -b c +b +c":          {"a b c", "a b c", "a b c", "a b c"},
+		"-a b +a":               {"a b", "a b", "b a", "b a"},
+		"-a head +a":            {"a", "a", "a", "a"},
+		"a -b -c -d head":       {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
+		"a epoch b":             {"a ABORTED", "a b", "a b", "a b"},
+		"a -b doubt epoch head": {"a ABORTED", "a ABORTED", "a ABORTED", "a"},
+		"a -b epoch head doubt": {"a ABORTED", "a ABORTED", "a ABORTED", "a"},
+		"epoch head a":          {"ABORTED", "a", "a", "a"},
+		"a epoch -b -c -d e":    {"a ABORTED", "a ABORTED", "a ABORTED", "a ABORTED"},
+		"a skipped b":           {"a skipped b", "a skipped b", "a skipped b", "a skipped b"},
+		"a unlogged":            {"a ABORTED", "a unlogged", "a unlogged", "a unlogged"},
 	} {
 		for i, kind := range kinds {
 			bubble.Test(t, func(t *testing.T) {
