@@ -12,6 +12,8 @@
 // was received for [IdleTimeout], the stream is closed, even if TCP reports no error.
 // Only whole messages count, so a stream with large ones can leave this to the keepalive of gRPC,
 // see [grpccall.Patient].
+//
+// If both ends are in one process, the messages pass in memory; see package bypass.
 package pump
 
 import (
@@ -25,6 +27,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/bypass"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
@@ -72,10 +75,12 @@ func (s Stream[Item, Out, In]) Client(
 	defer cancel(nil)
 	// Opening waits for the connection, which may never be established.
 	opening := time.AfterFunc(IdleTimeout, func() { cancel(ErrUnresponsive) })
-	stream, err := open(ctx)
+	var request bypass.Request
+	opened, err := open(ctx, &request)
 	if !opening.Stop() || err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
+	stream := bypass.Client(request.Pipe, opened)
 	received := receive(stream.Recv, s.Handle)
 	// Flow control may block the sender, so a timer detects an unresponsive peer.
 	silence := newSilenceTimer(received, func() {
@@ -98,7 +103,8 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(stream.Context(), func() { cancel(context.Cause(stream.Context())) })()
-	received := receive(stream.Recv, s.Handle)
+	end := bypass.Server(bypass.Accepted(stream.Context()), stream)
+	received := receive(end.Recv, s.Handle)
 	ended := make(chan error, 2)
 	silence := newSilenceTimer(received, func() {
 		if !grpccall.IsPatient(ctx) {
@@ -115,7 +121,7 @@ func (s Stream[Item, Out, In]) Server(ctx context.Context, stream grpc.BidiStrea
 		defer busy.Unlock()
 		ended <- s.send(ctx, func(m *Out) error {
 			busy.Unlock()
-			err := stream.Send(m)
+			err := end.Send(m)
 			busy.Lock()
 			if abandoned {
 				return ErrUnresponsive

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/skein-mesh/skein/internal/bypass"
+	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/pump"
 	"github.com/skein-mesh/skein/pkg/queue"
@@ -39,21 +41,38 @@ type server struct {
 
 func (s *server) Peer(stream meshv1.MeshService_PeerServer) error { return s.peer(stream) }
 
-// serve returns a client of peer. Both are stopped at the end of the test.
-func serve(t *testing.T, peer func(stream meshv1.MeshService_PeerServer) error) meshv1.MeshServiceClient {
+// serveFunc returns a client of peer. Both are stopped at the end of the test.
+type serveFunc func(t *testing.T, peer func(stream meshv1.MeshService_PeerServer) error) meshv1.MeshServiceClient
+
+// eachTransport runs a test in virtual time, as in a fleet and as within one process.
+func eachTransport(t *testing.T, test func(t *testing.T, serve serveFunc)) {
 	t.Helper()
-	listener := bufconn.Listen(1 << 20)
-	s := grpc.NewServer()
-	meshv1.RegisterMeshServiceServer(s, &server{peer: peer})
-	go func() { _ = s.Serve(listener) }()
-	t.Cleanup(s.Stop)
-	return dial(t, func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
+	for name, inMemory := range map[string]bool{"grpc": false, "memory": true} {
+		t.Run(name, func(t *testing.T) { bubble.Test(t, func(t *testing.T) { test(t, transport(inMemory)) }) })
+	}
 }
 
-func dial(t *testing.T, dialer func(context.Context, string) (net.Conn, error)) meshv1.MeshServiceClient {
+func transport(inMemory bool) serveFunc {
+	return func(t *testing.T, peer func(stream meshv1.MeshService_PeerServer) error) meshv1.MeshServiceClient {
+		t.Helper()
+		listener, pipes := bufconn.Listen(1<<20), new(bypass.Bypass)
+		s := grpc.NewServer(grpc.MaxRecvMsgSize(limits.Request))
+		meshv1.RegisterMeshServiceServer(s, &server{peer: peer})
+		go func() { _ = s.Serve(pipes.Listen(listener)) }()
+		t.Cleanup(s.Stop)
+		connect := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		if !inMemory {
+			return dial(t, connect)
+		}
+		// A message that took the connection would end its stream.
+		return dial(t, connect, pipes.DialOption(), grpc.WithDefaultCallOptions(grpc.MaxCallSendMsgSize(0)))
+	}
+}
+
+func dial(t *testing.T, dialer func(context.Context, string) (net.Conn, error), options ...grpc.DialOption) meshv1.MeshServiceClient {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///pump", grpc.WithContextDialer(dialer),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	options = append(options, grpc.WithContextDialer(dialer), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient("passthrough:///pump", options...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +125,7 @@ func numbers() *queue.Queue[uint64] { return queue.New(64<<20, func(uint64) int 
 func ignore[M any](*M) error { return nil }
 
 func TestItemsOfABusyStreamDoNotWait(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		var received atomic.Int64
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			return answers(numbers(), func(m *request) error {
@@ -129,7 +148,7 @@ func TestItemsOfABusyStreamDoNotWait(t *testing.T) {
 }
 
 func TestBothDirectionsKeepTheirOrder(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		const n = 5000
 		var got []string
 		var mu sync.Mutex
@@ -186,7 +205,7 @@ func TestBothDirectionsKeepTheirOrder(t *testing.T) {
 }
 
 func TestLargeItemsAreSentInSeveralMessages(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		got := make(chan int, 100)
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			return answers(numbers(), func(m *request) error {
@@ -215,7 +234,7 @@ func TestLargeItemsAreSentInSeveralMessages(t *testing.T) {
 
 // Heartbeats keep a stream without messages open.
 func TestIdleStreamStaysOpen(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			return answers(numbers(), ignore[request]).Server(stream.Context(), stream)
 		})
@@ -231,7 +250,7 @@ func TestIdleStreamStaysOpen(t *testing.T) {
 }
 
 func TestUnresponsiveServerIsDetected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			<-stream.Context().Done() // reads, but sends nothing
 			return nil
@@ -247,7 +266,7 @@ func TestUnresponsiveServerIsDetected(t *testing.T) {
 // A client also detects a server that does not read its messages, although flow control
 // blocks the sender.
 func TestUnresponsiveServerIsDetectedByABlockedSender(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			<-stream.Context().Done()
 			return nil
@@ -263,14 +282,14 @@ func TestUnresponsiveServerIsDetectedByABlockedSender(t *testing.T) {
 }
 
 func TestUnresponsiveClientIsDetected(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		ended := make(chan error, 1)
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			err := answers(numbers(), ignore[request]).Server(stream.Context(), stream)
 			ended <- err
 			return err
 		})
-		if _, err := c.Peer(t.Context()); err != nil {
+		if _, err := c.Peer(t.Context(), new(bypass.Request)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-ended; !errors.Is(err, pump.ErrUnresponsive) {
@@ -280,7 +299,7 @@ func TestUnresponsiveClientIsDetected(t *testing.T) {
 }
 
 func TestRejectedMessageEndsTheStream(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			return answers(numbers(), func(*request) error {
 				return status.Error(codes.InvalidArgument, "no")
@@ -299,7 +318,7 @@ func TestRejectedMessageEndsTheStream(t *testing.T) {
 }
 
 func TestServerMayEndItsStream(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		kicked := errors.New("kicked")
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			ctx, cancel := context.WithCancelCause(stream.Context())
@@ -331,7 +350,7 @@ func TestConnectionIsNeverEstablished(t *testing.T) {
 }
 
 func TestUnresponsiveClientIsDetectedByABlockedSender(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
+	eachTransport(t, func(t *testing.T, serve serveFunc) {
 		ended := make(chan error, 1)
 		c := serve(t, func(stream meshv1.MeshService_PeerServer) error {
 			s := answers(numbers(), ignore[request])
@@ -340,7 +359,7 @@ func TestUnresponsiveClientIsDetectedByABlockedSender(t *testing.T) {
 			return nil
 		})
 		began := time.Now()
-		if _, err := c.Peer(t.Context()); err != nil {
+		if _, err := c.Peer(t.Context(), new(bypass.Request)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-ended; !errors.Is(err, pump.ErrUnresponsive) || time.Since(began) != pump.IdleTimeout {

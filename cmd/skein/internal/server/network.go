@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/skein-mesh/skein/internal/assembly"
+	"github.com/skein-mesh/skein/internal/bypass"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -69,7 +70,7 @@ func (n *network) local() bool { return cluster.Loopback(n.clients.Addr().String
 func (n *network) dial(address string) (*grpc.ClientConn, error) {
 	for _, p := range []*port{n.router, n.presence} {
 		if address == p.id || address == p.address {
-			return p.memory.Client(n.traced)
+			return p.memory.Client(n.traced, p.bypass.DialOption())
 		}
 	}
 	return nil, fmt.Errorf("nothing in this process listens at %q", address)
@@ -116,6 +117,7 @@ type port struct {
 	id      string
 	address string // in the list of members; the id if there is no TCP port
 	memory  rpc.Memory
+	bypass  bypass.Bypass
 	tcp     net.Listener // nil for none
 }
 
@@ -138,7 +140,9 @@ func newPort(id string, tcp net.Listener, guarded bool) *port {
 }
 
 // inner returns the listener for the other services.
-func (p *port) inner() net.Listener { return markingListener{p.memory, grpccall.MarkOwn} }
+func (p *port) inner() net.Listener {
+	return markingListener{p.bypass.Listen(p.memory), grpccall.MarkOwn}
+}
 
 type markingListener struct {
 	net.Listener
