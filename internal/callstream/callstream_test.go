@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/bypass"
 	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/bubble"
 	"github.com/skein-mesh/skein/pkg/channel"
@@ -61,6 +62,8 @@ type world struct {
 	*Client
 
 	t        *testing.T
+	inMemory bool // the router is in the same process
+	pipes    bypass.Bypass
 	listener atomic.Pointer[bufconn.Listener]
 	delay    atomic.Int64 // of each read of the client
 	perByte  atomic.Int64 // time that each byte takes, in both directions
@@ -69,9 +72,25 @@ type world struct {
 
 func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	t.Helper()
+	new(world).run(t, test)
+}
+
+// eachCourier runs a test as in a fleet, and as within one process.
+func eachCourier(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Helper()
+	t.Run("stream", func(t *testing.T) { inWorld(t, test) })
+	t.Run("memory", func(t *testing.T) { (&world{inMemory: true}).run(t, test) })
+}
+
+func (w *world) run(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
-		w := &world{t: t}
-		conn, err := rpc.Dial("passthrough:///router", grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		w.t = t
+		var transport grpc.DialOption = grpc.EmptyDialOption{}
+		if w.inMemory {
+			transport = w.pipes.DialOption()
+		}
+		conn, err := rpc.Dial("passthrough:///router", transport, grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			c, err := w.listener.Load().DialContext(ctx)
 			return slowConn{c, w}, err
 		}))
@@ -113,7 +132,7 @@ func (w *world) start(streams bool, serve func(context.Context, *Call, func()) e
 	}
 	l := bufconn.Listen(64 << 10)
 	w.listener.Store(l)
-	go r.server.Serve(l)
+	go r.server.Serve(w.pipes.Listen(l))
 	w.t.Cleanup(r.server.Stop)
 	return r
 }
@@ -159,9 +178,8 @@ func (w *world) expect(o outcome, code codes.Code, took time.Duration) {
 
 func eachForm(t *testing.T, test func(t *testing.T, w *world, streams bool)) {
 	t.Helper()
-	for name, streams := range map[string]bool{"stream": true, "unary": false} {
-		t.Run(name, func(t *testing.T) { inWorld(t, func(t *testing.T, w *world) { test(t, w, streams) }) })
-	}
+	eachCourier(t, func(t *testing.T, w *world) { test(t, w, true) })
+	t.Run("unary", func(t *testing.T) { inWorld(t, func(t *testing.T, w *world) { test(t, w, false) }) })
 }
 
 func sleeps(d time.Duration) func(context.Context, *Call, func()) error {
@@ -219,7 +237,7 @@ func TestOnlyPublishesMayExceedTheDeadline(t *testing.T) {
 }
 
 func TestTheTimeoutBeginsAgainAfterAWait(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	eachCourier(t, func(t *testing.T, w *world) {
 		w.start(true, func(ctx context.Context, c *Call, extend func()) error {
 			time.Sleep(c.Waited) // virtual time
 			extend()
@@ -250,7 +268,7 @@ func TestCancellationReachesTheRouter(t *testing.T) {
 
 // Calls begin before, during and after the stop, and some of them cross the last message.
 func TestPlannedStopLeavesNoCallInDoubt(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	eachCourier(t, func(t *testing.T, w *world) {
 		r := w.start(true, sleeps(100*time.Millisecond))
 		w.delay.Store(int64(5 * time.Millisecond))
 		time.AfterFunc(300*time.Millisecond, func() {
@@ -280,7 +298,7 @@ func TestPlannedStopLeavesNoCallInDoubt(t *testing.T) {
 }
 
 func TestCallsOfACrashedRouterAreNotRepeated(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	eachCourier(t, func(t *testing.T, w *world) {
 		first := w.start(true, sleeps(time.Hour))
 		second := make(chan *router, 1)
 		time.AfterFunc(time.Second, func() {
@@ -366,7 +384,7 @@ func TestClientFollowsTheReleaseOfItsRouter(t *testing.T) {
 }
 
 func TestSmallCallsPassLargeOnes(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
+	eachCourier(t, func(t *testing.T, w *world) {
 		w.start(true, nil)
 		w.perByte.Store(20) // a megabyte takes 20 ms
 		var calls sync.WaitGroup
@@ -400,7 +418,7 @@ func TestBadCallFailsAlone(t *testing.T) {
 		"error is not UTF-8":    {&handlerv1.PushRequest{Event: "error"}, codes.Aborted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(t *testing.T, w *world) {
+			eachCourier(t, func(t *testing.T, w *world) {
 				w.start(true, func(ctx context.Context, c *Call, _ func()) error {
 					switch event := c.Request.(*handlerv1.PushRequest).GetEvent(); event {
 					case "":
@@ -420,9 +438,28 @@ func TestBadCallFailsAlone(t *testing.T) {
 				if _, connects := tc.request.(*handlerv1.ConnectRequest); connects {
 					bad.Method = handlerv1.ChannelHandler_Connect_FullMethodName
 				}
-				w.expect(w.do(t.Context(), bad), tc.want, 0)
+				want := tc.want
+				if w.inMemory && want == codes.Internal { // nothing is encoded; text is checked where it enters the process
+					want = codes.OK
+				}
+				w.expect(w.do(t.Context(), bad), want, 0)
 				w.expect(<-other, codes.OK, time.Second)
 			})
 		})
 	}
+}
+
+func TestRouterOwnsItsRequest(t *testing.T) {
+	eachCourier(t, func(t *testing.T, w *world) {
+		w.start(true, func(_ context.Context, c *Call, _ func()) error {
+			c.Request.(*handlerv1.PushRequest).Caller.User = "changed"
+			return nil
+		})
+		call, caller := pushOf("1"), &handlerv1.Caller{User: "ann"}
+		call.Request.(*handlerv1.PushRequest).Caller = caller
+		w.expect(w.do(t.Context(), call), codes.OK, 0)
+		if caller.GetUser() != "ann" {
+			t.Errorf("the edge now has the user %q", caller.GetUser())
+		}
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/telemetry"
@@ -120,7 +119,8 @@ func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bo
 	ctx = c.instruments.begin(ctx, call.Method)
 	defer func() { c.instruments.end(ctx, began, err) }()
 	c.instruments.HandleRPC(ctx, &stats.OutHeader{Client: true, RemoteAddr: s.address})
-	request, err := encode(call.Request)
+	courier := s.courier()
+	request, err := courier.encode(call.Request)
 	if err != nil {
 		return true, err // no other router would get it either
 	}
@@ -129,12 +129,12 @@ func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bo
 		Publish: call.Publish, PushKey: []byte(call.Key), WaitedUs: call.Waited.Microseconds(), Behind: int64(call.Behind),
 	}
 	propagation.TraceContext{}.Inject(ctx, carrier{m})
-	r := s.exchange(ctx, m)
+	r := s.exchange(ctx, m, courier)
 	if f := r.GetFailure(); f != nil {
 		code := cmp.Or(codes.Code(f.GetCode()), codes.Unknown) // a failure must never admit a client
 		return !f.GetUnsent(), WithRetry(status.New(code, f.GetMessage()), time.Duration(f.GetRetryAfterUs())*time.Microsecond)
 	}
-	if err := proto.Unmarshal(r.GetResponse(), call.Response); err != nil {
+	if err := courier.decode(r.GetResponse(), call.Response); err != nil {
 		return true, status.Errorf(codes.Internal, "decode the response of the router: %v", err)
 	}
 	call.Receipt = Receipt{Owners: r.GetOwners(), Delivery: r.GetDelivery(), Failed: PublishFailure(r.GetPublishError())}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/bypass"
 	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/pkg/pump"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
@@ -21,12 +22,16 @@ import (
 
 // clientStream is the end of one stream at the edge.
 type clientStream struct {
+	protobuf
+
 	// Static after construction.
 	out      outbox[*pending]
 	accepted chan struct{} // is closed at the first message of the router
 	ended    chan struct{} // is closed after err is set
 
-	address net.Addr // of the router; set before accepted is closed
+	// Set before accepted is closed.
+	address net.Addr     // of the router
+	pipe    *bypass.Pipe // nil unless the router is in this process
 
 	mu    sync.Mutex // guards the fields below
 	seq   uint64     // of the latest call
@@ -41,7 +46,7 @@ type pending struct {
 
 	// Guarded by the mutex of the stream.
 	seq      uint64
-	message  *meshv1.HandlerCall // nil once it was passed to gRPC, so that a slow call does not keep it
+	message  *meshv1.HandlerCall // nil once it was sent, so that a slow call does not keep it
 	extended time.Time           // when the router has asked for more time; zero if it has not
 }
 
@@ -82,6 +87,7 @@ func (s *clientStream) run(ctx context.Context, conn *grpc.ClientConn) {
 		if p, ok := peer.FromContext(stream.Context()); ok {
 			s.address = p.Addr
 		}
+		s.pipe = bypass.RequestIn(opts).Pipe
 		return stream, nil
 	})
 	s.end(cmp.Or(err, io.EOF))
@@ -116,15 +122,28 @@ func (s *clientStream) await(ctx context.Context) error {
 	return status.FromContextError(ctx.Err()).Err()
 }
 
+// courier returns the courier for one call, after the router has accepted the stream.
+func (s *clientStream) courier() edgeCourier {
+	if s.pipe == nil {
+		return s
+	}
+	router, _ := s.pipe.Server.(*serverStream)
+	return &direct{edge: s, router: router}
+}
+
+func (s *clientStream) sendCall(ctx context.Context, p *pending) {
+	s.out.put(ctx, p, len(p.message.GetRequest()), time.Until(p.deadline))
+}
+
 // exchange sends a call, and returns its result.
-func (s *clientStream) exchange(ctx context.Context, m *meshv1.HandlerCall) *meshv1.HandlerResult {
+func (s *clientStream) exchange(ctx context.Context, m *meshv1.HandlerCall, courier edgeCourier) *meshv1.HandlerResult {
 	p := &pending{message: m, result: make(chan *meshv1.HandlerResult, 1)}
 	p.deadline, _ = ctx.Deadline()
 	timeout := time.Until(p.deadline)
 	if err := s.add(p); err != nil {
 		return failed(err, true)
 	}
-	s.out.put(ctx, p, len(m.GetRequest()), timeout) // if it fails, the call ends below
+	courier.sendCall(ctx, p) // if it fails, the call ends below
 	select {
 	case r := <-p.result:
 		return r
@@ -168,30 +187,37 @@ func (s *clientStream) remove(p *pending) (sent bool) {
 	return p.sent()
 }
 
-// pack skips the calls that were given up in the outbox.
-func (s *clientStream) pack(parcels []parcel[*pending]) *meshv1.CallHandlersRequest {
-	m, now := &meshv1.CallHandlersRequest{Calls: make([]*meshv1.HandlerCall, 0, len(parcels))}, time.Now()
+// take marks a call as sent, and returns its message. It returns nil if the call was given up.
+func (s *clientStream) take(p *pending) *meshv1.HandlerCall {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.calls[p.seq] == nil {
+		return nil
+	}
+	m := p.message
+	m.Seq, m.TimeoutUs = p.seq, time.Until(p.deadline).Microseconds()
+	p.message = nil
+	return m
+}
+
+func (s *clientStream) pack(parcels []parcel[*pending]) *meshv1.CallHandlersRequest {
+	m := &meshv1.CallHandlersRequest{Calls: make([]*meshv1.HandlerCall, 0, len(parcels))}
 	for _, parcel := range parcels {
-		switch p := s.out.open(parcel); {
-		case p.sent():
+		p := s.out.open(parcel)
+		if call := s.take(p); call != nil {
+			m.Calls = append(m.Calls, call)
+		} else if p.sent() { // a call that was given up no longer changes
 			m.Cancelled = append(m.Cancelled, p.seq)
-		case s.calls[p.seq] != nil:
-			p.message.Seq, p.message.TimeoutUs = p.seq, p.deadline.Sub(now).Microseconds()
-			m.Calls, p.message = append(m.Calls, p.message), nil
 		}
 	}
 	return m
 }
 
-func (s *clientStream) handle(m *meshv1.CallHandlersResponse) error {
-	if !isClosed(s.accepted) {
-		close(s.accepted)
-	}
+// settle passes results to their calls.
+func (s *clientStream) settle(results ...*meshv1.HandlerResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, r := range m.GetResults() {
+	for _, r := range results {
 		switch p := s.calls[r.GetSeq()]; {
 		case p == nil: // it was given up
 		case r.GetPublishing():
@@ -201,6 +227,13 @@ func (s *clientStream) handle(m *meshv1.CallHandlersResponse) error {
 			p.result <- r
 		}
 	}
+}
+
+func (s *clientStream) handle(m *meshv1.CallHandlersResponse) error {
+	if !isClosed(s.accepted) {
+		close(s.accepted)
+	}
+	s.settle(m.GetResults()...)
 	if m.GetLast() {
 		return errLast
 	}

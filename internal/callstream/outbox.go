@@ -4,11 +4,6 @@ import (
 	"context"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
-
-	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/pkg/queue"
 )
 
@@ -20,21 +15,7 @@ const (
 	largeItem = 32 << 10
 	// outboxBytes limits the items that need no turn.
 	outboxBytes = 1 << 20
-	// maxContent leaves room for the other fields in a message of gRPC. A larger message would end the stream.
-	maxContent = limits.Request - 64<<10
 )
-
-// encode returns the content of a call or a result.
-func encode(m proto.Message) ([]byte, error) {
-	content, err := proto.Marshal(m)
-	switch {
-	case err != nil:
-		return nil, status.Errorf(codes.Internal, "encode %s: %v", proto.MessageName(m), err)
-	case len(content) > maxContent:
-		return nil, status.Errorf(codes.ResourceExhausted, "%s must be at most %d bytes, got %d", proto.MessageName(m), maxContent, len(content))
-	}
-	return content, nil
-}
 
 // outbox has the items that wait for the sender of a stream. It holds one large item at a time, so
 // small ones pass the others.

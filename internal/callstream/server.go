@@ -11,15 +11,13 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/skein-mesh/skein/internal/bypass"
 	"github.com/skein-mesh/skein/internal/grpccall"
-	"github.com/skein-mesh/skein/internal/limits"
 	"github.com/skein-mesh/skein/internal/proc"
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/pkg/pump"
@@ -56,9 +54,12 @@ func NewServer(handler Handler, tel *telemetry.Telemetry) *Server {
 func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServer) error {
 	ctx, cancel := context.WithCancel(metadata.NewIncomingContext(stream.Context(), nil)) // each call would copy the metadata
 	defer cancel()
-	e := &serverStream{Server: s, out: newOutbox[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
+	e := &serverStream{Server: s, ctx: ctx, out: newOutbox[*meshv1.HandlerResult](ctx.Done()), running: map[uint64]context.CancelFunc{}}
 	if p, ok := peer.FromContext(ctx); ok {
 		e.arrival.LocalAddr = p.LocalAddr
+	}
+	if pipe := bypass.Accepted(stream.Context()); pipe != nil {
+		pipe.Server = e
 	}
 	go func() {
 		select {
@@ -74,7 +75,7 @@ func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServe
 		Size:      parcel[*meshv1.HandlerResult].bytes,
 		Pack:      e.pack,
 		Heartbeat: empty,
-		Handle:    func(m *meshv1.CallHandlersRequest) error { e.handle(ctx, m); return nil },
+		Handle:    e.handle,
 	}.Server(grpccall.Patient(ctx), stream)
 	return status.Errorf(codes.Unavailable, "stream of calls: %v", err)
 }
@@ -83,6 +84,8 @@ func (s *Server) CallHandlers(stream meshv1.HandlerCallService_CallHandlersServe
 type serverStream struct {
 	// Static after construction.
 	*Server
+	protobuf
+	ctx     context.Context               // of the stream
 	out     outbox[*meshv1.HandlerResult] // nil follows the last result
 	arrival stats.InHeader
 
@@ -93,49 +96,65 @@ type serverStream struct {
 	refusing bool
 }
 
-func (e *serverStream) handle(ctx context.Context, batch *meshv1.CallHandlersRequest) {
+func (e *serverStream) handle(batch *meshv1.CallHandlersRequest) error {
+	for _, m := range batch.GetCalls() {
+		e.begin(m, e)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, m := range batch.GetCalls() {
-		if e.refusing {
-			e.refuse(m, ErrStopping)
-			continue
-		}
-		within, cancel := context.WithCancel(ctx)
-		e.running[m.GetSeq()] = cancel
-		e.calls.Go(func() {
-			proc.GrowStack()
-			e.answer(within, m)
-			cancel()
-			e.mu.Lock()
-			defer e.mu.Unlock()
-			delete(e.running, m.GetSeq())
-		})
-	}
 	for _, seq := range batch.GetCancelled() {
 		if cancel := e.running[seq]; cancel != nil {
 			cancel()
 		}
 	}
+	return nil
+}
+
+// begin gives a call its goroutine, unless the router stops.
+func (e *serverStream) begin(m *meshv1.HandlerCall, courier routerCourier) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.refusing {
+		courier.sendResult(e.ctx, m, refusal(m, ErrStopping))
+		return
+	}
+	ctx, cancel := context.WithCancel(e.ctx)
+	e.running[m.GetSeq()] = cancel
+	e.calls.Go(func() {
+		proc.GrowStack()
+		e.answer(ctx, m, courier)
+		cancel()
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		delete(e.running, m.GetSeq())
+	})
 }
 
 var errLate = status.Error(codes.DeadlineExceeded, "the response has waited for too long behind other large ones")
 
-// answer serves a call, and queues a result in every case.
-func (e *serverStream) answer(ctx context.Context, m *meshv1.HandlerCall) {
-	r, err := e.serve(ctx, m)
-	switch {
-	case err != nil:
-		e.refuse(m, err)
-	case !e.out.put(ctx, r, len(r.GetResponse()), timeoutOf(m)+ExtraTime):
-		e.refuse(m, errLate)
+// answer serves a call, and sends a result in every case.
+func (e *serverStream) answer(ctx context.Context, m *meshv1.HandlerCall, courier routerCourier) {
+	r, err := e.serve(ctx, m, courier)
+	if err != nil {
+		r = refusal(m, err)
+	}
+	if !courier.sendResult(ctx, m, r) {
+		courier.sendResult(ctx, m, refusal(m, errLate))
 	}
 }
 
-func (e *serverStream) refuse(m *meshv1.HandlerCall, err error) {
+func (e *serverStream) sendResult(ctx context.Context, m *meshv1.HandlerCall, r *meshv1.HandlerResult) bool {
+	if r.GetFailure() != nil || r.GetPublishing() {
+		e.out.note(r)
+		return true
+	}
+	return e.out.put(ctx, r, len(r.GetResponse()), timeoutOf(m)+ExtraTime)
+}
+
+func refusal(m *meshv1.HandlerCall, err error) *meshv1.HandlerResult {
 	r := failed(err, errors.Is(err, ErrStopping))
 	r.Seq = m.GetSeq()
-	e.out.note(r)
+	return r
 }
 
 func failed(err error, unsent bool) *meshv1.HandlerResult {
@@ -145,7 +164,9 @@ func failed(err error, unsent bool) *meshv1.HandlerResult {
 	}}
 }
 
-func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *meshv1.HandlerResult, err error) {
+func (e *serverStream) serve(
+	ctx context.Context, m *meshv1.HandlerCall, courier routerCourier,
+) (_ *meshv1.HandlerResult, err error) {
 	kind := KindOf(m.GetMethod())
 	if !kind.streamed() {
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100q", m.GetMethod())
@@ -164,14 +185,18 @@ func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *mes
 		e.instruments.end(ctx, began, err)
 	}()
 	e.instruments.HandleRPC(ctx, &e.arrival)
-	if err := decode(m.GetRequest(), call.Request); err != nil {
+	if err = checkElements(m.GetRequest(), call.Request); err == nil {
+		err = courier.decode(m.GetRequest(), call.Request)
+	}
+	if err != nil {
 		return nil, status.Errorf(codes.InvalidArgument, "request: %v", err)
 	}
 	m.Request = nil // the scheduler counts only the decoded one
-	if err := e.handler.Serve(ctx, call, func() { e.out.note(&meshv1.HandlerResult{Seq: m.GetSeq(), Publishing: true}) }); err != nil {
+	extend := func() { courier.sendResult(ctx, m, &meshv1.HandlerResult{Seq: m.GetSeq(), Publishing: true}) }
+	if err := e.handler.Serve(ctx, call, extend); err != nil {
 		return nil, err
 	}
-	response, err := encode(call.Response)
+	response, err := courier.encode(call.Response)
 	return &meshv1.HandlerResult{
 		Seq: m.GetSeq(), Response: response, Owners: call.Receipt.Owners, Delivery: call.Receipt.Delivery, PublishError: call.Receipt.publishError(),
 	}, err
@@ -179,16 +204,6 @@ func (e *serverStream) serve(ctx context.Context, m *meshv1.HandlerCall) (_ *mes
 
 func timeoutOf(m *meshv1.HandlerCall) time.Duration {
 	return time.Duration(max(m.GetTimeoutUs(), 1)) * time.Microsecond
-}
-
-// decode applies the limits of unary requests.
-func decode(content []byte, request proto.Message) error {
-	if len(content) > 2*limits.Elements { // an element takes two bytes or more
-		if err := grpccall.CheckBounds(mem.BufferSlice{mem.SliceBuffer(content)}, request.ProtoReflect().Descriptor()); err != nil {
-			return err
-		}
-	}
-	return proto.Unmarshal(content, request)
 }
 
 func (e *serverStream) pack(parcels []parcel[*meshv1.HandlerResult]) *meshv1.CallHandlersResponse {
