@@ -48,7 +48,7 @@ type madeKey struct {
 func printAPIKey(out *output.Printer, key string, made apikey.Key) error {
 	text := []any{
 		fmt.Sprintf("API key of %s. It is not stored; copy it now:", made.Name), "", "  " + key, "",
-		"Add to the YAML files of routers and presence instances:", "",
+		"Add this to skein.yaml (in a fleet, on all routers and presence instances):", "",
 		"  api_keys:",
 		"    - name: " + quoted(made.Name),
 		"      sha256: " + quoted(made.SHA256),
