@@ -76,7 +76,7 @@ access_token always_off always_on buffer_full cert-manager clients-rejected step
 buffer-size channel_crash handler-crashes router-cut-off fleet-split router-absent router-standby handler-rejects-all http-socket closed_internal closed_payload closed_protocol closed_too_big header_size not_http
 large_client_header_buffers origin_refused proxy_header proxy_http_version proxy_pass proxy_set_header token_expired tls_certificate tls_handshake unexpected_tls
 latest_dropped latest_replaced connectivity_plus path_provider express-session my-app database_failed
-build container_file_t gossip-without-key single-edge single-router second-server add_header
+build container_file_t gossip-without-key single-edge single-router second-server add_header proxy_pass_header
 limit-reached uneven-options weaker-rules content-type x-phoenix-authtoken x-phoenix-longpoll-token
 event-source-polyfill full-handler full-history full-http full-relay grpcio-tools
 certificate-rejected configuration-rejected reload-needed new-certs token-key-file loose-consent example-key go-chat export_failed
