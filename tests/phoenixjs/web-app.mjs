@@ -149,10 +149,12 @@ test("a retry is stored once, and a page that was offline gets it from the histo
 
 test("a restart loses no message", async () => {
   await stops.get(serve)();
+  await shows(ada, "em", "not connected");
   await say(ada, "three");
   assert.throws(() => sh("flask notify bob"), /ConnectionError/); // only onLoad can bring this notice
   await start(serve, ready);
   await lists(bob, "ada: one", "ada: two", "ada: three", notice);
+  assert.equal(await bob.textContent("em"), "");
 });
 
 test("a message waits while the database fails", async () => {
@@ -163,6 +165,12 @@ test("a message waits while the database fails", async () => {
   await failed;
   sh("mv away.db chat.db");
   await shows(bob, "li", "ada: four");
+});
+
+test("an edited message replaces its first version", async () => {
+  const body = JSON.stringify({ topic: "room:1", event: "message", payload: { id: 3, author: "ada", text: "edited" } });
+  await fetch("http://127.0.0.1:5002/v1/publish", { method: "POST", body });
+  await lists(bob, "ada: one", "ada: edited", "ada: three", notice, "ada: four");
 });
 
 // tests/debian installs the files and runs the service.
