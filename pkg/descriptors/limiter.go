@@ -49,7 +49,9 @@ func (l *Limiter) ForClients() Budget {
 	if l.clients == nil {
 		return b
 	}
-	clients := int64(l.clients())
+	// Clients leave only what a small group leaves, because the other groups also use the room for rejections.
+	const smallGroup = 8
+	clients := int64(min(l.clients(), smallGroup))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	room := max(0, l.pool(b)-l.open-b.leaves(clients))

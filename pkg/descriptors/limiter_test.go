@@ -45,7 +45,7 @@ func TestOneGroupGetsNearlyAllDescriptors(t *testing.T) {
 		if a, b := backend.add(&backend.http, limit), handler.add(&handler.dialed, limit); a != want || b != want {
 			t.Errorf("limit %d: a backend got %d connections and a handler %d, want %d", limit, a, b, want)
 		}
-		clients.add(&clients.http, 25)
+		clients.add(&clients.http, 32)
 		if got, want := clients.add(nil, limit), divide(limit).Connections; got != want {
 			t.Errorf("limit %d: %d clients fit beside a small backend, want the %d of an edge", limit, got, want)
 		}
