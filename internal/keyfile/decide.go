@@ -127,6 +127,19 @@ func CheckReplacement(ctx context.Context, data []byte) error {
 	return nil
 }
 
+// CheckRotation returns an error if ctx is [Unattended], and the new text in a file of secrets seems to be something
+// else. A passphrase can resemble an error message, so a requested reload accepts it.
+func CheckRotation(ctx context.Context, added string) error {
+	if ctx.Value(unattendedKey{}) == nil {
+		return nil
+	}
+	if other := otherText(Value([]byte(added)), anything); other != "" {
+		return fmt.Errorf("now has %s, as after a failed download; restore the secret, "+
+			"or if this is a passphrase, confirm it with skein config reload or SIGHUP", other)
+	}
+	return nil
+}
+
 // Doubtful begins each warning about a text that may be no secret.
 const Doubtful = "has a secret that others may guess: it looks like "
 

@@ -61,7 +61,7 @@ func (v *Verifier) readFiles(ctx context.Context) error {
 // ReadFiles reads the key files at once; Run also does this after each change. If a file
 // cannot be used, its last valid keys remain, [Verifier.FileProblems] reports it, and each call
 // tries again. Unlike Run, ReadFiles and [Verifier.Prepare] let a secret replace the public keys of
-// a file. ReadFiles may be called concurrently.
+// a file, and accept one that resembles an error message. ReadFiles may be called concurrently.
 func (v *Verifier) ReadFiles(ctx context.Context) {
 	v.followFiles(ctx)
 	v.watcher.Forget()
@@ -133,12 +133,32 @@ func readChanged(ctx context.Context, path string, before *file) (*file, error) 
 		return f, err
 	}
 	isNew := func(k *key) bool { return !before.has(k.secret()) }
-	if before.public && !f.public && slices.ContainsFunc(f.keys, isNew) {
-		if err := keyfile.CheckReplacement(ctx, f.data); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
+	switch {
+	case f.public || !slices.ContainsFunc(f.keys, isNew):
+	case before.public:
+		err = keyfile.CheckReplacement(ctx, f.data)
+	case len(f.secrets) > 0: // not for a JWK, which says itself that it is a secret
+		err = keyfile.CheckRotation(ctx, f.addedTo(before))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return f, nil
+}
+
+// addedTo returns the lines that before did not have, without comments.
+func (f *file) addedTo(before *file) string {
+	had := map[string]bool{}
+	for _, l := range linesOf(keyfile.Text(before.data)) {
+		had[l.text] = true
+	}
+	var added []string
+	for _, l := range linesOf(keyfile.Text(f.data)) {
+		if !had[l.text] {
+			added = append(added, l.text)
+		}
+	}
+	return strings.Join(added, "\n")
 }
 
 // readVerifying is [readFile] for processes that only verify tokens. They should not have

@@ -82,3 +82,45 @@ func TestTheReloadOfAProgramReplacesPublicKeysWithASecret(t *testing.T) {
 		expect(t, verify(v, signedWith(newSecret)), nil)
 	})
 }
+
+const failedDownload = "curl: (22) The requested URL returned error: 404"
+
+func TestAFailedDownloadKeepsTheLastSecret(t *testing.T) {
+	for _, text := range []string{failedDownload, oldSecret + "\n" + failedDownload, "Retrying\n" + failedDownload} {
+		bubble.Test(t, func(t *testing.T) {
+			path := write(t, []byte(oldSecret+"\n"))
+			v := start(t, config(func(c *Config) { c.Keys = []string{path} }), nil)
+			synctest.Wait()
+			if err := os.WriteFile(path, []byte(text+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute) // virtual time
+			if got := v.FileProblems(); len(got) != 1 || !got[0].Rejected {
+				t.Errorf("%q: got %+v, want one rejected file", text, got)
+			}
+			expect(t, verify(v, signedWith(oldSecret)), nil)
+			expect(t, verify(v, signedWith(failedDownload)), grant.ErrInvalid)
+			v.ReadFiles(t.Context()) // It may be a passphrase.
+			expect(t, verify(v, signedWith(failedDownload)), nil)
+		})
+	}
+}
+
+func TestRealSecretsRotateWithoutARequest(t *testing.T) {
+	for _, text := range []string{
+		newSecret, "# Error: the old one has expired.\n" + newSecret, newSecret + " # the old one has expired, sorry",
+		"/x7Kq9fT2mW4zR8/vB1nC6yH3jL5/pD0sGa", strings.Repeat("\x00\xfe\x17\x83", 8),
+		"walnut missing anchor error tiger lemon", "My aunt keeps 3 bees in Lisbon, and they sing!",
+		`{"kty": "oct", "kid": "Login failed, try again later", "k": "` + b64(newSecret) + `"}`,
+	} {
+		for _, previous := range []string{oldSecret, failedDownload} {
+			before, err := readFile(write(t, []byte(previous)), nil)
+			if err == nil {
+				_, err = readChanged(keyfile.Unattended(t.Context()), write(t, []byte(text)), before)
+			}
+			if err != nil {
+				t.Errorf("%q after %q: %v", text, previous, err)
+			}
+		}
+	}
+}
