@@ -191,7 +191,8 @@ func (g *Groups) judge(now time.Time) {
 	case len(theirs) == 0:
 		g.late = false
 	case listing > 0:
-		v.Standing, v.Invites = Divided, listing == len(ours) && !g.late
+		gathered := now.Sub(g.started) >= GatherTime // until then, an edge with a shorter list may still attach
+		v.Standing, v.Invites = Divided, gathered && listing == len(ours) && !g.late
 	case len(ours) == 0 && slices.ContainsFunc(theirs, func(w *witness) bool { return now.After(w.foreign) }):
 		v.Standing = Outside
 	default:
