@@ -347,6 +347,25 @@ func TestSplitRouterAcknowledgesNothingUntilJoinIsCorrected(t *testing.T) {
 	})
 }
 
+func TestSplitRouterNamesJoinFromItsFirstRefusal(t *testing.T) {
+	for name, script := range map[string]string{"outside": withSpare + "x1 x1", "stranded": "x1 nobody"} {
+		t.Run(name, func(t *testing.T) {
+			runSplit(t, func(s *split) {
+				s.play(script)
+				conn := s.dial("x1")
+				defer conn.Close()
+				req := &routerv1.PublishRequest{Topic: splitTopic, Event: "numbered"}
+				for range 4 {
+					_, err := routerv1.NewRouterServiceClient(conn).Publish(s.t.Context(), req)
+					if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "option join") {
+						s.t.Errorf("got %v, want UNAVAILABLE with advice about join", err)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestSplitEndsWhenTheGossipPortOpens(t *testing.T) {
 	runSplit(t, func(s *split) {
 		block := func(yes bool) {

@@ -35,6 +35,7 @@ type Config struct {
 
 	// Hopeless reports whether an isolation of this router has lasted so long that publishes should not wait.
 	Hopeless   func(now time.Time) bool
+	Self       func() ownership.State
 	HasHistory func(topic string) bool
 	// LogReady reports whether the log of a topic with a history takes messages.
 	LogReady func(topic string) bool
@@ -228,6 +229,8 @@ func (t *Table) Expire(now time.Time) (flood []publish.Request) {
 			parkTime, bufferTime = BufferTimeout, BufferTimeout
 		case q.outstanding > 0 || t.links[owner] != nil:
 			bufferTime = BufferTimeout
+		case owner == "" && t.c.Self() == ownership.StateJoining:
+			reason = "this router has not joined its fleet; check the option join, and use another router meanwhile"
 		}
 		for older(q.parked, now, ParkTime) && owner != t.c.Owners.Self && !t.c.HasHistory(q.topic) && !t.c.Owners.Isolated {
 			if r := t.pop(&q.parked).Request; t.c.Chains.Stops(r) {

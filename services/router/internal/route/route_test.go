@@ -44,6 +44,7 @@ func newRig() *rig {
 		LogAppends: func(string) bool { return r.blocked },
 		Trace:      func(b *meshv1.Broadcast, _ string) (*meshv1.Broadcast, func(publish.Outcome)) { return b, nil },
 		Order:      r.order,
+		Self:       func() ownership.State { return ownership.StateReady },
 		Done: func(p publish.Request, o publish.Outcome) {
 			r.trace = append(r.trace, map[bool]string{true: "ok:", false: "failed:"}[o.Error == publish.Accepted]+p.GetBroadcast().GetEvent()+o.Reason)
 		},
