@@ -18,6 +18,7 @@ import (
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
 	"github.com/skein-mesh/skein/services/router/exchange"
+	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
@@ -47,6 +48,7 @@ type Server struct {
 	tracer    telemetry.Tracer
 	edges     Edges
 	histories Histories
+	resumes   fanout.ResumeCounter   // nil unless histories is one
 	current   *func() *namespace.Set // nil for [Config.Namespaces]; a pointer keeps the type comparable
 	locating  *semaphore.Weighted    // see [maxLocating]
 
@@ -58,6 +60,7 @@ type Server struct {
 // New returns the API of an exchange.
 func New(x *exchange.Exchange, edges Edges, histories Histories, tracer telemetry.Tracer, c Config) *Server {
 	s := &Server{config: c, exchange: x, tracer: tracer, edges: edges, histories: histories}
+	s.resumes, _ = histories.(fanout.ResumeCounter)
 	s.locating = semaphore.NewWeighted(maxLocating)
 	if c.Sessions != nil {
 		c.Sessions.Open = s.open

@@ -8,7 +8,6 @@ import (
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 	routerv1 "github.com/skein-mesh/skein/proto/gen/skein/router/v1"
-	"github.com/skein-mesh/skein/services/router/internal/fanout"
 	"github.com/skein-mesh/skein/services/router/internal/handover"
 )
 
@@ -124,8 +123,8 @@ func (s *Server) resume(stream handover.Stream, f *feed) error {
 		f.placed, f.follower = true, follow.New(after, f)
 		f.follower.EndRead(page.entries, page.head)
 	}
-	if c, ok := s.histories.(fanout.ResumeCounter); ok && !f.needsHead() {
-		c.Resumed(recovered)
+	if s.resumes != nil && !f.needsHead() {
+		s.resumes.Resumed(recovered)
 	}
 	err := stream.Send(&routerv1.SubscribeResponse{Kind: &routerv1.SubscribeResponse_Resumed{Resumed: &routerv1.Resumed{
 		Topic: f.topic, Recovered: recovered, Cursor: after.String(),

@@ -26,9 +26,10 @@ type Follower interface {
 
 // Subscription is a topic or prefix to which a backend subscribes.
 type Subscription struct {
-	filter Filter
-	sink   Sink
-	gate   *Gate // nil unless the sink is [Gated]
+	filter   Filter
+	sink     Sink
+	gate     *Gate    // nil unless the sink is [Gated]
+	follower Follower // nil unless the sink is one
 }
 
 // Backends has the subscriptions at this router, and copies their filters to all peers.
@@ -80,8 +81,8 @@ func (bs *Backends) Announce(topic string, at channel.Position) {
 }
 
 func (bs *Backends) announce(s *Subscription, topic string, at channel.Position) {
-	if f, ok := s.sink.(Follower); ok {
-		f.Announce(topic, at)
+	if s.follower != nil {
+		s.follower.Announce(topic, at)
 	} else if at.Epoch == 0 {
 		bs.interrupt(s.filter, s)
 	}
@@ -90,6 +91,7 @@ func (bs *Backends) announce(s *Subscription, topic string, at channel.Position)
 // Subscribe adds a subscription.
 func (bs *Backends) Subscribe(f Filter, sink Sink) *Subscription {
 	s := &Subscription{filter: f, sink: sink}
+	s.follower, _ = sink.(Follower)
 	if gated, ok := sink.(Gated); ok {
 		s.gate = gated.Gate()
 		s.gate.cuts, s.gate.sink = bs.Cuts, gated

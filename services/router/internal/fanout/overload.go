@@ -13,9 +13,9 @@ type Limited interface {
 func (es *Edges) Admits(group int, b *meshv1.Broadcast) bool {
 	edges, congested := 0, 0
 	for _, a := range es.Interests.groups[group].of(b.GetTopic()) {
-		if stream, ok := a.edge.Stream.(Limited); ok && a.current() && a.edge.Lost.IsZero() {
+		if a.edge.capacity != nil && a.current() && a.edge.Lost.IsZero() {
 			edges++
-			if !stream.Admits(b) {
+			if !a.edge.capacity.Admits(b) {
 				congested++
 			}
 		}
