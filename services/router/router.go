@@ -339,7 +339,11 @@ func (r *Router) Ready() error {
 	if r.ready.Load() {
 		return nil
 	}
-	reason := "router: " + string(r.deps.Membership.Self().State)
+	self := r.deps.Membership.Self()
+	if _, replaced := cluster.Successor(r.deps.Membership.Members(), self); replaced {
+		return errors.New("router: replaced by a later process with the same id; give each process its own id")
+	}
+	reason := "router: " + string(self.State)
 	if r.unknown.Load() {
 		reason += "; other routers have not connected to it, check grpc-advertise and the firewall"
 	}

@@ -77,6 +77,9 @@ func TestTwoRoutersWithOneIDLoseNoAcknowledgedMessage(t *testing.T) {
 			earlier := c.routers[0]
 			later := c.addRouter(earlier.id)
 			time.Sleep(6 * time.Second) // virtual time
+			if err := earlier.Ready(); err == nil || !strings.Contains(err.Error(), "same id") {
+				t.Errorf("readiness of the earlier router: got %v, want an error about its id", err)
+			}
 			if seed == 0 {
 				earlier.end(t)
 				c.forget(earlier)
