@@ -15,35 +15,8 @@ import (
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
 )
 
-// Check is the kind of a finding.
+// Check is the kind of a finding, by the name that users see, such as "handler-down".
 type Check string
-
-// Kinds that this package finds. Processes report further kinds, such as "handler-down",
-// in a [Report].
-const (
-	ViewDisagreement    Check = "view-disagreement"
-	UnreachableOwner    Check = "unreachable-owner"
-	UnreachablePresence Check = "unreachable-presence"
-	EdgeNotReady        Check = "edge-not-ready"
-	EdgeFull            Check = "edge-full"
-	IgnoredHints        Check = "ignored-hints"
-	PlannerWarning      Check = "planner-warning"
-	NoPlanner           Check = "no-planner"
-	PausedRebalancing   Check = "paused-rebalancing"
-	ClockSkew           Check = "clock-skew"
-	MixedVersions       Check = "mixed-versions"
-	MixedOptions        Check = "mixed-options"
-	MixedRules          Check = "mixed-rules"
-	GossipWithoutKey    Check = "gossip-without-key"
-	SingleRouter        Check = "single-router"
-	SingleEdge          Check = "single-edge"
-	NoEdge              Check = "no-edge"
-	EdgeSlow            Check = "edge-slow"
-	RouterQueue         Check = "router-queue"
-)
-
-// ClientsRejected is found by the overview, which knows the rejections of the last minute.
-const ClientsRejected Check = "clients-rejected"
 
 // Fleet is the state of a fleet at one time.
 type Fleet struct {

@@ -74,7 +74,7 @@ func (w weakness) involves(c Comparison) bool {
 
 func (w weakness) sentence() string { return "At " + some(w.ids, 10) + ", " + w.allows + ". " }
 
-// finding describes a weakness that no [MixedRules] explains. Only an omission is certainly a mistake: edges
+// finding describes a weakness that no [checks.MixedRules] explains. Only an omission is certainly a mistake: edges
 // may have another list than their routers, and a group may have other clients.
 func (w weakness) finding() Finding {
 	check := checks.WeakerRules

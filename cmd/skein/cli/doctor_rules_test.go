@@ -41,7 +41,7 @@ func fleetWith(t *testing.T, processes ...string) (f doctor.Fleet) {
 func verdicts(f doctor.Fleet) string {
 	var all []string
 	for _, found := range doctor.Examine(f) {
-		if slices.Contains([]doctor.Check{"no-router", doctor.NoEdge, doctor.NoPlanner}, found.Check) {
+		if slices.Contains([]doctor.Check{"no-router", "no-edge", "no-planner"}, found.Check) {
 			continue
 		}
 		kind := map[bool]string{true: "note", false: "finding"}[isNote(found)]

@@ -130,7 +130,7 @@ func drainHelps(o *fleetv1.Overview, problems []*fleetv1.Problem) string {
 	free := slices.ContainsFunc(o.GetEdges(), func(e *fleetv1.EdgeOverview) bool {
 		return e.GetGone() == nil && !e.GetLate() && e.GetState() == fleetv1.EdgeState_EDGE_STATE_READY
 	})
-	i := slices.IndexFunc(problems, func(p *fleetv1.Problem) bool { return p.GetCheck() == string(doctor.EdgeSlow) })
+	i := slices.IndexFunc(problems, func(p *fleetv1.Problem) bool { return p.GetCheck() == checks.EdgeSlow.Name() })
 	if i < 0 || !free {
 		return ""
 	}

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	fleetv1 "github.com/skein-mesh/skein/proto/gen/skein/fleet/v1"
@@ -55,7 +56,7 @@ func (r *Recorder) Step(s Sample) *fleetv1.Overview {
 	reported := doctor.Reported(s.Fleet)
 	r.problems.step(s.At, slices.Concat(reported, doctor.Examine(s.Fleet), r.rates.rejections.findings(s.At, s.Fleet.Edges)))
 	if since := s.Fleet.Status.GetOverrides().GetPausedSince(); since != nil { // it may be older than all instances
-		r.problems.restore([]*fleetv1.Problem{{Check: string(doctor.PausedRebalancing), Subject: "fleet", Since: since}})
+		r.problems.restore([]*fleetv1.Problem{{Check: checks.PausedRebalancing.Name(), Subject: "fleet", Since: since}})
 	}
 	o := &fleetv1.Overview{
 		Time: timestamppb.New(s.At), Instance: r.self, Planner: s.Planner, Version: r.version, Problems: r.problems.list(),

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/checks"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/doctor"
 	"github.com/skein-mesh/skein/pkg/version"
@@ -42,7 +43,7 @@ func edges(s Sample, problems []*fleetv1.Problem) map[string]*fleetv1.EdgeOvervi
 			Cpu:           rounded(e.Report.GetCpu()/max(e.Report.GetCpuLimit(), 1), 100),
 			DeliveryP50Ms: rounded(e.Report.GetActivity().GetDeliveryP50Ms(), 10), DeliveryP99Ms: rounded(e.Report.GetActivity().GetDeliveryP99Ms(), 10),
 			Late: slices.ContainsFunc(problems, func(p *fleetv1.Problem) bool {
-				return p.GetCheck() == string(doctor.EdgeSlow) && p.GetSubject() == e.ID
+				return p.GetCheck() == checks.EdgeSlow.Name() && p.GetSubject() == e.ID
 			}),
 		}
 		if pace := e.Report.GetPace(); pace.GetLimit() == fleetv1.PaceLimit_PACE_LIMIT_HANDLER {
