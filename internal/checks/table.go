@@ -126,7 +126,7 @@ var (
 	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token", asUnevenOptions)
 
 	// An application may use tokens only to identify its users.
-	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#require-a-token", asUnevenOptions)
+	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#where-tokens-apply", asUnevenOptions)
 
 	// Both processes work, because edges are no members.
 	AmbiguousID = note("ambiguous-id", notice, 0, "troubleshooting.md#two-processes-have-the-same-id", asUnevenOptions)

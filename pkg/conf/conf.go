@@ -183,9 +183,19 @@ func resolve(cfg Config, opts []*option, fs *pflag.FlagSet, src Source, problems
 		warnings = append(warnings, Warning{Option: configFlag, Text: path + " has no options", Fix: "Check that the file is complete.", Minor: true})
 	}
 	if l, ok := cfg.(warned); ok {
-		l.loaded(warnings)
+		l.loaded(warnings, givenNames(opts, set, flagged))
 	}
 	return File{path, file.content}, newError(append(problems, lines(cfg.Validate(), opts)...), warnings, opts)
+}
+
+// givenNames returns the names of the options that any source has set.
+func givenNames(opts []*option, set map[*option]bool, flagged func(*option) bool) (names []string) {
+	for _, o := range opts {
+		if set[o] || flagged(o) {
+			names = append(names, o.name)
+		}
+	}
+	return names
 }
 
 // newError returns an [*Error] without secrets and repetitions, or nil if there are no

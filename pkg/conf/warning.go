@@ -47,14 +47,20 @@ type Loaded struct {
 	WatchConfig bool `conf:"watch-config" reload:"true" usage:"reload the file of --config when it changes, also through symbolic links; without this option, only SIGHUP and skein config reload do that"`
 
 	warnings []Warning
+	given    []string
 }
 
 // warned is a configuration that embeds [Loaded].
-type warned interface{ loaded([]Warning) }
+type warned interface {
+	loaded(warnings []Warning, given []string)
+}
 
 var _ warned = (*Loaded)(nil)
 
 // Warnings returns what [Load] has found.
 func (l *Loaded) Warnings() []Warning { return l.warnings }
 
-func (l *Loaded) loaded(warnings []Warning) { l.warnings = warnings }
+// Given reports whether a flag, a variable or the file has set an option, even if only to its default.
+func (l *Loaded) Given(option string) bool { return slices.Contains(l.given, option) }
+
+func (l *Loaded) loaded(warnings []Warning, given []string) { l.warnings, l.given = warnings, given }

@@ -58,6 +58,9 @@ func (c Config) unusedOptions() []conf.Warning {
 // optionalTokens warns of token keys that no mount and no namespace uses. The warning is minor, because doctor
 // has a note for it.
 func (c Config) optionalTokens() []conf.Warning {
+	if c.Given("connect") { // An operator who writes connect: open has not forgotten it.
+		return nil
+	}
 	logsIn := func(m Mount) bool { return m.Connect != admit.ConnectOpen || m.forSupabase() }
 	usesClaims := func(n namespace.Namespace) bool { return rights.Rules{Namespace: &n}.UsesClaims() }
 	if !c.Sockets.Enabled() || slices.ContainsFunc(c.mounts(), logsIn) || slices.ContainsFunc(c.Effective(), usesClaims) {
@@ -69,7 +72,8 @@ func (c Config) optionalTokens() []conf.Warning {
 	}
 	return []conf.Warning{{
 		Option: option, Text: "no rule requires a token, so guests can join every topic", Minor: true,
-		Fix: "Unless tokens should only identify users, set connect: token, and join: token in the namespaces.",
+		Fix: "Set connect: token, and join: token in the namespaces. " +
+			"If tokens should only identify users, confirm that with connect: open.",
 	}}
 }
 

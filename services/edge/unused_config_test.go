@@ -33,6 +33,7 @@ func TestNoOptionIsIgnoredSilently(t *testing.T) {
 		"--token-keys=a.key|--strict": "token-keys: no rule requires a token",
 		"--token-keys=a.key|--namespaces=[{topics: a}, {topics: b, join: token}]": "",
 		"--token-keys=a.key|--namespaces=[{topics: 'user:{sub}'}]":                "",
+		"--token-keys=a.key|--connect=open":                                       "",
 		"--token-keys=a.key|--connect-handler=app:1|--connect=handler":            "",
 		"--token-jwks=https://auth.test|--token-audience=*|--supabase":            "",
 	} {
