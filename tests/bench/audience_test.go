@@ -89,8 +89,10 @@ func (a *audience) counts(t *testing.T) (sum counts) {
 // await waits for as long as the clients make progress.
 func (a *audience) await(t *testing.T, what string, done func(counts) bool) {
 	t.Helper()
+	pause := time.Millisecond // a long first pause would lower the rate of a short slice
 	for last, changed := a.counts(t), time.Now(); !done(last); {
-		<-time.After(50 * time.Millisecond)
+		<-time.After(pause)
+		pause = min(2*pause, 50*time.Millisecond)
 		if n := a.counts(t); n != last {
 			last, changed = n, time.Now()
 		} else if time.Since(changed) > 20*time.Second {

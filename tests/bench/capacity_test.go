@@ -6,6 +6,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +16,15 @@ import (
 
 // faults names the figure that must be 0. Any other value also fails the run.
 const faults = "lost, duplicated or reordered"
+
+// moderateRate is the number of messages per second in the rows *-calm. Processes then sleep between messages.
+const moderateRate = 1000
+
+// layout starts the processes of Skein with a configuration.
+type layout func(t *testing.T, c contender, config string) *server
+
+// intensity says how fast an audience gets its messages.
+type intensity func(*testing.T, *server, *audience, backend) slice
 
 // twoOfEach starts two edges and two routers.
 func twoOfEach(t *testing.T, c contender, config string) *server {
@@ -26,37 +36,43 @@ func twoOfEach(t *testing.T, c contender, config string) *server {
 }
 
 // fullRelay lets clients push as fast as the fleet replies.
-func fullRelay(config string) load {
-	return func(t *testing.T, c contender) []figure {
+func fullRelay(config string) steady {
+	return func(t *testing.T, c contender) slice {
 		if c.folder == "" {
 			return nil
 		}
 		// With an odd number of topics, each has sockets on both edges.
 		o := bench.FanoutOptions{Topics: 199, Sockets: 10, Publishers: 199, Window: 16}
-		f, cpu := fanOut(t, twoOfEach(t, c, config), o)
-		return []figure{
-			{name: "messages/s", value: float64(f.Published) / f.Seconds},
-			{name: "deliveries/s", value: f.DeliveriesPerSecond},
-			{name: "CPU per delivery, us", value: cpu},
-			{name: faults, value: float64(f.Lost + f.Duplicated + f.OutOfOrder)},
+		s := twoOfEach(t, c, config)
+		return func(d time.Duration) []figure {
+			f, cpu := fanOut(t, s, d, o)
+			return []figure{
+				{name: "messages/s", value: float64(f.Published) / f.Seconds},
+				{name: "deliveries/s", value: f.DeliveriesPerSecond},
+				{name: "CPU per delivery, us", value: cpu},
+				{name: faults, value: float64(f.Lost + f.Duplicated + f.OutOfOrder)},
+			}
 		}
 	}
 }
 
-// fullHandler lets 64 clients push through a handler. Each has a topic with one further
-// subscriber, which is on the other edge.
-func fullHandler(t *testing.T, c contender) []figure {
-	if c.folder == "" {
-		return nil
+// throughHandler lets 64 clients push through a handler. Each has a topic with one further
+// subscriber, which in a fleet is on the other edge.
+func throughHandler(start layout, run intensity) steady {
+	return func(t *testing.T, c contender) slice {
+		if c.folder == "" {
+			return nil
+		}
+		s := start(t, c, withEchoHandler(t))
+		edges := []string{s.listen[0], s.listen[len(s.listen)-1]} // one server gets as many calls at once as two edges
+		a := connect(t, population{Edges: edges, Sockets: sized(64), PerTopic: 1, Joins: 1, Concurrency: 64})
+		return run(t, s, a, a.warmSenders(t, s))
 	}
-	s := twoOfEach(t, c, withEchoHandler(t))
-	a := connect(t, population{Edges: s.listen, Sockets: sized(64), PerTopic: 1, Joins: 1, Concurrency: 64})
-	return a.atFullLoad(t, s, joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" }))
 }
 
 // fullHTTP publishes on 32 connections to each router. Like a backend behind a load balancer, it does
 // not know the owners, so half of the messages pass both routers.
-func fullHTTP(t *testing.T, c contender) []figure {
+func fullHTTP(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
@@ -66,7 +82,7 @@ func fullHTTP(t *testing.T, c contender) []figure {
 	for _, address := range s.http {
 		routers = append(routers, postTo(t, address))
 	}
-	return a.atFullLoad(t, s, func(ctx context.Context, topic, payload string) error {
+	return atFullLoad(t, s, a, func(ctx context.Context, topic, payload string) error {
 		n, err := strconv.Atoi(strings.TrimPrefix(topic, "room:"))
 		if err != nil {
 			return err
@@ -75,21 +91,62 @@ func fullHTTP(t *testing.T, c contender) []figure {
 	})
 }
 
-// atFullLoad publishes for the time of -duration, after a first part that opens connections and histories.
-func (a *audience) atFullLoad(t *testing.T, s *server, call backend) []figure {
+func atFullLoad(t *testing.T, s *server, a *audience, call backend) slice {
+	return func(d time.Duration) []figure { return a.figures(t, a.saturate(t, s, d, call)) }
+}
+
+// atModerateLoad spaces the calls evenly. It also reports how long they wait for their acknowledgement.
+func atModerateLoad(t *testing.T, s *server, a *audience, call backend) slice {
+	interval := time.Second / time.Duration(sized(moderateRate))
+	return func(d time.Duration) []figure {
+		var (
+			mu    sync.Mutex
+			next  time.Time
+			waits []float64
+		)
+		paced := func(ctx context.Context, topic, payload string) error {
+			mu.Lock()
+			next = next.Add(interval)
+			turn := time.After(time.Until(next))
+			mu.Unlock()
+			<-turn
+			var err error
+			took := seconds(func() { err = call(ctx, topic, payload) })
+			mu.Lock()
+			defer mu.Unlock()
+			waits = append(waits, took*1e3)
+			return err
+		}
+		rounds := max(int(d/interval)/a.topics(), 1)
+		each := s.measure(t, rounds*a.topics(), func() {
+			next = time.Now()
+			a.broadcast(t, rounds, paced)
+		})
+		return append(a.figures(t, each),
+			figure{name: "acknowledgement p50, ms", value: quantile(waits, 0.5)},
+			figure{name: "acknowledgement p99, ms", value: quantile(waits, 0.99)})
+	}
+}
+
+// saturate publishes as fast as the server responds, and returns the CPU time and the rate of the messages.
+func (a *audience) saturate(t *testing.T, s *server, d time.Duration, call backend) cost {
 	rounds := max(sized(4000)/a.topics(), 1) // callers wait for each other only after these
-	a.broadcast(t, rounds, call)
 	first := a.round
 	all := s.measure(t, 1, func() {
-		for end := time.Now().Add(*duration); time.Now().Before(end); {
+		for end := time.Now().Add(d); time.Now().Before(end); {
 			a.publish(t, rounds, call)
 		}
 		a.awaitAll(t)
 	})
-	messages, n := float64((a.round-first)*a.topics()), a.counts(t)
+	n := float64((a.round - first) * a.topics())
+	return cost{perSecond: all.perSecond * n, micros: all.micros / n, redisMicros: all.redisMicros / n}
+}
+
+func (a *audience) figures(t *testing.T, each cost) []figure {
+	n := a.counts(t)
 	return []figure{
-		{name: "messages/s", value: messages * all.perSecond},
-		{name: "CPU per message, us", value: all.micros / messages},
+		{name: "messages/s", value: each.perSecond},
+		{name: "CPU per message, us", value: each.micros},
 		{name: faults, value: float64(a.round*a.Sockets - n.Delivered + n.Disordered)},
 	}
 }

@@ -50,7 +50,7 @@ func TestFleet(t *testing.T) {
 func fleet(t *testing.T, sockets, span int) []figure {
 	const rounds = 3
 	edges := max(2, sockets/socketsPerEdge)
-	s := skein(t).start(t, setup{edges: edges, routers: 3, flags: []string{"--idle-timeout", "1h"}})
+	s := skein(t).start(t, setup{edges: edges, routers: 3})
 	call := overGRPC(t, s)
 	var a *audience
 	join := s.measure(t, sockets, func() {

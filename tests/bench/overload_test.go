@@ -39,7 +39,7 @@ func overload(t *testing.T, c contender) (figures []figure) {
 	if c != skein(t) {
 		return nil
 	}
-	s := c.start(t, setup{edges: 2, flags: []string{"--idle-timeout", "1h"}})
+	s := c.start(t, setup{edges: 2})
 	isolate(t, s.edges[0].Cmd.Process.Pid, os.Getpid(), s.edges[1].Cmd.Process.Pid, s.routers[0].Cmd.Process.Pid)
 	var o overloaded
 	for range sized(busySockets) {

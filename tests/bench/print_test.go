@@ -40,7 +40,7 @@ func (g target) judge(value, ratio float64) string {
 	return ""
 }
 
-// column has the figures of all runs of one load against one server.
+// column has the figures of all runs or slices of one load against one server.
 type column struct {
 	name string
 	runs [][]figure
@@ -48,15 +48,32 @@ type column struct {
 
 // median returns the median of the i-th figure, or NaN without a run.
 func (c column) median(i int) float64 {
-	if len(c.runs) == 0 {
-		return math.NaN()
-	}
 	var values []float64
 	for _, run := range c.runs {
 		values = append(values, run[i].value)
 	}
-	slices.Sort(values)
-	return (values[len(values)/2] + values[(len(values)-1)/2]) / 2
+	return quantile(values, 0.5)
+}
+
+// ratios divides the i-th figure of each run or slice by that of another server in the same round.
+func (c column) ratios(other column, i int) (list []float64) {
+	for round := range min(len(c.runs), len(other.runs)) {
+		if ratio := c.runs[round][i].value / other.runs[round][i].value; !math.IsNaN(ratio) && !math.IsInf(ratio, 0) {
+			list = append(list, ratio)
+		}
+	}
+	return list
+}
+
+// quantile interpolates between the two nearest values. It returns NaN if there are none.
+func quantile(values []float64, q float64) float64 {
+	if len(values) == 0 {
+		return math.NaN()
+	}
+	sorted := slices.Sorted(slices.Values(values))
+	at := q * float64(len(sorted)-1)
+	below, above := sorted[int(at)], sorted[int(math.Ceil(at))]
+	return below + (above-below)*(at-math.Floor(at))
 }
 
 // printHead begins a table in Markdown.
@@ -66,8 +83,11 @@ func printHead(columns []column) {
 	for _, c := range columns {
 		cells = append(cells, c.name)
 	}
-	printLine("row", "figure", append(cells, "ratio"), "target")
-	printLine("---", "---", slices.Repeat([]string{"---"}, len(columns)+1), "---")
+	for _, c := range columns[1:] {
+		cells = append(cells, "ratio to "+c.name)
+	}
+	printLine("row", "figure", cells, "target")
+	printLine("---", "---", slices.Repeat([]string{"---"}, len(cells)), "---")
 }
 
 func printRows(row string, columns []column) {
@@ -80,17 +100,30 @@ func printRows(row string, columns []column) {
 		for _, c := range columns {
 			cells = append(cells, number(c.median(i)))
 		}
-		ratio := columns[0].median(i) / columns[len(columns)-1].median(i)
-		printLine(row, f.name, append(cells, number(ratio)), f.target.judge(columns[0].median(i), ratio))
+		ratio := math.NaN()
+		for _, c := range columns[1:] {
+			ratios := columns[0].ratios(c, i)
+			ratio = quantile(ratios, 0.5)
+			cell := number(ratio)
+			if len(ratios) >= 3 {
+				cell += fmt.Sprintf(" (%s to %s)", number(quantile(ratios, 0.25)), number(quantile(ratios, 0.75)))
+			}
+			cells = append(cells, cell)
+		}
+		printLine(row, f.name, cells, f.target.judge(columns[0].median(i), ratio))
 	}
 }
 
 func printLine(row, name string, cells []string, goal string) {
 	var line strings.Builder
-	for _, cell := range cells {
-		fmt.Fprintf(&line, " %14s |", cell)
+	for i, cell := range cells {
+		width := 11
+		if i > len(cells)/2 { // a ratio
+			width = 22
+		}
+		fmt.Fprintf(&line, " %*s |", width, cell)
 	}
-	fmt.Printf("| %-12s | %-40s |%s %-23s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
+	fmt.Printf("| %-18s | %-40s |%s %-23s |\n", row, name, &line, goal) //nolint:forbidigo // the table is the output
 }
 
 // number rounds to three digits.

@@ -24,7 +24,7 @@ func (s *server) profile(t *testing.T) (stop func()) {
 	var stops []func()
 	if *profiles != "" && len(s.routers) > 0 {
 		for _, p := range slices.Concat(s.edges, s.routers) {
-			stops = append(stops, record(t, p.Cmd.Process.Pid, profileFile(t, p.ID)))
+			stops = append(stops, record(t, p.Cmd.Process.Pid, s.profileFile(t, p.ID)))
 		}
 	}
 	return func() {
@@ -35,11 +35,14 @@ func (s *server) profile(t *testing.T) (stop func()) {
 }
 
 // profileFile returns a new name such as rooms-Skein-edge-0.1.perf. The number counts measurements.
-func profileFile(t *testing.T, id string) string {
+func (s *server) profileFile(t *testing.T, id string) string {
 	t.Helper()
 	folder := fromRoot(*profiles)
 	check(t, os.MkdirAll(folder, 0o750))
 	name := strings.ReplaceAll(strings.TrimPrefix(t.Name(), "TestTable/"), "/", "-")
+	if !strings.Contains(name, s.name) { // the servers of a steady load share one test
+		name += "-" + s.name
+	}
 	for n := 1; ; n++ {
 		file := filepath.Join(folder, fmt.Sprintf("%s-%s.%d.perf", name, id, n))
 		if _, err := os.Stat(file); err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/pkg/rpc"
 	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
@@ -15,15 +16,18 @@ import (
 
 const (
 	backendTopics = 1000
+	allHistories  = "namespaces: [{topics: '*', history: {size: 100}}]\n"
 	withHistory   = "namespaces: [{topics: 'room:*', history: {size: 100}}]\n"
 )
 
 // unheardPublishes measures the router alone. One topic has a subscriber, which shows that the
 // messages are really published.
-func unheardPublishes(t *testing.T, c contender) []figure {
+func unheardPublishes(t *testing.T, c contender) slice {
 	s := c.start(t, setup{})
-	each := oneSubscriber(t, s, backendTopics).costOfMessage(t, s.receiver(), overHTTP(t, s))
-	return []figure{{"CPU of the router per publish, us", each.micros, atMost(1.5)}}
+	a, call := oneSubscriber(t, s, backendTopics), overHTTP(t, s)
+	return func(d time.Duration) []figure {
+		return []figure{{"CPU of the router per publish, us", a.saturate(t, s.receiver(), d, call).micros, atMost(1.5)}}
+	}
 }
 
 // oneSubscriber returns an audience in which only the first topic has a subscriber.
@@ -34,13 +38,16 @@ func oneSubscriber(t *testing.T, s *server, topics int) *audience {
 }
 
 // storedPublishes publishes over HTTP to topics with a history and one subscriber each.
-func storedPublishes(t *testing.T, c contender) []figure {
+func storedPublishes(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
 	s := c.start(t, setup{config: withHistory})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(backendTopics), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true})
-	return []figure{{name: "CPU per publish, us", value: a.costOfMessage(t, s, overHTTP(t, s)).micros}}
+	call := overHTTP(t, s)
+	return func(d time.Duration) []figure {
+		return []figure{{name: "CPU per publish, us", value: a.saturate(t, s, d, call).micros}}
+	}
 }
 
 // manyNamespaces publishes to topics of the last namespace. It uses batches over gRPC, because

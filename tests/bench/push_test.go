@@ -52,14 +52,27 @@ func recognizesKeys(t *testing.T, s *server) bool {
 }
 
 // handledPushes sends pushes to a handler. The CPU time of the handler does not count.
-func handledPushes(t *testing.T, c contender) []figure {
+func handledPushes(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
 	s := c.start(t, setup{config: withEchoHandler(t)})
 	a := connect(t, population{Edges: s.listen, Sockets: sized(pushTopics), PerTopic: 1, Joins: 1, Concurrency: 64})
-	each := a.costOfMessage(t, s, joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" }))
-	return []figure{{name: "CPU per push, us", value: each.micros}, {name: "pushes/s", value: each.perSecond}}
+	call := a.warmSenders(t, s)
+	return func(d time.Duration) []figure {
+		each := a.saturate(t, s, d, call)
+		return []figure{{name: "CPU per push, us", value: each.micros}, {name: "pushes/s", value: each.perSecond}}
+	}
+}
+
+// warmSenders adds a sender to each topic. They push for some seconds, because a router first tests how
+// the handler treats connections that stay open.
+func (a *audience) warmSenders(t *testing.T, s *server) backend {
+	call := joinSenders(t, s, a.topics(), "{}").backend(func() string { return "2" })
+	for end := time.Now().Add(time.Duration(sized(3000)) * time.Millisecond); time.Now().Before(end); {
+		a.broadcast(t, 1, call)
+	}
+	return call
 }
 
 // withEchoHandler starts a handler that returns each push as a broadcast, and returns the

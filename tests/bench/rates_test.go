@@ -22,7 +22,7 @@ func TestRates(t *testing.T) {
 	rates := []float64{250, 500, 1000, 2000, 3000}
 	var results [][]column
 	for i, rate := range rates {
-		results = append(results, compare(t, rooms(rate)))
+		results = append(results, rooms(rate).compare(t))
 		printRows(fmt.Sprint(rate, "/s"), results[i])
 	}
 	if t.Failed() {

@@ -3,9 +3,9 @@
 package bench
 
 import (
-	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/skein-mesh/skein/cmd/skein/bench"
 	"github.com/skein-mesh/skein/pkg/rpc"
@@ -21,84 +21,127 @@ type storeCost struct {
 	redis     float64
 }
 
+// storeSlice is a [slice] with one store.
+type storeSlice func(time.Duration) storeCost
+
+// withRedis starts two edges, two routers and a Redis, whose CPU time counts too.
+func withRedis(t *testing.T, c contender, config string) *server {
+	t.Helper()
+	redis := redistest.Start(t)
+	s := twoOfEach(t, c, config+"history_store: "+redis.Address())
+	s.name, s.redis = c.name+"-redis", redis.Process.Pid
+	return s
+}
+
 // inBothStores runs a load on two edges and two routers, with histories in memory and then in Redis.
 // operation and operations name what the load counts.
-func inBothStores(operation, operations, rules string, run func(*testing.T, *server) storeCost) load {
-	return func(t *testing.T, c contender) []figure {
+func inBothStores(operation, operations, rules string, prepare func(*testing.T, *server) storeSlice) steady {
+	return func(t *testing.T, c contender) slice {
 		if c.folder == "" {
 			return nil
 		}
-		var memory, stored storeCost
-		t.Run("memory", func(t *testing.T) { memory = run(t, twoOfEach(t, c, rules)) })
-		t.Run("redis", func(t *testing.T) {
-			redis := redistest.Start(t)
-			s := twoOfEach(t, c, rules+"history_store: "+redis.Address())
-			s.redis = redis.Process.Pid
-			stored = run(t, s)
-		})
-		if t.Failed() {
-			return nil
-		}
-		return []figure{
-			{name: "memory: " + operations + "/s", value: memory.perSecond},
-			{name: "Redis: " + operations + "/s", value: stored.perSecond},
-			{name: "rate with Redis / in memory", value: stored.perSecond / memory.perSecond},
-			{name: "memory: CPU per " + operation + ", us", value: memory.all},
-			{name: "Redis: CPU per " + operation + ", us", value: stored.all},
-			{name: "of that in Redis itself, us", value: stored.redis},
-			{name: "CPU with Redis / in memory", value: stored.all / memory.all},
+		inMemory, inRedis := prepare(t, twoOfEach(t, c, rules)), prepare(t, withRedis(t, c, rules))
+		return func(d time.Duration) []figure {
+			memory, stored := inMemory(d), inRedis(d)
+			return []figure{
+				{name: "memory: " + operations + "/s", value: memory.perSecond},
+				{name: "Redis: " + operations + "/s", value: stored.perSecond},
+				{name: "rate with Redis / in memory", value: stored.perSecond / memory.perSecond},
+				{name: "memory: CPU per " + operation + ", us", value: memory.all},
+				{name: "Redis: CPU per " + operation + ", us", value: stored.all},
+				{name: "of that in Redis itself, us", value: stored.redis},
+				{name: "CPU with Redis / in memory", value: stored.all / memory.all},
+			}
 		}
 	}
 }
 
-// notifications publishes over HTTP to topics with one subscriber each. Their histories are full, so each
-// publish also removes a message.
-func notifications() load {
-	const size = 10
-	rules := fmt.Sprintf("namespaces: [{topics: 'room:*', history: {size: %d}}]\n", size)
-	return inBothStores("publish", "publishes", rules, func(t *testing.T, s *server) storeCost {
-		a := connect(t, population{
-			Edges: s.listen, Sockets: sized(backendTopics), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true,
-		})
-		call := overHTTP(t, s)
-		a.broadcast(t, size, call)
-		each := a.costOfMessage(t, s, call)
-		return storeCost{each.perSecond, each.micros, each.redisMicros}
+const shortHistories = "namespaces: [{topics: 'room:*', history: {size: 10}}]\n"
+
+// notified returns topics with one subscriber each, and a backend that publishes over HTTP. It fills
+// their [shortHistories], so each further publish also removes a message.
+func notified(t *testing.T, s *server) (*audience, backend) {
+	a := connect(t, population{
+		Edges: s.listen, Sockets: sized(backendTopics), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true,
+	})
+	call := overHTTP(t, s)
+	a.broadcast(t, 10, call)
+	return a, call
+}
+
+func notifications() steady {
+	return inBothStores("publish", "publishes", shortHistories, func(t *testing.T, s *server) storeSlice {
+		a, call := notified(t, s)
+		return func(d time.Duration) storeCost {
+			each := a.saturate(t, s, d, call)
+			return storeCost{each.perSecond, each.micros, each.redisMicros}
+		}
 	})
 }
 
+// notify has the load of the row redis-notify, with only one store.
+func notify(start layout, run intensity) steady {
+	return func(t *testing.T, c contender) slice {
+		if c.folder == "" {
+			return nil
+		}
+		s := start(t, c, shortHistories)
+		a, call := notified(t, s)
+		return run(t, s, a, call)
+	}
+}
+
+// calmHistories lets clients push to topics that have a history in Redis, and one socket on each edge.
+func calmHistories(t *testing.T, c contender) slice {
+	if c.folder == "" {
+		return nil
+	}
+	s := withRedis(t, c, allHistories)
+	o := bench.FanoutOptions{Topics: 99, Sockets: 2, Publishers: 99, Window: 64, Rate: moderateRate}
+	return func(d time.Duration) []figure {
+		f, cpu := fanOut(t, s, d, o)
+		return []figure{
+			{name: "latency p50, ms", value: f.Latency.P50},
+			{name: "latency p99, ms", value: f.Latency.P99},
+			{name: "CPU per delivery, us", value: cpu},
+		}
+	}
+}
+
 // storedRooms has the load of the row full-history.
-func storedRooms() load {
-	const rules = "namespaces: [{topics: '*', history: {size: 100}}]\n"
-	return inBothStores("delivery", "deliveries", rules, func(t *testing.T, s *server) storeCost {
-		report := runFanOut(t, s, bench.FanoutOptions{Topics: 199, Sockets: 10, Publishers: 199, Window: 16})
-		each := costOf(t, report)
-		return storeCost{report.Target.Fanout.DeliveriesPerSecond, each.micros, each.redisMicros}
+func storedRooms() steady {
+	return inBothStores("delivery", "deliveries", allHistories, func(t *testing.T, s *server) storeSlice {
+		return func(d time.Duration) storeCost {
+			f, each := runFanOut(t, s, d, bench.FanoutOptions{Topics: 199, Sockets: 10, Publishers: 199, Window: 16})
+			return storeCost{f.DeliveriesPerSecond, each.micros, each.redisMicros}
+		}
 	})
 }
 
 // announcement sends one message to each of 50,000 topics that have no history yet, in batches of the
 // largest size, one after the other. The first hundred topics have a subscriber.
 func announcement() load {
-	return inBothStores("topic", "topics", withHistory, func(t *testing.T, s *server) storeCost {
+	return inBothStores("topic", "topics", withHistory, func(t *testing.T, s *server) storeSlice {
 		a := connect(t, population{
 			Edges: s.listen, Sockets: sized(100), PerTopic: 1, Joins: 1, Concurrency: 64, Resume: true,
 		})
 		conn, err := rpc.Dial(s.grpc)
 		check(t, err)
-		defer conn.Close()
+		t.Cleanup(func() { conn.Close() })
 		a.round++
 		payload := &payloadv1.Payload{Kind: &payloadv1.Payload_Json{Json: payloadOf(a.round)}}
 		messages := make([]*routerv1.PublishRequest, sized(50_000))
 		for i := range messages {
 			messages[i] = &routerv1.PublishRequest{Topic: topicName(i), Event: "bench", Payload: payload}
 		}
-		each := s.measure(t, len(messages), func() {
-			for batch := range slices.Chunk(messages, 1000) {
-				check(t, publishBatch(t.Context(), routerv1.NewRouterServiceClient(conn), batch))
-			}
-		})
-		a.awaitAll(t)
-		return storeCost{each.perSecond, each.micros, each.redisMicros}
-	})
+		return func(time.Duration) storeCost {
+			each := s.measure(t, len(messages), func() {
+				for batch := range slices.Chunk(messages, 1000) {
+					check(t, publishBatch(t.Context(), routerv1.NewRouterServiceClient(conn), batch))
+				}
+			})
+			a.awaitAll(t)
+			return storeCost{each.perSecond, each.micros, each.redisMicros}
+		}
+	}).once()
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	ps "github.com/shirou/gopsutil/v4/process"
+	"golang.org/x/sys/unix"
 
 	"github.com/skein-mesh/skein/tests/process"
 )
@@ -27,7 +28,9 @@ type setup struct {
 }
 
 // server is a running fleet, or independent processes of uWebSockets as its edges.
+// The process of skein serve counts as a router.
 type server struct {
+	name           string // in the names of profiles
 	edges, routers []*process.Process
 	listen         []string // of each edge
 	http           []string // for backends, of each router
@@ -36,6 +39,9 @@ type server struct {
 	config         string   // file
 	redis          int      // process id of a Redis whose CPU time counts too, or 0
 }
+
+// patient keeps the sockets of a long row open, although its clients send no heartbeats.
+const patient = "SKEIN_IDLE_TIMEOUT=1h"
 
 // redisName names Redis in the reports of skein bench.
 const redisName = "redis"
@@ -54,7 +60,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 	if c.folder == "" {
 		return startPeer(t, want)
 	}
-	s := &server{config: filepath.Join(t.TempDir(), "skein.yaml")}
+	s := &server{name: c.name, config: filepath.Join(t.TempDir(), "skein.yaml")}
 	check(t, os.WriteFile(s.config, []byte(cmp.Or(want.config, "{}")), 0o600))
 	for range max(want.routers, 1) {
 		c.addRouter(t, s, want.tap).Start(t)
@@ -66,7 +72,7 @@ func (c contender) start(t *testing.T, want setup) *server {
 			"--public-tls-cert", want.cert, "--public-tls-key", want.key,
 		}, want.flags...)
 		s.listen = append(s.listen, a[1])
-		s.edges = append(s.edges, process.New(t, id, filepath.Join(c.folder, "skein-edge"), a[0], args...).With(maxProcs()))
+		s.edges = append(s.edges, process.New(t, id, filepath.Join(c.folder, "skein-edge"), a[0], args...).With(maxProcs(), patient))
 		s.edges[i].Start(t)
 	}
 	return s
@@ -97,7 +103,7 @@ func (s *server) receiver() *server {
 	if len(s.routers) == 0 {
 		return s
 	}
-	return &server{routers: s.routers}
+	return &server{name: s.name, routers: s.routers}
 }
 
 func startPeer(t *testing.T, want setup) *server {
@@ -138,6 +144,12 @@ type cost struct {
 func (s *server) measure(t *testing.T, operations int, work func()) cost {
 	t.Helper()
 	defer s.profile(t)()
+	return s.account(t, operations, work)
+}
+
+// account is [server.measure] without a profile.
+func (s *server) account(t *testing.T, operations int, work func()) cost {
+	t.Helper()
 	cpu, rss, own := s.usage(t)
 	redis := s.redisSeconds(t)
 	took := seconds(work)
@@ -156,20 +168,24 @@ func (s *server) redisSeconds(t *testing.T) float64 {
 	if s.redis == 0 {
 		return 0
 	}
-	times, err := (&ps.Process{Pid: int32(s.redis)}).Times()
-	check(t, err)
-	return times.User + times.System
+	return cpuTime(t, s.redis)
+}
+
+// cpuTime reads the CPU clock of a process, in seconds. /proc counts in steps of 10 ms, which is much for a slice.
+func cpuTime(t *testing.T, pid int) float64 {
+	t.Helper()
+	var used unix.Timespec
+	check(t, unix.ClockGettime(int32(^pid<<3|2), &used)) // the id that clock_getcpuclockid(3) returns
+	return time.Duration(used.Nano()).Seconds()
 }
 
 func (s *server) usage(t *testing.T) (cpuSeconds, rssBytes, ownBytes float64) {
 	t.Helper()
 	for _, p := range slices.Concat(s.edges, s.routers) {
 		running := &ps.Process{Pid: int32(p.Cmd.Process.Pid)}
-		times, err := running.Times()
-		check(t, err)
 		memory, err := running.MemoryInfoEx()
 		check(t, err)
-		cpuSeconds, rssBytes = cpuSeconds+times.User+times.System, rssBytes+float64(memory.RSS)
+		cpuSeconds, rssBytes = cpuSeconds+cpuTime(t, p.Cmd.Process.Pid), rssBytes+float64(memory.RSS)
 		ownBytes += float64(memory.RSS - memory.Shared)
 	}
 	return cpuSeconds, rssBytes, ownBytes

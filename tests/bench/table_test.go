@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,7 +27,8 @@ const (
 var (
 	before    = flag.String("before", "", "folders with other builds of the programs, separated by colons; each gets a column")
 	runs      = flag.Int("runs", 1, "number of runs of each row; the table has their medians")
-	duration  = flag.Duration("duration", 5*time.Second, "time for which sockets publish")
+	duration  = flag.Duration("duration", 5*time.Second, "time for which a run measures a steady load on each server")
+	sliceTime = flag.Duration("slice", time.Second, "part of -duration after which the next server has its turn")
 	shrink    = flag.Int("shrink", 1, "divisor of the sizes and rates of all rows, to try them quickly; the figures then mean little")
 	asClients = flag.Bool("clients", false, "run as a child process with clients")
 )
@@ -44,46 +46,51 @@ func TestMain(m *testing.M) {
 // sized applies -shrink to a size.
 func sized(n int) int { return max(1, n/max(1, *shrink)) }
 
-// load starts a server and measures it. It returns nil if it does not apply to the server.
-type load func(*testing.T, contender) []figure
-
 func TestTable(t *testing.T) {
 	printHead(columnsOf(contenders(t)))
 	for _, row := range []struct {
 		name string
-		load load
+		load comparison
 	}{
 		{"full-relay", fullRelay("")},
-		{"full-history", fullRelay("namespaces: [{topics: '*', history: {size: 100}}]")},
-		{"full-handler", fullHandler},
-		{"full-http", fullHTTP},
+		{"full-history", fullRelay(allHistories)},
+		{"full-handler", throughHandler(twoOfEach, atFullLoad)},
+		{"full-http", steady(fullHTTP)},
+		{"handler-calm", throughHandler(twoOfEach, atModerateLoad)},
+		{"history-calm", steady(calmHistories)},
+		{"notify-calm", notify(withRedis, atModerateLoad)},
+		{"serve-rooms", steady(servedRooms)},
+		{"serve-handler", throughHandler(oneServer, atFullLoad)},
+		{"serve-handler-calm", throughHandler(oneServer, atModerateLoad)},
+		{"serve-notify", notify(oneServer, atFullLoad)},
 		{"rooms", rooms(2000)},
-		{"broadcast", broadcast},
-		{"burst", burst},
-		{"topics", topics},
-		{"history", histories},
-		{"grpc", grpcPublishes},
-		{"http", httpPublishes},
-		{"publish", unheardPublishes},
-		{"stored", storedPublishes},
+		{"broadcast", steady(broadcast)},
+		{"burst", steady(burst)},
+		{"topics", steady(topics)},
+		{"history", steady(histories)},
+		{"grpc", steady(grpcPublishes)},
+		{"http", steady(httpPublishes)},
+		{"publish", steady(unheardPublishes)},
+		{"stored", steady(storedPublishes)},
 		{"redis-notify", notifications()},
 		{"redis-rooms", storedRooms()},
 		{"redis-batch", announcement()},
-		{"namespaces", manyNamespaces},
-		{"send", sends},
-		{"handler", handledPushes},
-		{"resume", resumes},
-		{"routers", routerChanges},
-		{"connect", connects},
-		{"edges", manyEdges},
-		{"token", withToken},
-		{"tls", withTLS},
-		{"sse", idleStreams},
-		{"overload", overload},
-		{"reload", reloads},
-		{"storm", storms},
+		{"namespaces", load(manyNamespaces)},
+		{"send", load(sends)},
+		{"handler", steady(handledPushes)},
+		{"resume", load(resumes)},
+		{"routers", load(routerChanges)},
+		{"connect", load(connects)},
+		{"edges", load(manyEdges)},
+		{"token", load(withToken)},
+		{"tls", load(withTLS)},
+		{"sse", load(idleStreams)},
+		{"overload", load(overload)},
+		{"overload-serve", load(overloadedServer)},
+		{"reload", load(reloads)},
+		{"storm", load(storms)},
 	} {
-		t.Run(row.name, func(t *testing.T) { printRows(row.name, compare(t, row.load)) })
+		t.Run(row.name, func(t *testing.T) { printRows(row.name, row.load.compare(t)) })
 	}
 }
 
@@ -109,25 +116,13 @@ func columnsOf(list []contender) []column {
 	return columns
 }
 
-// compare lets the servers take turns, so that a slow phase of the machine affects all.
-func compare(t *testing.T, measure load) []column {
-	list := contenders(t)
-	columns := columnsOf(list)
-	for range *runs {
-		for i, c := range list {
-			t.Run(c.name, func(t *testing.T) {
-				if figures := measure(t, c); figures != nil {
-					columns[i].runs = append(columns[i].runs, figures)
-				}
-			})
-		}
-	}
-	return columns
+func rooms(rate float64) steady {
+	return func(t *testing.T, c contender) slice { return inRooms(t, c.start(t, setup{}), rate) }
 }
 
-func rooms(rate float64) load {
-	return func(t *testing.T, c contender) []figure {
-		f, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
+func inRooms(t *testing.T, s *server, rate float64) slice {
+	return func(d time.Duration) []figure {
+		f, cpu := fanOut(t, s, d, bench.FanoutOptions{Topics: 200, Sockets: 10, Publishers: 200, Window: 64, Rate: rate})
 		return []figure{
 			{"latency p50, ms", f.Latency.P50, atMost(2.5)},
 			{"latency p99, ms", f.Latency.P99, atMost(2.5)},
@@ -136,55 +131,84 @@ func rooms(rate float64) load {
 	}
 }
 
-func broadcast(t *testing.T, c contender) []figure {
-	_, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 1, Window: 64, Rate: 50})
-	return []figure{{"CPU per delivery, us", cpu, atMost(0.8)}}
+func broadcast(t *testing.T, c contender) slice {
+	s := c.start(t, setup{})
+	return func(d time.Duration) []figure {
+		_, cpu := fanOut(t, s, d, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 1, Window: 64, Rate: 50})
+		return []figure{{"CPU per delivery, us", cpu, atMost(0.8)}}
+	}
 }
 
-func burst(t *testing.T, c contender) []figure {
-	f, _ := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 8, Window: 64})
-	return []figure{{"deliveries/s", f.DeliveriesPerSecond, atLeast(2)}}
+func burst(t *testing.T, c contender) slice {
+	s := c.start(t, setup{})
+	return func(d time.Duration) []figure {
+		f, _ := fanOut(t, s, d, bench.FanoutOptions{Topics: 1, Sockets: 1000, Publishers: 8, Window: 64})
+		return []figure{{"deliveries/s", f.DeliveriesPerSecond, atLeast(2)}}
+	}
 }
 
-func topics(t *testing.T, c contender) []figure {
-	f, cpu := fanOut(t, c.start(t, setup{}), bench.FanoutOptions{Topics: 2000, Sockets: 1, Publishers: 2000, Window: 1})
-	return []figure{{"messages/s", f.DeliveriesPerSecond, atLeast(1)}, {"CPU per message, us", cpu, target{}}}
+func topics(t *testing.T, c contender) slice {
+	s := c.start(t, setup{})
+	return func(d time.Duration) []figure {
+		f, cpu := fanOut(t, s, d, bench.FanoutOptions{Topics: 2000, Sockets: 1, Publishers: 2000, Window: 1})
+		return []figure{{"messages/s", f.DeliveriesPerSecond, atLeast(1)}, {"CPU per message, us", cpu, target{}}}
+	}
 }
 
 // histories compares the stores. The CPU time of Redis itself does not count.
-func histories(t *testing.T, c contender) (figures []figure) {
+func histories(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
-	const rule = "namespaces: [{topics: '*', history: {size: 100}}]\n"
-	for _, store := range [][2]string{{"none", ""}, {"memory", rule}, {"Redis", rule + "history_store: " + redistest.Start(t).Address()}} {
-		f, cpu := fanOut(t, c.start(t, setup{config: store[1]}), bench.FanoutOptions{Topics: 100, Sockets: 2, Publishers: 100, Window: 64, Rate: 2000})
-		figures = append(figures, figure{name: store[0] + ": CPU per publish, us", value: 2 * cpu}, figure{name: store[0] + ": latency p50, ms", value: f.Latency.P50})
+	var servers []*server
+	for _, config := range []string{"", allHistories, allHistories + "history_store: " + redistest.Start(t).Address()} {
+		servers = append(servers, c.start(t, setup{config: config}))
 	}
-	return figures
+	o := bench.FanoutOptions{Topics: 100, Sockets: 2, Publishers: 100, Window: 64, Rate: 2000}
+	return func(d time.Duration) (figures []figure) {
+		for i, store := range []string{"none", "memory", "Redis"} {
+			f, cpu := fanOut(t, servers[i], d, o)
+			figures = append(figures,
+				figure{name: store + ": CPU per publish, us", value: 2 * cpu},
+				figure{name: store + ": latency p50, ms", value: f.Latency.P50})
+		}
+		return figures
+	}
 }
 
 // fanOut runs skein bench fanout.
-func fanOut(t *testing.T, s *server, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
-	report := runFanOut(t, s, o)
-	return report.Target.Fanout, costOf(t, report).micros
+func fanOut(t *testing.T, s *server, d time.Duration, o bench.FanoutOptions) (f *bench.Fanout, cpu float64) {
+	f, each := runFanOut(t, s, d, o)
+	return f, each.micros
 }
 
-func runFanOut(t *testing.T, s *server, o bench.FanoutOptions) *bench.Report {
+func runFanOut(t *testing.T, s *server, d time.Duration, o bench.FanoutOptions) (*bench.Fanout, cost) {
 	usual := bench.DefaultFanout()
 	o.Common, o.Via, o.Grace = usual.Common, usual.Via, usual.Grace
-	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, *duration
+	o.Edge, o.Pids, o.Cooldown, o.Payload, o.Duration = s.listen, s.pids(), 200*time.Millisecond, payloadBytes, d
 	if o.Topics > 1 {
 		o.Topics, o.Publishers, o.Rate = sized(o.Topics), sized(o.Publishers), o.Rate/float64(max(1, *shrink))
 	} else {
 		o.Sockets = max(o.Publishers, sized(o.Sockets))
 	}
 	stop := func() {}
-	o.OnPublish(func() { stop = s.profile(t) })
+	var exact cost
+	var measuring sync.WaitGroup
+	o.OnPublish(func() {
+		stop = s.profile(t)
+		measuring.Go(func() { exact = s.account(t, 1, func() { <-time.After(d) }) })
+	})
 	report, err := bench.FanOut(t.Context(), o, nil)
+	measuring.Wait()
 	stop()
 	check(t, err)
-	return report
+	f, each := report.Target.Fanout, costOf(t, report)
+	// skein bench counts CPU time in steps of 10 ms, which is too coarse for a slice at a moderate rate. The exact
+	// time ends with the publishing, so it is complete only if the server has kept up.
+	if n := float64(f.Delivered); o.Rate > 0 && f.Seconds < 1.01*d.Seconds() {
+		each = cost{micros: exact.micros / n, redisMicros: exact.redisMicros / n}
+	}
+	return f, each
 }
 
 func costOf(t *testing.T, report *bench.Report) (sum cost) {
@@ -203,7 +227,7 @@ func costOf(t *testing.T, report *bench.Report) (sum cost) {
 	return sum
 }
 
-func grpcPublishes(t *testing.T, c contender) []figure {
+func grpcPublishes(t *testing.T, c contender) slice {
 	if c.folder == "" {
 		return nil
 	}
@@ -211,16 +235,17 @@ func grpcPublishes(t *testing.T, c contender) []figure {
 	return publishes(t, s, overGRPC(t, s))
 }
 
-func httpPublishes(t *testing.T, c contender) []figure {
+func httpPublishes(t *testing.T, c contender) slice {
 	s := c.start(t, setup{})
 	return publishes(t, s, overHTTP(t, s))
 }
 
-func publishes(t *testing.T, s *server, call backend) []figure {
-	sockets, rounds := sized(2000), 15
-	a := connect(t, population{Edges: s.listen, Sockets: sockets, PerTopic: 1, Joins: 1, Concurrency: 64})
-	each := s.measure(t, sockets*rounds, func() { a.broadcast(t, rounds, call) })
-	return []figure{{"publishes/s", each.perSecond, target{}}, {"CPU per publish, us", each.micros, target{}}}
+func publishes(t *testing.T, s *server, call backend) slice {
+	a := connect(t, population{Edges: s.listen, Sockets: sized(2000), PerTopic: 1, Joins: 1, Concurrency: 64})
+	return func(d time.Duration) []figure {
+		each := a.saturate(t, s, d, call)
+		return []figure{{"publishes/s", each.perSecond, target{}}, {"CPU per publish, us", each.micros, target{}}}
+	}
 }
 
 func connects(t *testing.T, c contender) []figure {
