@@ -30,6 +30,12 @@
 //	SKEIN_BIN=FOLDER make chaos ARGS='-run TestHosts -plans 100 -stores sentinel,cluster -history-wait 0'
 //	make chaos ARGS='-run TestHosts -plans 1 -seed 17 -stores sentinel -logs /tmp/plans'
 //
+// TestOneServer takes skein serve through bursts, slow handlers, reloads and restarts, with histories in memory and
+// in Redis. Clients must receive every acknowledged message once and in order, and only a restart may end a channel.
+// It runs two seeds, or as many as -plans says:
+//
+//	make chaos ARGS='-run TestOneServer -plans 200 -seed 1000 -parallel 4'
+//
 // One test runs only on request. It searches for leaks under changing load:
 //
 //	make chaos ARGS='-run Endurance -endurance 30m'

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	plans   = flag.Int("plans", 0, "random plans of TestHosts for each store, from -seed on; 0 runs the fixed ones")
+	plans   = flag.Int("plans", 0, "random plans for each store, from -seed on; 0 runs the fixed ones of TestHosts")
 	stores  = flag.String("stores", strings.Join(allStores, ","), "stores of the random plans")
 	waitFor = flag.Int("history-wait", -1, "history_wait of random plans with replicas; -1 follows docs/redis.md")
 	atOnce  = flag.Int("at-once", 3, "number of plans that run at the same time")
