@@ -3,9 +3,12 @@ package redisstore
 import (
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/skein-mesh/skein/internal/proc"
 )
 
 // Limits of one batch. They bound the calls for one round trip, so they must suffice for a distant server.
@@ -147,6 +150,8 @@ func (qs *queues) again(c *call) {
 
 // run sends a batch, and completes its calls or lists them again.
 func (qs *queues) run(q *queue, b *batch) {
+	proc.GrowStack()
+	runtime.Gosched() // Go has put this goroutine before the ready ones, whose calls can join the batch
 	qs.store.awaitFirstAttempt()
 	stalled := qs.fill(q, b)
 	calls := make([]*scriptCall, 0, len(b.calls))
