@@ -315,6 +315,18 @@ func TestCallsOfACrashedRouterAreNotRepeated(t *testing.T) {
 	})
 }
 
+// The router cancels these calls, but no caller has asked for that.
+func TestCallsOfABrokenStreamAreUnavailable(t *testing.T) {
+	eachCourier(t, func(t *testing.T, w *world) {
+		time.AfterFunc(time.Second, w.start(true, sleeps(time.Hour)).server.Stop)
+		var calls sync.WaitGroup
+		for range 100 {
+			calls.Go(func() { w.expect(w.push("1"), codes.Unavailable, time.Second) })
+		}
+		calls.Wait()
+	})
+}
+
 func TestSilentRouterGetsNoFurtherCalls(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		r := w.start(true, nil)

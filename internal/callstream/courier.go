@@ -100,6 +100,8 @@ func (d *direct) sendCall(_ context.Context, p *pending) {
 }
 
 func (d *direct) sendResult(_ context.Context, _ *meshv1.HandlerCall, r *meshv1.HandlerResult) bool {
-	d.edge.settle(r)
+	if d.router.ctx.Err() == nil { // otherwise the end of the stream fails the call, as in a fleet
+		d.edge.settle(r)
+	}
 	return true
 }
