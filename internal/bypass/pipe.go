@@ -74,7 +74,8 @@ func (e *pipeEnd[Out, In]) end(err error) {
 }
 
 // Send passes a copy. So both sides may change their message, as they may in a fleet, and a payload in a
-// history keeps neither the buffer nor the session of its sender alive.
+// history keeps neither the buffer nor the session of its sender alive. Strings are shared, so the sender must
+// copy one that is part of a larger string, if the receiver may keep it.
 func (e *pipeEnd[Out, In]) Send(m *Out) error {
 	message, _ := any(m).(proto.Message)
 	if size := proto.Size(message); size > limits.Request {

@@ -3,6 +3,7 @@ package session_test
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/skein-mesh/skein/pkg/wsframe"
@@ -67,4 +68,27 @@ func TestMemoryOfIdleSocket(t *testing.T) {
 			t.Errorf("%s: %.0f bytes, want at most %d", name, bytes, target)
 		}
 	}
+}
+
+// In skein serve, histories share the strings of a broadcast, and count only their lengths.
+func TestBroadcastDoesNotKeepTheRefOfItsPush(t *testing.T) {
+	m := newMesh(t, session.DefaultLimits())
+	s := session.New(&bare{id: 1}, m.shared, session.Client{})
+	s.Message(wsframe.Text, []byte(`["1","1","room:1","phx_join",{}]`))
+	m.confirm()
+	ref, kept := strings.Repeat("r", 1000), make([]publish, 5000)
+	before := heap()
+	for i := range kept {
+		s.Message(wsframe.Text, fmt.Appendf(nil, `["1",%q,"room:1","said",{}]`, ref))
+		p, ok := m.nextPublish()
+		if !ok {
+			t.Fatalf("push %d was not published", i)
+		}
+		p.done(nil)
+		kept[i].broadcast = p.broadcast
+	}
+	if each := (int(heap()) - int(before)) / len(kept); each > len(ref)/2 {
+		t.Errorf("each broadcast keeps %d bytes", each)
+	}
+	runtime.KeepAlive(kept)
 }

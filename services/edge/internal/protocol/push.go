@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/internal/topicrules"
@@ -153,6 +154,7 @@ func (p *Push) relay(s *step, b channel.Broadcast, m phx.Message, a attempt) {
 		b.Key += pushkey.Content(b.Event, b.Payload, b.Binary)
 	}
 	classify(s, c.ns, &b, "")
+	b.Event = strings.Clone(b.Event) // otherwise a history in this process would keep the refs of the message
 	if c.ns.Sender == "" {
 		b.Payload = bytes.Clone(b.Payload)
 	} else {
