@@ -141,7 +141,8 @@ func TestJudgeHasTheDelaysOfTheManual(t *testing.T) {
 	}
 	for _, row := range []string{
 		`histories in memory \|`, `one Redis, Sentinel or Redis Cluster \|`,
-		fmt.Sprintf(`the same, if its machine stays away \|.* begins, %.0f s,`, firstRound.Seconds()),
+		fmt.Sprintf(`histories in memory, if the missing router never returns \|.* begins, %.0f s,`,
+			firstRound.Seconds()),
 	} {
 		if want := fmt.Sprintf(`\| %s.*\| %.0f s \|`, row, longestDelay.Seconds()); !regexp.MustCompile(want).Match(page) {
 			t.Errorf("the manual has no row like %s", want)
