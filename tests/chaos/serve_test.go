@@ -70,6 +70,7 @@ type oneServer struct {
 	config, handler    string
 	durable            bool         // histories are in Redis
 	stalledUntil       atomic.Int64 // the handler responds after this time, in Unix nanoseconds
+	failed             atomic.Int64 // publishes of the current burst that found the server unavailable
 	reloads, restarts  int
 }
 
@@ -261,8 +262,13 @@ func (s *oneServer) duringBurst(t *testing.T, topic string, step func(*testing.T
 	}
 	process.Eventually(t, recovery, "the burst has begun", func() bool { return l.judge("").Acknowledged > 0 })
 	pass(t, time.Duration(s.random.IntN(20))*time.Millisecond)
+	restarts := s.restarts
 	step(t)
 	backends.Wait()
+	// A call of Redis can time out on a slow machine.
+	if failed := s.failed.Swap(0); failed > 0 && s.restarts == restarts && !s.durable {
+		t.Errorf("%d publishes failed without a restart", failed)
+	}
 
 	v := l.judge("")
 	for end := time.Now().Add(process.Patience); len(v.Silent)+len(v.Stuck) > 0 && time.Now().Before(end); {
@@ -284,6 +290,7 @@ func (s *oneServer) publish(t *testing.T, l *ledger, topic string, size int, exi
 	client := http.Client{Timeout: recovery}
 	response, err := client.Post("http://"+s.http+"/v1/publish", "application/json", strings.NewReader(body))
 	if err != nil {
+		s.failed.Add(1)
 		return false
 	}
 	defer response.Body.Close()
@@ -294,7 +301,9 @@ func (s *oneServer) publish(t *testing.T, l *ledger, topic string, size int, exi
 	default:
 	}
 	switch code := response.StatusCode; {
-	case err != nil || code == http.StatusServiceUnavailable || code == http.StatusTooManyRequests:
+	case err != nil || code == http.StatusServiceUnavailable:
+		s.failed.Add(1)
+	case code == http.StatusTooManyRequests:
 	case code != http.StatusOK:
 		t.Errorf("publish: %s: %s", response.Status, text)
 		return false
