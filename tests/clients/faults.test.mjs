@@ -15,7 +15,8 @@ import { Stage } from "./stage.mjs";
 
 const faults = {
   "the extra time of a slow period never ends": {
-    replace: ["this.check === ref", "false"],
+    // The upload doubles the limit once or twice, by chance, and the scenario tolerates a second heartbeat.
+    replace: ["this.check === ref", "(this.patience.factor = 4, false)"],
     scenario: "an upload outlasts", complaint: /extra time must end/,
   },
   "a failed request for a token is not repeated": {
