@@ -73,7 +73,7 @@ func (c *conn) run(name string, o *operation, await func(func(uintptr) bool) err
 }
 
 func (o *operation) read(fd uintptr) bool {
-	if o.n, o.err = Read(int(fd), o.p); o.n == 0 && o.err == nil && len(o.p) > 0 {
+	if o.n, o.err = connRead(int(fd), o.p); o.n == 0 && o.err == nil && len(o.p) > 0 {
 		o.err = io.EOF
 	}
 	return o.err != unix.EAGAIN //nolint:errorlint // not wrapped
@@ -82,7 +82,7 @@ func (o *operation) read(fd uintptr) bool {
 func (o *operation) write(fd uintptr) bool {
 	for o.err = nil; o.err == nil && o.n < len(o.p); {
 		var n int
-		n, o.err = Write(int(fd), o.p[o.n:])
+		n, o.err = connWrite(int(fd), o.p[o.n:])
 		o.n += n
 	}
 	return o.err != unix.EAGAIN //nolint:errorlint // not wrapped
