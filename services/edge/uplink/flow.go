@@ -3,6 +3,7 @@ package uplink
 import (
 	"time"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/pkg/channel"
 	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
 )
@@ -110,7 +111,7 @@ func (c *core) handleAcks(p *routerStream, acks []*meshv1.PublishAck, fx *effect
 	defer c.mu.Unlock()
 	for _, ack := range acks {
 		if t := p.window.take(ack.GetSeq()); t.publish != nil {
-			c.completePublish(t, publishError(ack.GetError()), fx)
+			c.completePublish(t, callstream.PublishFailure(ack.GetError()), fx)
 		}
 	}
 }
@@ -127,21 +128,6 @@ func (c *core) completePublish(t sentPublish, err error, fx *effects) {
 		return
 	}
 	c.removeIdleFlow(t.flow)
-}
-
-func publishError(e meshv1.PublishError) error {
-	switch e {
-	case meshv1.PublishError_PUBLISH_ERROR_UNSPECIFIED:
-		return nil
-	case meshv1.PublishError_PUBLISH_ERROR_OVERLOADED:
-		return channel.ErrOverloaded
-	case meshv1.PublishError_PUBLISH_ERROR_TOO_LARGE:
-		return channel.ErrHistoryBytes
-	case meshv1.PublishError_PUBLISH_ERROR_UNAVAILABLE:
-		return channel.ErrUnavailable
-	default: // a later version may have new errors
-		return channel.ErrUnavailable
-	}
 }
 
 // abandon handles the publishes of a broken stream. Those that the stream may have sent
