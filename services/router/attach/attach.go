@@ -34,7 +34,7 @@ import (
 const DefaultQueueBytes = 64 << 20
 
 var (
-	errReplaced = errors.New("a later stream of this edge has replaced this stream")
+	errReplaced = status.Error(codes.Aborted, "a later stream of this edge has replaced this stream")
 	errOver     = errors.New("the stream has ended")
 	errOutside  = status.Error(codes.Unavailable, "the other edges serve routers that this one does not know; check its option join")
 )
@@ -99,7 +99,7 @@ func (s *Server) Attach(stream meshv1.MeshService_AttachServer) error {
 		Heartbeat: s.heartbeat,
 		Handle:    func(m *meshv1.AttachRequest) error { return p.handle(ctx, m) },
 	}.Server(ctx, stream)
-	return streamStatus(err)
+	return pump.Status(err)
 }
 
 // attach makes p the current stream of its edge, for deliveries and for calls.
@@ -265,18 +265,3 @@ func (p *edgeStream) View(v *meshv1.View) { p.push(item{view: v}) }
 
 // push queues a message that is not a delivery and must not be dropped.
 func (p *edgeStream) push(it item) { p.out.Add(it) }
-
-func streamStatus(err error) error {
-	switch {
-	case err == nil, errors.Is(err, context.Canceled):
-		return nil
-	case errors.Is(err, errReplaced):
-		return status.Error(codes.Aborted, err.Error())
-	case errors.Is(err, pump.ErrUnresponsive):
-		return status.Error(codes.DeadlineExceeded, err.Error())
-	}
-	if _, ok := status.FromError(err); ok {
-		return err
-	}
-	return status.Error(codes.Unavailable, err.Error())
-}

@@ -20,7 +20,7 @@ import (
 
 var (
 	errOver     = errors.New("the stream has ended")
-	errReplaced = errors.New("a later stream of this router has replaced this stream")
+	errReplaced = status.Error(codes.Aborted, "a later stream of this router has replaced this stream")
 )
 
 // Peer serves the stream that another router opened, until it ends.
@@ -42,18 +42,7 @@ func (m *Mesh) Peer(stream meshv1.MeshService_PeerServer) error {
 		Heartbeat: func() *meshv1.PeerResponse { return &meshv1.PeerResponse{Heartbeat: true} },
 		Handle:    a.handle,
 	}.Server(ctx, stream)
-	switch {
-	case err == nil, errors.Is(err, context.Canceled):
-		return nil
-	case errors.Is(err, errReplaced):
-		return status.Error(codes.Aborted, err.Error())
-	case errors.Is(err, pump.ErrUnresponsive):
-		return status.Error(codes.DeadlineExceeded, err.Error())
-	}
-	if _, ok := status.FromError(err); ok {
-		return err
-	}
-	return status.Error(codes.Unavailable, err.Error())
+	return pump.Status(err)
 }
 
 // accepted is a stream that a peer opened. It implements [exchange.Origin] for publishes
