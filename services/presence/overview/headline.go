@@ -92,12 +92,14 @@ func title(p *fleetv1.Problem) string {
 		}
 		return role + " " + p.GetSubject() + " vanished"
 	}
-	end := ": "
-	if p.GetCheck() == checks.Configuration.Name() { // the text before the colon is only the name of the option
-		end = "; "
+	ends := []string{"; ", " (reported by "}
+	if p.GetCheck() != checks.Configuration.Name() { // there, the text before the colon is only the name of the option
+		ends = append(ends, ": ", ", so ")
 	}
-	text, _, _ := strings.Cut(p.GetText(), end)
-	text, _, _ = strings.Cut(text, " (reported by ")
+	text := p.GetText()
+	for _, end := range ends {
+		text, _, _ = strings.Cut(text, end)
+	}
 	return text
 }
 

@@ -75,6 +75,19 @@ func TestHeadline(t *testing.T) {
 			}, nil,
 			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: `Namespace "feed:*": every client may join`, Detail: "Meaning of configuration."},
 		},
+		"a problem with its consequence": {
+			func(o *fleetv1.Overview) {
+				const text = "no load balancer reads the weights, so moved clients may reconnect to any edge; enable agent-check"
+				o.Problems = []*fleetv1.Problem{found(fleetv1.Level_LEVEL_NOTICE, "weights", "balancers", text)}
+			}, nil,
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: "No load balancer reads the weights", Detail: "Meaning of weights."},
+		},
+		"a problem with its remedy": {
+			func(o *fleetv1.Overview) {
+				o.Problems = []*fleetv1.Problem{found(fleetv1.Level_LEVEL_NOTICE, "planner", "e1", "edge e1 does not support rebalancing; update it")}
+			}, nil,
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: "Edge e1 does not support rebalancing", Detail: "Meaning of planner."},
+		},
 		"two problems on one host": {
 			func(o *fleetv1.Overview) { o.Problems = []*fleetv1.Problem{late, gone} }, nil,
 			&fleetv1.Headline{
