@@ -38,6 +38,16 @@ for (const [name, title] of [["healthy", "All is well"], ["incident", "Edge e2 d
   });
 }
 
+for (const [id, wraps] of [["edge-eu-1", false], ["skein-edge-7c9d8f6b54-x2kqp", true]]) {
+  test(`on a phone, only a long id wraps: ${id}`, async () => {
+    const page = await open(JSON.parse(JSON.stringify(scenes.filling()), (_, value) => (value === "e1" ? id : value)));
+    await checkScreens(page, `example-${id}`);
+    await page.setViewportSize({ width: 390, height: 844 });
+    const height = async (edge) => (await page.locator(`.edges [data-process="${edge}"]`).boundingBox()).height;
+    assert.equal((await height(id)) > (await height("e3")), wraps);
+  });
+}
+
 test("the page tells a saturated handler from a broken one, and shows names as text", async () => {
   const page = await open(scenes.strained());
   assert.deepEqual(await page.locator(".handlers td > b").allTextContents(), ["broken", "saturated", "keeps up"]);
