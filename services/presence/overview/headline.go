@@ -92,11 +92,11 @@ func title(p *fleetv1.Problem) string {
 		}
 		return role + " " + p.GetSubject() + " vanished"
 	}
-	ends := []string{"; ", " (reported by "}
-	if p.GetCheck() != checks.Configuration.Name() { // there, the text before the colon is only the name of the option
-		ends = append(ends, ": ", ", so ")
+	ends := []string{": ", ", so "}
+	if p.GetCheck() == checks.Configuration.Name() { // the text before the colon is only the name of the option
+		ends = []string{"; "}
 	}
-	text := p.GetText()
+	text, _, _ := strings.Cut(p.GetText(), " (reported by ")
 	for _, end := range ends {
 		text, _, _ = strings.Cut(text, end)
 	}

@@ -84,9 +84,9 @@ func TestHeadline(t *testing.T) {
 		},
 		"a problem with its remedy": {
 			func(o *fleetv1.Overview) {
-				o.Problems = []*fleetv1.Problem{found(fleetv1.Level_LEVEL_NOTICE, "planner", "e1", "edge e1 does not support rebalancing; update it")}
+				o.Problems = []*fleetv1.Problem{found(fleetv1.Level_LEVEL_NOTICE, "planner", "e1", "edge e1 is too old; update it")}
 			}, nil,
-			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: "Edge e1 does not support rebalancing", Detail: "Meaning of planner."},
+			&fleetv1.Headline{Level: fleetv1.Level_LEVEL_NOTICE, Title: "Edge e1 is too old; update it", Detail: "Meaning of planner."},
 		},
 		"two problems on one host": {
 			func(o *fleetv1.Overview) { o.Problems = []*fleetv1.Problem{late, gone} }, nil,
