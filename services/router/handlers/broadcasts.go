@@ -1,0 +1,113 @@
+package handlers
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/pkg/channel"
+	"github.com/skein-mesh/skein/pkg/cluster"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	meshv1 "github.com/skein-mesh/skein/proto/gen/skein/mesh/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+)
+
+// origin is the push that caused some broadcasts.
+type origin struct {
+	caller    *handlerv1.Caller
+	sender    cluster.ConnectionID
+	scopedKey string // empty if the push has no key
+	content   string // distinguishes different pushes with that key
+}
+
+func originOf(req *handlerv1.PushRequest, sender cluster.ConnectionID, scopedKey string) origin {
+	o := origin{caller: req.GetCaller(), sender: sender, scopedKey: scopedKey}
+	switch payload := req.GetPayload(); {
+	case scopedKey == "":
+	case isBinary(payload):
+		o.content = pushkey.Content(req.GetEvent(), payload.GetBinary(), true)
+	default:
+		o.content = pushkey.Content(req.GetEvent(), []byte(payload.GetJson()), false)
+	}
+	return o
+}
+
+// published is the outcome of one publish.
+type published struct {
+	owner string // empty if the sender does not receive the broadcast
+	err   error
+}
+
+// publishAll publishes broadcasts in their order. The capacity of the result is their number.
+func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Broadcast) <-chan published {
+	outcomes := make(chan published, len(all))
+	earlier := map[string]int{} // by topic
+	for _, b := range all {
+		m, key := from.broadcast(b), b.GetIdempotencyKey()
+		if key == "" && from.scopedKey != "" {
+			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
+		}
+		earlier[m.GetTopic()]++
+		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
+		p.publish(ctx, m, keys, func(owner string, err error) {
+			if b.GetExcludeSender() {
+				owner = ""
+			}
+			outcomes <- published{owner, err}
+		})
+	}
+	return outcomes
+}
+
+func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {
+	m := &meshv1.Broadcast{Topic: destination(o.caller, b), Event: b.GetEvent().GetName(), Encoding: meshv1.Encoding_ENCODING_JSON}
+	if payload := b.GetEvent().GetPayload(); isBinary(payload) {
+		m.Payload, m.Encoding = payload.GetBinary(), meshv1.Encoding_ENCODING_BINARY
+	} else {
+		m.Payload = []byte(cmp.Or(payload.GetJson(), "{}"))
+	}
+	if b.GetExcludeSender() {
+		m.Except = &meshv1.Connection{Edge: o.sender.Edge, Incarnation: o.sender.Incarnation, Id: o.sender.Number}
+	}
+	return m
+}
+
+func isBinary(p *payloadv1.Payload) bool {
+	_, binary := p.GetKind().(*payloadv1.Payload_Binary)
+	return binary
+}
+
+// destination returns the topic of a broadcast. A private channel stays private, also if the
+// handler repeats its name.
+func destination(c *handlerv1.Caller, b *handlerv1.Broadcast) string {
+	topic := cmp.Or(b.GetTopic(), c.GetTopic())
+	if c.GetPrivate() && topic == c.GetTopic() {
+		return topic + channel.PrivateSuffix
+	}
+	return topic
+}
+
+// awaitOutcomes returns the result of [Proxy.publishAll]. It calls publishing before it waits.
+func awaitOutcomes(outcomes <-chan published, publishing func()) (r callstream.Receipt) {
+	var late <-chan time.Time
+	if len(outcomes) < cap(outcomes) {
+		publishing()
+		late = time.After(callstream.PublishTime)
+	}
+	for range cap(outcomes) {
+		select {
+		case o := <-outcomes:
+			r.Failed = cmp.Or(r.Failed, o.err)
+			if o.owner != "" && !slices.Contains(r.Owners, o.owner) {
+				r.Owners = append(r.Owners, o.owner)
+			}
+		case <-late:
+			r.Failed = cmp.Or(r.Failed, channel.ErrUnavailable)
+			return r
+		}
+	}
+	return r
+}
