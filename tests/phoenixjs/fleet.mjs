@@ -17,7 +17,7 @@ export const binaries = path.resolve(process.env.SKEIN_BIN ?? path.join(here, ".
 const logs = process.env.SKEIN_LOGS ?? mkdtempSync(path.join(tmpdir(), "skein-logs-"));
 
 /** Process is one Skein process that can be stopped and started again. */
-class Process {
+export class Process {
   #child = null;
   #starts = 0;
 
@@ -37,7 +37,7 @@ class Process {
   launch() {
     mkdirSync(logs, { recursive: true });
     this.log = path.join(logs, `${this.id}-${this.admin.split(":")[1]}.${++this.#starts}.log`); // several fleets use the same ids
-    const child = spawn(path.join(binaries, this.binary), this.args, { stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(path.resolve(binaries, this.binary), this.args, { stdio: ["ignore", "pipe", "pipe"] });
     const log = createWriteStream(this.log);
     child.stdout.pipe(log);
     child.stderr.pipe(log);

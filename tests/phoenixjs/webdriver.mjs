@@ -52,8 +52,8 @@ export class WebDriver {
     this.engine = engine;
   }
 
-  /** start lets the driver listen on a free port of 127.0.0.1. */
-  async start(port) {
+  /** start lets the driver listen on a free port of 127.0.0.1. more has further capabilities. */
+  async start(port, more = {}) {
     const [[program, ...args], capabilities] = engines[this.engine](port, this.#home);
     this.#child = spawn(program, args, { detached: true }); // its group contains the browser
     this.#exited = once(this.#child, "exit");
@@ -63,7 +63,8 @@ export class WebDriver {
       if (this.#child.exitCode !== null) throw new Error(`run .ci/install clients: ${this.#output}`);
       return this.#call("GET", "/status").catch(() => false);
     }, installation);
-    const { sessionId } = await this.#call("POST", "/session", { capabilities: { alwaysMatch: capabilities } });
+    const alwaysMatch = { ...capabilities, ...more };
+    const { sessionId } = await this.#call("POST", "/session", { capabilities: { alwaysMatch } });
     this.#url += `/session/${sessionId}`;
   }
 
