@@ -33,6 +33,10 @@ func (c Config) namespaceWarnings() []conf.Warning {
 			w.Fix = "Set token-keys or token-jwks, or let a connect handler return the user and the claims."
 		case logins[admit.ConnectToken] && n.Join == namespace.JoinOpen && !n.Bound() && n.Dialect == namespace.DialectPhoenix:
 			w.Text, w.Fix = "join is open, so the claims topics and push of a token restrict nothing, although connect is token", "Set join: token in the namespace."
+			if n.CallsHandler() {
+				w.Fix = "Set join: handler in the namespace, because its handler is not asked who may read. " +
+					"Use join: token only if tokens list the topics of their users."
+			}
 			w.Minor = len(logins) > 1 // the topics may be meant for the clients of another mount
 		default:
 			continue
