@@ -109,6 +109,13 @@ var (
 	LooseConsent = note("loose-consent", notice, 0, "reference/handler-calls.md#strict-mode", before080).
 			headline("Nothing has failed, but without strict: true, clients may get in by accident")
 
+	// Such a response is valid, and may be meant as it is.
+	DoubtfulResponse = note("doubtful-response", notice, 0, "handlers.md#responses", asUnevenOptions).
+				headline("Nothing has failed, but a handler's response probably has another effect than intended")
+
+	// The calls succeed in the end.
+	HandlerSlow = note("handler-slow", notice, 0, "reference/handler-calls.md#timeouts-and-retries", asUnevenOptions)
+
 	// Managed services forbid this check, and their users cannot change that.
 	HistoryWaitUnchecked = note("history-wait-unchecked", notice, 0, "redis.md#managed-services", before080)
 
@@ -124,6 +131,9 @@ var (
 
 	// Real changes of some users' rights look the same.
 	ClaimChanges = note("claim-changes", notice, 0, "tokens.md#claims-that-change-with-every-token", asUnevenOptions)
+
+	// Only some users may have the claim, and none of them has come yet.
+	ClaimMissing = note("claim-missing", notice, 0, "troubleshooting.md#a-claim-is-missing", asUnevenOptions)
 
 	// An application may use tokens only to identify its users.
 	TokensOptional = note("tokens-optional", notice, 0, "tokens.md#where-tokens-apply", asUnevenOptions)

@@ -26,10 +26,12 @@ type Recent struct {
 	// Static after construction.
 	log *slog.Logger
 
-	steps    [allSteps]Counter
-	claims   Loose
-	renewals renewals
-	limits   [allLimits]reached
+	steps      [allSteps]Counter
+	broadcasts Counter
+	claims     Loose
+	needed     Claims
+	renewals   renewals
+	limits     [allLimits]reached
 
 	mu      sync.Mutex // guards the fields below
 	reasons map[string]*tally

@@ -51,7 +51,9 @@ var remedies = []remedy{ //nolint:gochecknoglobals // a constant table
 	{allSteps, "handler_overloaded|overloaded|the client has stopped", anybody, "Check why the handler is slow, or give it more workers."},
 	{allSteps, "too large for the handler", anybody,
 		"Send less, or raise the limit for requests in the application or its proxy. gRPC servers accept 4 MiB by default."},
-	{allSteps, "handler_unavailable|unavailable|timeout|join crashed|handler crashed", server,
+	{allSteps, "timeout", server, "Begin with the other findings. If the handler is slow, " +
+		"raise timeout in the namespace above its usual time, or move its work to a job."},
+	{allSteps, "handler_unavailable|unavailable|join crashed|handler crashed", server,
 		"Begin with the other findings. Check the URL of the handler, that the application has its routes and the same handler_secret, and the log of the application."},
 
 	{Connect, "origin_refused", anybody, "Add the origin of your page to check_origin, with its scheme and port. With check_origin: own, the proxy must pass the header Host."},

@@ -37,12 +37,20 @@ func (r *Recent) At(step Step) *Counter {
 	return &r.steps[step]
 }
 
+// broadcastsName is the step in which routers report [Recent.Broadcasts]. Doctors before 0.10.0 ignore it.
+const broadcastsName = "broadcast"
+
+// Broadcasts returns the counter for the broadcasts of handlers. They belong to [Publish], but are counted apart,
+// so that they cannot hide that every publish of the backend fails.
+func (r *Recent) Broadcasts() *Counter { return &r.broadcasts }
+
 // Run assigns successes to their minute until ctx ends, so that counting one needs no clock.
 func (r *Recent) Run(ctx context.Context) error {
 	for wait.Sleep(ctx, time.Minute) {
 		for step := range allSteps {
 			r.At(step).Report()
 		}
+		r.broadcasts.Report()
 	}
 	return nil
 }
@@ -53,6 +61,10 @@ func (r *Recent) Steps() []*adminv1.Step {
 	for step := range allSteps {
 		all[step] = r.At(step).Report()
 		all[step].Name = step.String()
+	}
+	if b := r.broadcasts.Report(); b.GetHasWorked() || len(b.GetFailures()) > 0 {
+		b.Name = broadcastsName
+		all = append(all, b)
 	}
 	return all
 }

@@ -28,7 +28,8 @@ type Summary struct {
 	Uncounted []string `json:"uncounted,omitempty"` // processes without counts at which the step may work
 
 	step      Step
-	hasWorked bool // since the start of a process
+	hasWorked bool     // since the start of a process
+	backend   *Summary // the publishes without the broadcasts of handlers; nil if there are none of those
 }
 
 // Cause counts the failures for one reason.
@@ -78,7 +79,22 @@ func Sum(processes []Process) []Summary {
 		}
 		all[step] = s
 	}
+	all[Publish].addBroadcasts(processes)
 	return all
+}
+
+// addBroadcasts adds the broadcasts of handlers to the publishes.
+func (s *Summary) addBroadcasts(processes []Process) {
+	backend := *s
+	backend.Causes = slices.Clone(s.Causes)
+	for _, p := range processes {
+		for _, step := range p.Node.GetSteps() {
+			if step.GetName() == broadcastsName {
+				s.Add(step)
+				s.backend = &backend
+			}
+		}
+	}
 }
 
 // Add adds the counts of one process.
@@ -134,7 +150,7 @@ func (s *Summary) failsWithout(ignored func(Cause) bool) (Cause, bool) {
 func (s *Summary) Finding() *adminv1.Finding {
 	cause, fails := s.Fails()
 	if !fails {
-		return nil
+		return s.backend.hidden()
 	}
 	fix := remedyFor(s.step, cause.Reason)
 	meaning := fmt.Sprintf("%s In the last 10 minutes, %d attempts have failed, and none has worked.", effects[s.step], s.Failed)
@@ -150,8 +166,20 @@ func (s *Summary) Finding() *adminv1.Finding {
 	})
 }
 
+// hidden is [Summary.Finding] for publishes that fail while the broadcasts of handlers work. s may be nil.
+func (s *Summary) hidden() *adminv1.Finding {
+	if s == nil {
+		return nil
+	}
+	f := s.Finding()
+	if f != nil {
+		f.Meaning += " Only the broadcasts of handlers work."
+	}
+	return f
+}
+
 // Fleet is [doctor.Responses.Fleet] with the steps of messages. The reports of the fleet include
-// the steps that only fail.
+// the steps that only fail, and the claims that no client has.
 func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
 	fleet := r.Fleet()
 	var processes []Process
@@ -166,10 +194,14 @@ func Fleet(r doctor.Responses) (doctor.Fleet, []Summary) {
 		processes = append(processes, p)
 	}
 	all := Sum(processes)
+	var findings []*adminv1.Finding
 	for _, step := range all {
 		if f := step.Finding(); f != nil {
-			fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.FindingOf(f)})
+			findings = append(findings, f)
 		}
+	}
+	for _, f := range append(findings, claimFindings(processes)...) {
+		fleet.Reports = append(fleet.Reports, doctor.Report{Finding: doctor.FindingOf(f)})
 	}
 	return fleet, all
 }

@@ -41,6 +41,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	if !slices.Equal(cfg.TokenVolatileClaims, old.TokenVolatileClaims) {
 		e.rejected.ForgetRenewals()
 	}
+	e.rejected.Claims().ForgetMisses()
 	e.review.replaced(old.names)
 	e.review.all(ctx, session.Change{Events: cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)})
 	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces()) // last, so that the previous rules let no join through

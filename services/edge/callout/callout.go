@@ -305,6 +305,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 	call.Method = o.Method
 	cause := c.tracedWait(o)
 	who, bytes := callstream.CallerOf(call.Request, c.cfg().TenantClaim), o.cost+proto.Size(call.Request)
+	c.checkTenant(call, who.Tenant)
 	o.pool.submit(&turns.Entry[job]{Class: o.Class, Caller: who, Bytes: bytes, Latest: watch.began.Add(o.patience), Value: func(err error) {
 		if cause != nil {
 			tracing.Waited(cause, c.tracer, "edge await handler", watch.began, time.Since(watch.began))

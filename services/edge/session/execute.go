@@ -142,6 +142,8 @@ func (s *Session) observe(effect protocol.Effect) {
 		s.limited(e.Limit, e.Topic)
 	case protocol.LooseClaims:
 		deps.Steps.LooseClaims(e.Channel.Topic())
+	case protocol.ClaimChecked:
+		deps.claimChecked(e)
 	case protocol.Renewed:
 		deps.Steps.Renewed(e.Token, e.Changed)
 	case protocol.PushRejected:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/services/edge/internal/protocol"
 )
 
 // counter returns the counter of a step for skein doctor, or nil.
@@ -23,6 +24,14 @@ func (s *Shared) stepFailed(step steps.Step, reason, topic, event, detail string
 		}
 		return text
 	})
+}
+
+func (s *Shared) claimChecked(e protocol.ClaimChecked) {
+	if e.Found {
+		s.Steps.Claims().Found(e.Claim)
+	} else {
+		s.Steps.Claims().Missed(e.Claim, e.Explain)
+	}
 }
 
 // limited reports a limit that has applied to this client. It takes no lock of the session. topic may be empty.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
@@ -20,7 +21,8 @@ type Settings struct {
 	Limits     Limits
 	Connect    Connect
 	Volatile   *rights.Volatile
-	Start      time.Time // not after the time of any step
+	Claims     *steps.Claims // only read; may be nil
+	Start      time.Time     // not after the time of any step
 
 	Strict           bool // see [rights.Rules.Loose]
 	Tokens           bool // the edge can verify tokens

@@ -280,6 +280,9 @@ func (j *join) authorize(s *step) bool {
 	if err == nil && c.ns.Join != namespace.JoinHandler { // a handler can still name the user
 		err = c.checkUser(s)
 	}
+	if errors.Is(err, rights.ErrNotOwnTopic) {
+		c.checkNeeds(s, false)
+	}
 	if err != nil {
 		j.refuse(s, JoinUnauthorized, err)
 		return false

@@ -136,6 +136,7 @@ func (j *join) admit(s *step, p phase) {
 	s.do(JoinedOK)
 	s.do(JoinWorked{c})
 	c.reportLoose(s)
+	c.checkNeeds(s, true)
 	j.finish(s, JoinedOK, nil)
 	switch {
 	case s.banned:

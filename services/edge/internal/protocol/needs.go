@@ -1,0 +1,65 @@
+package protocol
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/skein-mesh/skein/internal/steps"
+	"github.com/skein-mesh/skein/pkg/grant"
+	"github.com/skein-mesh/skein/pkg/phx"
+	"github.com/skein-mesh/skein/services/edge/internal/rights"
+)
+
+// ClaimChecked is an effect for operators. It says whether a client has a claim that no client has had so far.
+type ClaimChecked struct {
+	Claim steps.Claim
+	Found bool
+
+	use    rights.Use
+	topics string // of the namespace
+	claims []byte // of the client
+}
+
+func (ClaimChecked) isEffect() {}
+
+// maxNames is how many names of a client's claims explain a missing one.
+const maxNames = 12
+
+// Explain says what the missing claim causes, and which claims the client has instead. It shows no value.
+func (e ClaimChecked) Explain() string {
+	var names []string
+	for name := range phx.Each(e.claims) {
+		if names = append(names, fmt.Sprintf("%.40q", name)); len(names) == maxNames {
+			break
+		}
+	}
+	text := fmt.Sprintf(e.use.Effect(), e.topics)
+	if len(names) == 0 {
+		return text + "; the latest client had no claims"
+	}
+	return text + "; the latest client had " + strings.Join(names, ", ")
+}
+
+// checkNeeds reports the open claims of the channel's rules. A guest says nothing about them. For a rejected join,
+// only the claims in the topics count, because a handler had no chance to name the user.
+func (c *Channel) checkNeeds(s *step, admitted bool) {
+	t, user := c.token(), s.userOf(c)
+	if t == nil {
+		t = s.who().token
+	}
+	if t == nil && user == "" {
+		return
+	}
+	for need := range c.rules(s).Needs {
+		claim := steps.Claim{Kind: steps.PlainClaim, Name: need.Claim}
+		if need.Claim == grant.UserClaim {
+			claim = steps.Claim{Kind: steps.UserClaim}
+		}
+		if !s.Claims.Open(claim) || !admitted && need.Use != rights.InTopics {
+			continue
+		}
+		if has, lacks := need.Check(t, user); has || lacks {
+			s.do(ClaimChecked{claim, has, need.Use, c.ns.Topics, t.Claims()})
+		}
+	}
+}
