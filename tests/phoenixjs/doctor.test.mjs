@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
-import { createHash } from "node:crypto";
+import { createHash, createHmac } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
@@ -15,6 +15,17 @@ import { eventually } from "./wait.mjs";
 
 const origin = "https://app.example";
 const skein = `${binaries}/skein`;
+const secret = "a secret of the application, for tokens!";
+
+/** withClaims returns the part of a case in which the page has a token with these claims. */
+function withClaims(claims) {
+  const parts = [{ alg: "HS256" }, { exp: 4_000_000_000, ...claims }];
+  const text = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
+  return { tokens: true, params: { token: `${text}.${createHmac("sha256", secret).update(text).digest("base64url")}` } };
+}
+
+const errorReply = [200, { reply: { status: "error", response: { reason: "private" } } }];
+const broadcastTo = (...topics) => [200, { broadcasts: topics.map((topic) => ({ topic, event: { name: "said" } })) }];
 
 /** application accepts the cookie "session". routes replaces the status and the body of a route. */
 async function application(t, routes = {}) {
@@ -34,7 +45,7 @@ async function serve(t, { namespace, routes, tokens, options }) {
   const handler = await application(t, routes);
   const home = mkdtempSync(`${tmpdir()}/skein-doctor-`);
   const [listen, api, grpc, presence, admin, dashboard] = await addresses(6);
-  writeFileSync(`${home}/token.key`, "a secret of the application, for tokens!");
+  writeFileSync(`${home}/token.key`, secret);
   const login = tokens ? { connect: "token", token_keys: [`${home}/token.key`] } : { connect: "handler", connect_handler: handler, connect_cookies: ["session"] };
   writeFileSync(`${home}/skein.yaml`, JSON.stringify({
     ...login, check_origin: [origin], rejection_delay: "0s", ...options,
@@ -92,7 +103,8 @@ async function says(t, server, expected, traffic = () => {}) {
 // A visitor of a correct server looks the same as all other cases, so doctor exits with 0 for them.
 const faults = [
   "no join route", "a push route that crashes", "a form in place of JSON", "a batch without events", "a publish to a pattern",
-  "an empty response with strict",
+  "an empty response with strict", "PHP's empty array with strict", "an error reply to a join with strict",
+  "a publish to a pattern beside working broadcasts", "a publish with an empty variable",
 ];
 
 const cases = [
@@ -115,6 +127,20 @@ const cases = [
   ["a join route that refuses", { routes: { join: [403, { reason: "no member" }] } }, /every join fails.*no member/],
   ["an empty response", { routes: { join: [200] } }, /^Nothing has failed.*loose-consent.*\/join.*empty\s+body.*strict:\s+true/s],
   ["an empty response with strict", { routes: { join: [200] }, options: { strict: true } }, /strict\s+requires.*every join fails/s],
+  ["PHP's empty array with strict", { routes: { join: [200, []] }, options: { strict: true } }, /Respond\s+with\s+\{\}.*stdClass/s],
+  ["an error reply to a join", { routes: { join: errorReply } }, /^Nothing has failed.*doubtful-response.*"rejection".*strict/s],
+  ["an error reply to a join with strict", { routes: { join: errorReply }, options: { strict: true } }, /"rejection".*every join fails/s],
+  ["a broadcast to a topic without a namespace", { routes: { push: broadcastTo("", "users:bob") } },
+    /publish +[1-9]\d* +[1-9].*handler: topic "users:bob" has no namespace/],
+  ["a publish to a pattern beside working broadcasts", { routes: { push: broadcastTo("") }, publish: { topic: "room:*" } },
+    /every publish fails.*not a pattern.*Only\s+the\s+broadcasts/s],
+  ["a publish with an empty variable", { publish: { topic: "room:" } }, /every publish fails.*variable\s+is\s+empty/s],
+  ["the user in another claim", withClaims({ user_id: "private" }), /claim "sub".*disconnect.*"user_id".*token_user_claim/s],
+  ["topics bound to another claim", { ...withClaims({ sub: "ada", rooms: [1] }), namespace: { topics: "room:{room}" } }, /claim "room".*"rooms"/s],
+  ["another claim as the presence key", { ...withClaims({ sub: "ada" }), namespace: { presence: { key: "claims.id" } } }, /claim "id": presence.key/],
+  ["a claim that the connect handler omits", { namespace: { presence: { key: "claims.sub", meta: ["claims.name"] } } }, /claim "name": presence.meta/],
+  ["another claim as the tenant", { ...withClaims({ sub: "ada", org: 7 }), options: { tenant_claim: "org_id" } }, /claim "org_id": tenant_claim/],
+  ["the topics in another claim", { ...withClaims({ sub: "ada", channels: ["room:2"] }), namespace: { join: "token" } }, /claim "topics".*"channels"/s],
   ["claims without topics", { routes: { connect: [200, { claims: {} }] }, namespace: { join: "token" } },
     /^Nothing has failed.*loose-consent.*"room:1".*strict:\s+true/s],
   ["pushes are denied", { namespace: { push: "deny" } }, /every push fails: push not allowed/],
@@ -147,6 +173,14 @@ describe("doctor follows a message", { concurrency: 2 }, () => {
     await says(t, server, /every publish fails.*no namespace.*exit 1$/s, publish);
     server.command("tail", "jobs");
     await says(t, server, /^Nothing is wrong/, publish);
+  });
+
+  test("the first token with a claim ends the note about it", async (t) => {
+    const server = await serve(t, { tokens: true, namespace: { presence: { key: "claims.agent" } } });
+    await says(t, server, /claim-missing/, use(t, server, withClaims({ sub: "visitor" })));
+    use(t, server, withClaims({ sub: "ada", agent: "ada" }));
+    use(t, server, withClaims({ sub: "another visitor" }));
+    assert.doesNotMatch(await says(t, server, /join +3 /), /claim/);
   });
 
   test("binary messages for a client of the first serializer", async (t) => {

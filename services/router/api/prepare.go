@@ -1,9 +1,6 @@
 package api
 
 import (
-	"fmt"
-	"strings"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -52,14 +49,11 @@ func (s *Server) namespaceOf(topic string) *namespace.Namespace {
 	return nil
 }
 
-// warning returns why probably no client receives a message, or nil. This is no error, because
-// backends can subscribe to every topic. inTime is false after [Server.Refuse].
+// warning returns why probably no client receives a message, or nil. inTime is false after [Server.Refuse].
 func (s *Server) warning(m *routerv1.PublishRequest, inTime bool) *string {
-	switch topic, topics := m.GetTopic(), s.topics(); {
-	case topics != nil && topics.Of(topic) == nil:
-		return new(fmt.Sprintf("topic %q has no namespace, so no client can join it", topic))
-	case strings.HasSuffix(topic, "*") || strings.Contains(topic, "{"):
-		return new(fmt.Sprintf("topic %q is one name and not a pattern; publish to each topic", topic))
+	switch text := topicrules.Warning(s.topics(), m.GetTopic()); {
+	case text != "":
+		return new(text)
 	case !inTime && s.endsWithProcess(m):
 		return new("the server is stopping, and the clients that it has disconnected miss this message")
 	}

@@ -3,7 +3,40 @@ package handlers
 import (
 	"slices"
 	"strings"
+
+	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
+
+// adviceForTimeout returns what to do about a handler that is reachable, but slow. uses are those of [Config.uses].
+func adviceForTimeout(problem string, uses []string) string {
+	if strings.Contains(problem, "returned status") {
+		return "The handler, or a proxy in front of it, has given up by itself. Raise the time limit there, and the " +
+			"timeout of the namespace, or move the slow work to a job."
+	}
+	advice := "It is reachable, but slow."
+	if slices.ContainsFunc(uses, func(use string) bool { return use != usedForSockets && use != usedForEvents }) {
+		advice += " Raise timeout in the namespace above the handler's usual time, or respond at once and move the " +
+			"work to a job that publishes its result."
+	}
+	if slices.Contains(uses, usedForSockets) {
+		advice += " For new sockets, the option is connect_timeout."
+	}
+	if slices.Contains(uses, usedForEvents) {
+		advice += " Events have no such option, so store them, respond, and process them later."
+	}
+	return advice + " If it is usually fast, look for what blocks it, such as its database."
+}
+
+// adviceForResponse returns how to correct a well-known invalid response, or "".
+func adviceForResponse(problem string) string {
+	switch {
+	case strings.Contains(problem, webhook.EmptyList):
+		return "Respond with {} or status 204. PHP encodes an empty array as [], so encode new stdClass instead."
+	case strings.Contains(problem, errorReplyInJoin):
+		return "To reject a join, " + howToReject + ". If the reply is meant as data, put it into a field of your own."
+	}
+	return ""
+}
 
 // adviceFor returns what an operator can do about the error of a failing handler. gRPC keeps only the text of an
 // error of its transport.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/conf"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -17,7 +18,8 @@ import (
 
 // backends has the connections and the health of the targets. They outlive a change of the routes.
 type backends struct {
-	deps Deps // with Routes
+	deps   Deps // with Routes
+	doubts *doubts
 
 	mu       sync.Mutex // guards the fields below
 	byTarget map[string]*held
@@ -63,6 +65,9 @@ func (bs *backends) newBackend(target string) *backend {
 			return webhook.New(base, webhook.Config{
 				Settings: func() *webhook.Settings { return &routes().requests },
 				TLS:      deps.TLS, Dial: deps.Limiter.Dial, MaxResponse: MaxResponse, Log: deps.Log.With("handler", shown),
+				Ignored: func(ctx context.Context, kind *callstream.Kind, body []byte) {
+					bs.doubts.add(ctx, doubtAboutBody(kind, body), source{kind: kind, target: target})
+				},
 			}), nil
 		}
 		conn, err := deps.dial(target, routes)

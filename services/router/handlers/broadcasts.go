@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/pushkey"
+	"github.com/skein-mesh/skein/internal/topicrules"
 	"github.com/skein-mesh/skein/pkg/channel"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
@@ -46,13 +48,16 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 	outcomes := make(chan published, len(all))
 	earlier := map[string]int{} // by topic
 	for _, b := range all {
+		p.reviewBroadcast(ctx, from.caller, b)
 		m, key := from.broadcast(b), b.GetIdempotencyKey()
 		if key == "" && from.scopedKey != "" {
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
 		earlier[m.GetTopic()]++
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
+		counted := p.count(ctx, from.caller, m.GetTopic())
 		p.publish(ctx, m, keys, func(owner string, err error) {
+			counted(err)
 			if b.GetExcludeSender() {
 				owner = ""
 			}
@@ -60,6 +65,25 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 		})
 	}
 	return outcomes
+}
+
+// CountBroadcasts makes p call count before it publishes a broadcast, with the warning that a backend's publish would
+// get, or "". done receives the outcome, and must not block. Call CountBroadcasts before p serves.
+func (p *Proxy) CountBroadcasts(count func(ctx context.Context, topic, warning string) (done func(error))) {
+	p.counter = count
+}
+
+// count begins to count a broadcast as a publish. The sender's own topic needs no warning, because a client has
+// joined it, however odd its name is.
+func (p *Proxy) count(ctx context.Context, from *handlerv1.Caller, topic string) (done func(error)) {
+	if p.counter == nil {
+		return func(error) {}
+	}
+	var warning string
+	if strings.TrimSuffix(topic, channel.PrivateSuffix) != from.GetTopic() {
+		warning = topicrules.Warning(p.routes().topics, topic)
+	}
+	return p.counter(ctx, topic, warning)
 }
 
 func (o origin) broadcast(b *handlerv1.Broadcast) *meshv1.Broadcast {

@@ -96,6 +96,16 @@ func checkJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {
 	)
 }
 
+const errorReplyInJoin = "has the form of an error reply to a push, which strict forbids"
+
+// checkStrictJoin also fails a join that the handler has refused as if it were a push.
+func checkStrictJoin(req *handlerv1.JoinRequest, resp *handlerv1.JoinResponse) error {
+	if resp.GetRejection() == nil && isErrorReply(jsonIn(resp.GetReply())) {
+		return bad("reply", "%s; to reject a join, return a rejection", errorReplyInJoin)
+	}
+	return checkJoin(req, resp)
+}
+
 func checkPush(req *handlerv1.PushRequest, resp *handlerv1.PushResponse) error {
 	topic := req.GetCaller().GetTopic()
 	return cmp.Or(

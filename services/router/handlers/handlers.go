@@ -86,8 +86,10 @@ type Proxy struct {
 	routes       func() *Routes
 	backends     *backends
 	metrics      *metrics
+	doubts       *doubts
 	publish      func(ctx context.Context, b *meshv1.Broadcast, keys callstream.Keys, done func(owner string, err error))
-	delivery     func(edge string) *meshv1.Position // may be nil
+	counter      func(ctx context.Context, topic, warning string) (done func(error)) // may be nil
+	delivery     func(edge string) *meshv1.Position                                  // may be nil
 	log          *slog.Logger
 	certificates func() []tlsfiles.Expiry // nil for none
 
@@ -112,9 +114,11 @@ func New(cfg Config, deps Deps) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
+	doubtful := &doubts{log: deps.Log, recent: map[sighting]*sightings{}}
 	p := &Proxy{
-		routes: deps.Routes, backends: &backends{deps: deps, byTarget: map[string]*held{}}, metrics: m,
-		publish: deps.Publish, delivery: deps.Delivery, log: deps.Log, certificates: deps.Certificates,
+		routes: deps.Routes, metrics: m, doubts: doubtful,
+		backends: &backends{deps: deps, doubts: doubtful, byTarget: map[string]*held{}},
+		publish:  deps.Publish, delivery: deps.Delivery, log: deps.Log, certificates: deps.Certificates,
 	}
 	p.calls.stopping = make(chan struct{})
 	return p, p.observe(deps.Meter)
@@ -128,13 +132,19 @@ func (p *Proxy) Run(ctx context.Context) error {
 	return nil
 }
 
-// Findings returns the backends that fail, for operators.
-func (p *Proxy) Findings() []*adminv1.Finding { return p.backends.findings() }
+// Findings returns the backends that fail, and their doubtful responses, for operators.
+func (p *Proxy) Findings() []*adminv1.Finding {
+	return append(p.backends.findings(), p.doubts.findings()...)
+}
 
 // Serve implements [callstream.Handler].
 func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extend func()) (err error) {
 	routes := p.routes()
-	to := func(r route) call { return call{p, r, c, extend} }
+	var chosen route
+	to := func(r route) call {
+		chosen = r
+		return call{p, r, c, extend}
+	}
 	switch req := c.Request.(type) {
 	case *handlerv1.PushRequest:
 		c.Response, c.Receipt, err = to(routes.topic(callstream.Push, req.GetCaller().GetTopic())).push(ctx, req)
@@ -150,6 +160,9 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extend func()) (e
 		c.Response, err = forward(ctx, to(routes.events()), req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
 	default:
 		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
+	}
+	if err == nil {
+		p.doubts.add(ctx, doubtAbout(c.Response), chosen.source())
 	}
 	return err
 }
@@ -174,8 +187,12 @@ func (p *Proxy) Join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv
 }
 
 func (r call) join(ctx context.Context, req *handlerv1.JoinRequest) (*handlerv1.JoinResponse, error) {
+	check := checkJoin
+	if r.routes().settings.Strict {
+		check = checkStrictJoin
+	}
 	resp, err := forward(ctx, r, req, client.Join, response[handlerv1.JoinRequest, handlerv1.JoinResponse]{
-		check:  checkJoin,
+		check:  check,
 		reject: func(r *handlerv1.Rejection) *handlerv1.JoinResponse { return &handlerv1.JoinResponse{Rejection: r} },
 	})
 	if r := resp.GetRejection(); r != nil && resp.GetReply() == nil {

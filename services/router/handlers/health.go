@@ -45,7 +45,7 @@ type backendHealth struct {
 	unchecked bool      // the latest health check failed
 	since     time.Time // when the backend began to fail; zero while it does not
 	problem   string    // of the latest failed call
-	busy      bool      // the backend has refused that call because of its load
+	cause     outcome   // of that call
 
 	// Failures also expire when the calls stop, so the log waits for a sign of recovery.
 	outage time.Time // when the first failure since the last recovery was logged
@@ -69,7 +69,7 @@ func (h *backendHealth) called(ctx context.Context, o outcome, err error) {
 		h.works, h.faulty = true, false
 	case timeout, unavailable, overloaded, crashed, invalidResponse:
 		h.current.failed++
-		h.problem, h.busy = reasonOf(err), o == overloaded
+		h.problem, h.cause = reasonOf(err), o
 		h.works, h.faulty = false, h.faulty || o == crashed || o == invalidResponse
 	case cancelled, unconfigured, skipped, refused:
 		return
@@ -96,7 +96,7 @@ func (h *backendHealth) checked(ctx context.Context, err error) {
 	switch {
 	case err != nil:
 		h.current.failed++
-		h.problem, h.busy, h.works = reasonOf(err), false, false
+		h.problem, h.cause, h.works = reasonOf(err), unavailable, false
 	case h.unchecked: // earlier calls failed because the backend was unreachable
 		h.current, h.previous = tally{}, tally{}
 		h.works = !h.faulty
@@ -140,8 +140,9 @@ func (h *backendHealth) update(ctx context.Context) {
 func (h *backendHealth) failing() (fails, busy bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	fails = !h.since.IsZero() && (!h.busy || time.Since(h.ends) < tallyTime)
-	return fails, fails && h.busy
+	busy = h.cause == overloaded
+	fails = !h.since.IsZero() && (!busy || time.Since(h.ends) < tallyTime)
+	return fails, fails && busy
 }
 
 // findings describes the failure of the backend, or else its latest crashes.
@@ -149,7 +150,7 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case !h.since.IsZero() && !h.busy:
+	case !h.since.IsZero() && h.cause != overloaded:
 		return []*adminv1.Finding{h.down()}
 	case time.Since(h.crashedAt) >= crashTime:
 		return nil
@@ -159,7 +160,7 @@ func (h *backendHealth) findings() []*adminv1.Finding {
 		Text: fmt.Sprintf("handler %s for %s returned errors or invalid responses (%d, the latest %s ago): %s",
 			h.target, strings.Join(h.topics(), ", "), h.crashes, time.Since(h.crashedAt).Round(time.Second), h.crash),
 		Meaning: "Such a response rejects a join or crashes a channel. Its client joins again, and may cause the same response.",
-		Advice:  "Correct the handler. Skein logs each of these calls.",
+		Advice:  cmp.Or(adviceForResponse(h.crash), "Correct the handler. Skein logs each of these calls."),
 	})
 }
 
@@ -170,8 +171,21 @@ func (h *backendHealth) down() *adminv1.Finding {
 		Text: fmt.Sprintf("handler %s for %s has failed for %s: %s",
 			h.target, strings.Join(h.topics(), ", "), time.Since(h.since).Round(time.Second), h.problem),
 		Meaning: "Clients cannot connect or join these topics, or their pushes fail. Joined channels still receive broadcasts, unless an error in response to a push has crashed them.",
-		Advice:  adviceFor(h.problem),
+		Advice:  h.advice(),
 	})
+}
+
+// advice returns what to do about the latest failure. The caller holds mu.
+func (h *backendHealth) advice() string {
+	switch {
+	case h.cause == timeout && !h.unchecked: // otherwise the call may not have reached the backend
+		return adviceForTimeout(h.problem, h.topics())
+	case h.cause == invalidResponse:
+		return cmp.Or(adviceForResponse(h.problem),
+			"Correct the response; docs/reference/handler-fields.md lists its fields. If it does not come from "+
+				"your handler, check the URL, or set the Host in handler_headers.")
+	}
+	return adviceFor(h.problem)
 }
 
 // reasonOf returns the text of a backend's error for logs, with a limited length.

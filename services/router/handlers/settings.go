@@ -48,13 +48,19 @@ func (c Config) allSecrets() (webhook.Secrets, error) {
 	return append(given, read...), nil
 }
 
+// The uses of a target that are no namespace.
+const (
+	usedForSockets = "new sockets"
+	usedForEvents  = "events"
+)
+
 // uses returns what each target decides about, for operators.
 func (c Config) uses() map[string][]string {
-	uses := map[string][]string{c.ConnectHandler: {"new sockets"}}
+	uses := map[string][]string{c.ConnectHandler: {usedForSockets}}
 	for _, n := range c.Namespaces {
 		uses[n.Handler] = append(uses[n.Handler], n.Topics)
 	}
-	uses[c.EventsHandler] = append(uses[c.EventsHandler], "events")
+	uses[c.EventsHandler] = append(uses[c.EventsHandler], usedForEvents)
 	delete(uses, "")
 	return uses
 }

@@ -67,15 +67,32 @@ func (p *PublishStep) responded(req, resp any) {
 }
 
 func (p *PublishStep) count(topic, warning string, failure *routerv1.PublishError) {
-	switch {
-	case failure != nil:
-		code := codes.Code(failure.GetCode()) //nolint:gosec // gRPC has 17 codes
-		p.counter.Failed(code.String(), func() string { return fmt.Sprintf("topic %.100q: %s", topic, failure.GetMessage()) })
-	case warning != "" && !p.forBackends(topic):
-		p.counter.Failed("no_receiver", func() string { return warning })
-	default:
-		p.counter.Worked(topic)
+	if failure != nil {
+		p.failed(topic, codes.Code(failure.GetCode()), failure.GetMessage()) //nolint:gosec // gRPC has 17 codes
+		return
 	}
+	p.published(topic, p.confirmed(topic, warning))
+}
+
+func (p *PublishStep) failed(topic string, code codes.Code, message string) {
+	p.counter.Failed(code.String(), func() string { return fmt.Sprintf("topic %.100q: %s", topic, message) })
+}
+
+// published counts a message with a confirmed warning as failed.
+func (p *PublishStep) published(topic, warning string) {
+	if warning != "" {
+		p.counter.Failed("no_receiver", func() string { return warning })
+		return
+	}
+	p.counter.Worked(topic)
+}
+
+// confirmed returns the warning unless backends receive the message.
+func (p *PublishStep) confirmed(topic, warning string) string {
+	if warning == "" || p.forBackends(topic) {
+		return ""
+	}
+	return warning
 }
 
 // forBackends reports whether backends subscribe to a topic that no client can join. The lookup

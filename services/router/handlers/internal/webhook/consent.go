@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,12 +11,17 @@ import (
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
 )
 
+// EmptyList is how errors and log lines describe the body [].
+const EmptyList = "the body [] instead of {}"
+
 // emptyForm describes a body without fields that is no JSON object. It returns "" for other bodies.
 func emptyForm(code int, body []byte) string {
 	switch string(body) {
 	case "":
 		return "an empty body"
-	case "null", emptyArray, http.StatusText(code): // the last one is sendStatus of Express
+	case emptyArray:
+		return EmptyList
+	case "null", http.StatusText(code): // the last one is sendStatus of Express
 		return "the body " + string(body)
 	}
 	return ""
@@ -24,10 +30,14 @@ func emptyForm(code int, body []byte) string {
 // acknowledge checks the response to a call that decides nothing. Only durable calls depend on it, because
 // they are repeated until they are acknowledged.
 func (c *Conn) acknowledge(ctx context.Context, at endpoint, code int, body []byte) error {
-	if !at.Durable || bytes.HasPrefix(body, []byte("{")) && json.Valid(body) {
+	object := bytes.HasPrefix(body, []byte("{")) && json.Valid(body)
+	if object && c.cfg.Ignored != nil {
+		c.cfg.Ignored(ctx, at.Kind, body)
+	}
+	if object || !at.Durable {
 		return nil
 	}
-	return c.consent(ctx, at, code, "no JSON object")
+	return c.consent(ctx, at, code, cmp.Or(emptyForm(code, body), "no JSON object"))
 }
 
 // consent decides about a success without a JSON object, whose body form describes. Web servers
@@ -51,5 +61,6 @@ func (c *Conn) LooseFindings(target string) []*adminv1.Finding {
 	}
 	return c.loose.Findings(target,
 		"If a web server sends this in place of the handler "+target+", every client is allowed, and messages are lost.",
-		"Check that the calls reach your application, and let it respond with a JSON object or status 204.")
+		"Check that the calls reach your application, and let it respond with a JSON object or status 204. "+
+			"In PHP, encode new stdClass for {}.")
 }

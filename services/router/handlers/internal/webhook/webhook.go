@@ -48,6 +48,8 @@ type Config struct {
 	TLS         func() *tls.Config // returns the current certificates; nil trusts the authorities of the system
 	MaxResponse int64              // bytes
 	Log         *slog.Logger
+	// Ignored receives the JSON object in a successful response that has no fields. It may be nil.
+	Ignored func(ctx context.Context, kind *callstream.Kind, body []byte)
 }
 
 // endpoint is the HTTP form of one call.

@@ -1,0 +1,86 @@
+package handlers
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/skein-mesh/skein/pkg/phx"
+)
+
+// isErrorReply reports whether JSON text has exactly the form of the reply with which a push handler says no.
+func isErrorReply(text []byte) bool {
+	var failed, responds bool
+	for name, value := range phx.Each(text) {
+		switch string(name) {
+		case "status":
+			status, _ := phx.Term(value).Text()
+			failed = status == "error"
+		case "response":
+			responds = true
+		default:
+			return false
+		}
+	}
+	return failed && responds
+}
+
+// onlyRefuses reports whether JSON text says no, and has nothing but an explanation beside that. With any other
+// member, it describes something of the application, such as a job that has failed.
+func onlyRefuses(text []byte) (refuses bool) {
+	if string(text) == "false" || isRefusalWord(text) {
+		return true
+	}
+	for name, value := range phx.Each(text) {
+		no, known := saysNo(name, value)
+		if !known {
+			return false
+		}
+		refuses = refuses || no
+	}
+	return refuses
+}
+
+// hasRefusal reports whether any member of a JSON object says no.
+func hasRefusal(object []byte) bool {
+	for name, value := range phx.Each(object) {
+		if no, _ := saysNo(name, value); no {
+			return true
+		}
+	}
+	return false
+}
+
+// saysNo reads a member in the ways in which web applications report a failure. known is false for other names.
+func saysNo(name, value []byte) (no, known bool) {
+	switch string(name) {
+	case "ok", "success", "allow", "allowed", "authorized", "accepted":
+		return string(value) == "false", true
+	case "error", "errors", "deny", "denied", "reject", "rejected":
+		return !isBlank(value), true
+	case "rejection":
+		return string(value) != "null" && string(value) != "false", true
+	case "status", "result", "code", "statusCode", "status_code", "http_status":
+		return isRefusalWord(value) || isErrorStatus(value), true
+	case "reason", "message", "msg", "detail", "details", "response":
+		return false, true
+	}
+	return false, false
+}
+
+func isRefusalWord(value []byte) bool {
+	if len(value) > len(`"unauthorized"`) {
+		return false
+	}
+	text, _ := phx.Term(value).Text()
+	return slices.Contains([]string{"error", "forbidden", "unauthorized", "denied"}, strings.ToLower(text))
+}
+
+// isErrorStatus reports whether a JSON value is a number from 400 to 599.
+func isErrorStatus(value []byte) bool {
+	return len(value) == 3 && (value[0] == '4' || value[0] == '5') && value[1] != '.'
+}
+
+// isBlank reports whether a JSON value is one with which languages write "none".
+func isBlank(value []byte) bool {
+	return slices.Contains([]string{"", "null", "false", "0", `""`, "[]", "{}"}, string(value))
+}

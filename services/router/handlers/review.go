@@ -1,0 +1,73 @@
+package handlers
+
+import (
+	"context"
+	"strings"
+	"unsafe"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/pkg/phx"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+	payloadv1 "github.com/skein-mesh/skein/proto/gen/skein/payload/v1"
+)
+
+// doubtAbout returns what a valid response probably meant to do otherwise, or nil.
+func doubtAbout(resp proto.Message) *doubt {
+	if len(resp.ProtoReflect().GetUnknown()) > 0 { // only over gRPC
+		return unknownFields
+	}
+	switch resp := resp.(type) {
+	case *handlerv1.JoinResponse:
+		switch reply := jsonIn(resp.GetReply()); {
+		case resp.GetRejection() != nil:
+		case isErrorReply(reply):
+			return errorReplyToJoin
+		case onlyRefuses(reply):
+			return refusalInJoinReply
+		}
+	case *handlerv1.PushResponse:
+		if reply := resp.GetReply(); reply.GetStatus() == "" && onlyRefuses(jsonIn(reply.GetResponse())) {
+			return refusalInPushReply
+		}
+	}
+	return nil
+}
+
+// doubtAboutBody is doubtAbout for the HTTP response to a call that decides nothing, and whose body is not decoded.
+func doubtAboutBody(kind *callstream.Kind, body []byte) *doubt {
+	members := phx.Members(body, "broadcasts", "pushes", "reply")
+	switch {
+	case !isBlank(members[0]), !isBlank(members[1]):
+		return ignoredMessages
+	case kind.Durable && (hasRefusal(body) || hasRefusal(members[2])):
+		return refusedEvents
+	}
+	return nil
+}
+
+// reviewBroadcast notes what a publish would be rejected for. A handler's broadcast is delivered all the same.
+func (p *Proxy) reviewBroadcast(ctx context.Context, from *handlerv1.Caller, b *handlerv1.Broadcast) {
+	payload := b.GetEvent().GetPayload().GetJson()
+	if strings.HasPrefix(payload, `"{`) && strings.HasSuffix(payload, `}"`) {
+		p.doubts.add(ctx, encodedTwice, p.sourceOf(from))
+	}
+	if b.GetIdempotencyKey() == "" {
+		return
+	}
+	n := p.routes().topics.Of(destination(from, b))
+	if n != nil && (!n.History.Enabled() || n.SkipsHistory(b.GetEvent().GetName())) {
+		p.doubts.add(ctx, idleKey, p.sourceOf(from))
+	}
+}
+
+func (p *Proxy) sourceOf(push *handlerv1.Caller) source {
+	return p.routes().topic(callstream.Push, push.GetTopic()).source()
+}
+
+// jsonIn returns the text of a payload, which must not be changed. It is empty for a binary one.
+func jsonIn(p *payloadv1.Payload) []byte {
+	text := p.GetJson()
+	return unsafe.Slice(unsafe.StringData(text), len(text)) //nolint:gosec // it is only read, and a copy can take 15 MB
+}
