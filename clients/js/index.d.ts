@@ -7,19 +7,25 @@ export type ConnectionState = "closed" | "connecting" | "open" | "waiting";
 /** A `waiting` channel joins when the connection is open and its pause is over. A `closed` one never joins again. */
 export type ChannelStatus = "waiting" | "joining" | "joined" | "closed";
 
+/**
+ * The URL of a route that responds with `{"token": "..."}` or the token as text, and with 401 or 403 once the login
+ * has ended. Or a function that returns the token, which must never come from an HTTP cache.
+ */
+export type GetToken = string | { readonly href: string } | (() => string | Promise<string>);
+
 export interface ClientOptions {
   /**
    * The user who is logged in, as the server names it. The edge refuses everybody else, so the client never
    * sends, shows or deletes anything of another user. Create a new client for each login. A guest is `""`.
    */
   expectedUser?: string | number;
-  /** Requests a token from your backend. It is called again when the token expires or is refused, and after a failure. */
-  getToken?: () => string | Promise<string>;
+  /** Where to get a token. The client asks again when the token expires or is refused, and after a failure. */
+  getToken?: GetToken;
   /** Keeps unsent messages and cursors across a reload, such as `localStorage`. */
   store?: Store;
   /** The parameters of the URL, for your connect handler. */
   params?: Params;
-  /** Receives the errors of your functions and of the store, refused connections and joins, and gaps without `onLoad`. The default prints them. */
+  /** Receives the errors of your functions and of the store, refused connections and joins, each RetryError, and gaps without `onLoad`. The default prints them. */
   onError?: (error: unknown) => void;
   /** The URL parameter for the token. By default, the token is in a header. */
   param?: string;
@@ -36,7 +42,7 @@ export class SkeinClient {
   /** url is that of a mount, such as `wss://example.com/socket` or `/socket`. For long-poll, pass a Socket of phoenix.js instead. */
   constructor(url: string | { channel(topic: string, params?: object): unknown }, options?: ClientOptions);
   readonly state: ConnectionState;
-  /** Why the edge has refused the latest attempt: `another user`, or any other text for a user who is logged out. Otherwise null. */
+  /** Why the latest attempt was refused: `another user`, or `logged out` or any other text for a user who is logged out. Otherwise null. */
   readonly refusal: string | null;
   /** Calls the listener after each change of `state` or `refusal`. The result removes it. */
   onState(listener: (state: ConnectionState) => void): () => void;
@@ -52,6 +58,48 @@ export class SkeinClient {
   refreshToken(): Promise<boolean>;
   /** Stays joined to a topic until `leave`. Each call returns its own handle, and all handles of a topic share one channel. */
   join(topic: string, options?: JoinOptions): SkeinChannel;
+  /** Keeps a list equal to the backend's until `leave`: a load replaces it, and a message replaces or deletes one item. */
+  list<Item = any>(topic: string, options: ListOptions<Item>): SkeinList<Item>;
+}
+
+/** Each item has an `id`. It can have a numeric `version`, of which the higher wins, and `deleted: true`. */
+export interface ListOptions<Item = any> extends Pick<JoinOptions, "params" | "onRestore" | "onError"> {
+  /** The event whose payload is one item. */
+  event: string;
+  /** The URL of a JSON array of the items, or a function that returns them. They must not come from a cache or a lagging replica. */
+  load: string | { readonly href: string } | ((signal: AbortSignal) => readonly (Item | Deletion)[] | PromiseLike<readonly (Item | Deletion)[]>);
+  /** A comparison, or the name of a field, with `-` in front for descending order. Ties and the default go by id. */
+  sort?: string | ((a: Item, b: Item) => number);
+}
+
+/** All that a list needs to know about a deleted item. */
+export interface Deletion {
+  readonly id: string | number;
+  readonly version?: number | string;
+  readonly deleted: true;
+}
+
+/** A list is `loading` until its first load has succeeded, and later `stale` whenever it may lack a change. */
+export type ListStatus = "loading" | "current" | "stale";
+
+export interface ListError {
+  /** Such as `not connected`, `catching up`, `logged out`, the reason of a rejected join, or `/messages: status 500`. */
+  readonly reason: string;
+  readonly [field: string]: unknown;
+}
+
+export interface SkeinList<Item = any> {
+  /** The sorted items. Each change makes a new array. */
+  readonly items: readonly Item[];
+  readonly status: ListStatus;
+  /** Why the list is stale, or what has failed while it is loading. Otherwise null. */
+  readonly error: ListError | null;
+  /** The handle of the topic, for `send`, `push`, `presence`, `reload` and other events. */
+  readonly channel: SkeinChannel;
+  /** Calls the listener soon, and after changes of `items`, `status` or `error`. The messages of a burst share a call. The result removes it. */
+  onChange(listener: () => void): () => void;
+  /** Ends the list, like `leave` of its channel. */
+  leave(options?: { discard?: boolean }): void;
 }
 
 export interface JoinOptions {
@@ -87,9 +135,15 @@ export interface SkeinChannel {
   readonly presence: PresenceEntries;
   /** The position up to which the screen has handled or loaded all messages. */
   readonly cursor: string | null;
+  /** False until `onLoad` has succeeded, and again from a gap until the next load has. Without a load, the join is enough. */
+  readonly loaded: boolean;
+  /** Why the latest load has failed or timed out, or null. */
+  readonly loadError: unknown;
+  /** Calls `onLoad` again, and aborts a call that is running. */
+  reload(): void;
   /** Adds a listener; the result removes it. If the listener returns a promise, the next message of this handle waits for it. */
   on<Payload = any>(event: string, listener: (payload: Payload, cursor: string | null) => unknown): () => void;
-  /** Calls the listener soon after `join`, and after each change of `state`, `error` or `presence`. The result removes it. */
+  /** Calls the listener soon after `join`, and after each change of `state`, `error`, `presence`, `loaded` or `loadError`. The result removes it. */
   onChange(listener: () => void): () => void;
   /** Repeats a push until it has a final reply, and returns its response. Messages keep their order. It rejects with a SendError. */
   send<Response = any>(event: string, payload?: object, options?: SendOptions): Promise<Response>;
@@ -156,6 +210,10 @@ export interface Resumption {
    * have succeeded. It is null before the first load, and if the topic has no history.
    */
   readonly cursor: string | null;
+  /** False until `onLoad` has succeeded, and again from a gap until the next load has. */
+  readonly loaded: boolean;
+  /** Why the latest load has failed or timed out, or null. */
+  readonly loadError: unknown;
 }
 
 /**
@@ -190,6 +248,19 @@ export class SendError extends Error {
   readonly status?: string;
   /** The response of the reply, if there is one. */
   readonly response?: any;
+}
+
+/** `onError` receives this once for a message that has failed three times in a row. The client keeps trying. */
+export interface RetryError extends Error {
+  readonly name: "RetryError";
+  /** Why the latest attempt has failed, such as `timeout` or `unavailable`. */
+  readonly reason: string;
+  readonly topic: string;
+  readonly event: string;
+  readonly payload: unknown;
+  readonly key: string;
+  /** Ends the attempts, so that later messages can follow. The promise of `send` rejects with an error named `AbortError`. */
+  cancel(): void;
 }
 
 /**
@@ -259,7 +330,7 @@ export interface Authentication {
  * Connects a socket with a token of getToken. It gets a new one when the token expires, does not
  * allow a join, or a backend disconnects the client. Call it before `socket.connect()`.
  */
-export function authenticate(socket: AuthenticatedSocket, getToken: () => string | Promise<string>, options?: AuthenticateOptions): Authentication;
+export function authenticate(socket: AuthenticatedSocket, getToken: GetToken, options?: AuthenticateOptions): Authentication;
 
 /**
  * Names the user who is logged in, so that unsent messages never go out under another one. Only
@@ -307,6 +378,10 @@ export interface Following {
    * until `onLoad` has succeeded. It is null before the first load, and if no topic has a history.
    */
   readonly cursor: string | null;
+  /** False until `onLoad` has succeeded for each topic, and again from a gap until the next load has. */
+  readonly loaded: boolean;
+  /** Why the latest load of a topic has failed or timed out, or null. */
+  readonly loadError: unknown;
   /**
    * Gets a new token now, for example after the user's rights have changed, and reconnects with it.
    * The result is false if getToken failed.
@@ -323,7 +398,7 @@ export interface Following {
  */
 export function follow(
   url: string | { readonly href: string },
-  getToken: (() => string | Promise<string>) | null | undefined,
+  getToken: GetToken | null | undefined,
   listeners: Record<string, ((event: StreamEvent) => unknown) | undefined>,
   options?: FollowOptions | string,
 ): Following;

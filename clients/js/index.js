@@ -177,29 +177,6 @@ function stalledError(problem) {
   return Object.assign(new Error(text), { name: "TimeoutError" });
 }
 
-// src/base64.js
-
-// Older versions of React Native have neither atob nor btoa.
-
-const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
-function toBase64(bytes) {
-  let text = "";
-  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
-    const pair = (bytes[bit >> 3] << 8) | bytes[(bit >> 3) + 1];
-    text += base64Digits[(pair >> (10 - (bit & 7))) & 63];
-  }
-  return text;
-}
-
-function fromBase64(text) {
-  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
-  return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {
-    const first = Math.floor((8 * i) / 6);
-    return ((digits[first] << 6) | digits[first + 1]) >> (4 - ((8 * i) % 6));
-  });
-}
-
 // src/frame.js
 
 // The frames of version 2 of the Phoenix protocol.
@@ -243,6 +220,224 @@ function decodeFrame(data) {
   return { join_ref, ref, topic, event, payload: status === undefined ? body : { status, response: body } };
 }
 
+// src/message.js
+
+// What send accepts, and what it keeps of a message.
+
+const maxKey = 128; // bytes
+const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
+const maxDepth = 512; // levels of a JSON payload
+
+export class SendError extends Error {
+  constructor(event, reason, reply) {
+    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
+    this.name = "SendError";
+    this.reason = reason;
+    this.status = reply?.status;
+    this.response = reply?.response;
+  }
+}
+
+function retryError(topic, { event, key, payload }, reason, cancel) {
+  const error = new Error(`send "${event}" in "${topic}" keeps failing: ${reason}; the client keeps trying, and later messages wait`);
+  return Object.assign(error, { name: ("RetryError"), reason, topic, event, payload, key, cancel });
+}
+
+const randomWords = [];
+
+function randomKey() {
+  if (randomWords.length === 0) {
+    const words = new Uint32Array(256);
+    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
+  }
+  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
+}
+
+function checkedMessage(event, key, payload) {
+  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
+  const copy = snapshot(payload);
+  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
+  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
+  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
+  return { event, key, ...copy };
+}
+
+function outgoing(content, login) {
+  const [reply, stored] = [outcome(), outcome()];
+  // A message with a final reply needs no store, and that of a closed client is still written.
+  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
+  return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
+}
+
+function outcome() {
+  const settlers = { resolve() {}, reject() {} };
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  promise.catch(() => {}); // the application need not wait for it
+  return { promise, ...settlers };
+}
+
+function snapshot(payload) {
+  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
+  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
+  const text = JSON.stringify(payload);
+  return { payload: JSON.parse(text), size: text.length };
+}
+
+function checkJSON(value, name, level = 1) {
+  // With the flag u, a whole pair is one character, and does not match.
+  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
+  if (typeof value !== "object" || value === null) return;
+  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
+  for (const [field, item] of Object.entries(value)) {
+    checkJSON(field, name);
+    checkJSON(item, name, level + 1);
+  }
+}
+
+// src/secrets.js
+
+// The errors of WebSocket and fetch can quote the URL or the subprotocol, and both can have a token.
+
+const secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
+
+const redacted = (text) => text.replace(secretParts, "$1[redacted]");
+
+function quotesSecret(value, depth = 0) {
+  if (typeof value === "string") return redacted(value) !== value;
+  if (typeof value !== "object" || value === null || depth > 3) return false;
+  const { message, cause } = Object(value);
+  return [message, cause, ...Object.values(value)].some((field) => quotesSecret(field, depth + 1));
+}
+
+function withoutSecrets(error) {
+  if (!quotesSecret(error)) return error;
+  const { name = "Error", message = error } = Object(error);
+  return Object.assign(new Error(redacted(String(message))), { name });
+}
+
+// src/request.js
+
+// The requests that the package makes to the application's backend: for a token, and for the items of a list.
+
+function urlIn(value) {
+  const url = typeof value === "string" ? value : Object(value).href;
+  return typeof url === "string" && url !== "" ? url : null;
+}
+
+const withoutQuery = (url) => url.split(/[?#]/)[0];
+
+const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
+
+const unseen = (url) => url.replace(/^[^#]*/, (start) => `${start}${start.includes("?") ? "&" : "?"}_=${randomKey()}`);
+
+async function requestFresh(url, options, expected, read) {
+  const name = withoutQuery(url);
+  const { response, text } = await fetchPastCaches(url, options).catch((error) => {
+    const cause = withoutSecrets(error);
+    throw failure(`${name}: ${Object(cause).message ?? cause}`, { cause });
+  });
+  if (!response.ok) throw failure(`${name}: status ${response.status}`, { status: response.status });
+  const value = read(text);
+  if (value !== undefined) return value;
+  const page = /^\s*</.test(text) ? " but HTML, such as a login page" : "";
+  const redirect = response.redirected ? `; it was redirected to ${withoutQuery(response.url)}` : "";
+  throw failure(`${name}: the response is not ${expected}${page}${redirect}`);
+}
+
+async function fetchPastCaches(url, options) {
+  const init = { ...options, cache: ("no-store"), headers: { accept: "application/json, */*;q=0.1" } };
+  const get = async (target) => {
+    const response = await fetch(target, init);
+    return { response, text: await response.text() };
+  };
+  if (globalThis.navigator?.serviceWorker?.controller) return get(unseen(url));
+  const result = await get(url);
+  return Number(result.response.headers.get("age")) > 0 ? get(unseen(url)) : result;
+}
+
+function jsonIn(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+// src/token-source.js
+
+class TokenSource {
+  constructor(getToken, options) {
+    this.url = typeof getToken === "function" ? null : urlIn(getToken);
+    if (typeof getToken !== "function" && !this.url) throw new TypeError(`${options.caller}: getToken must be a function or a URL`);
+    // A token in place of the URL would reach the logs of the backend, and the text of an error.
+    if (/^eyJ[\w-]*\.[\w-]*\./.test(this.url ?? "")) throw new TypeError(`${options.caller}: getToken must be a function or a URL, not the token itself`);
+    this.getToken = getToken;
+    this.options = options;
+    this.usual = options.usual;
+    this.patience = new Patience(longestRequest);
+    this.controller = (null); // of the latest request for the URL
+  }
+
+  async request() {
+    const { caller, onLoggedOut, onRequest, report } = this.options;
+    const controller = this.url ? new AbortController() : null;
+    this.controller = controller;
+    onRequest?.();
+    try {
+      const text = await this.patience.within(this.usual(), `${caller}: getToken`, this.ask(controller?.signal));
+      const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
+      if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
+      return token;
+    } catch (error) {
+      if (controller?.signal.aborted) return ""; // it may have been that of an earlier login
+      controller?.abort();
+      const { status } = Object(error);
+      if (this.url && (status === 401 || status === 403)) onLoggedOut(status);
+      else report(error);
+      return "";
+    }
+  }
+
+  ask(signal) {
+    const { getToken, options: { credentials } } = this;
+    if (typeof getToken === "function") return getToken();
+    return requestFresh(String(this.url), { signal, credentials }, '{"token": "..."} or a token', tokenIn);
+  }
+
+  abort() {
+    this.controller?.abort();
+  }
+}
+
+function tokenIn(body) {
+  const value = jsonIn(body);
+  const token = value === undefined ? body : typeof value === "string" ? value : Object(value).token;
+  return typeof token === "string" && /^\s*[^\s<>{}"]+\s*$/.test(token) ? token : undefined;
+}
+
+// src/base64.js
+
+// Older versions of React Native have neither atob nor btoa.
+
+const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+function toBase64(bytes) {
+  let text = "";
+  for (let bit = 0; bit < 8 * bytes.length; bit += 6) {
+    const pair = (bytes[bit >> 3] << 8) | bytes[(bit >> 3) + 1];
+    text += base64Digits[(pair >> (10 - (bit & 7))) & 63];
+  }
+  return text;
+}
+
+function fromBase64(text) {
+  const digits = Array.from(text.replace(/=+$/, ""), (digit) => base64Digits.indexOf(digit));
+  return Uint8Array.from({ length: (digits.length * 6) >> 3 }, (_, i) => {
+    const first = Math.floor((8 * i) / 6);
+    return ((digits[first] << 6) | digits[first + 1]) >> (4 - ((8 * i) % 6));
+  });
+}
+
 // src/token.js
 
 function claimsOf(token) {
@@ -254,16 +449,9 @@ function claimsOf(token) {
   }
 }
 
-async function requestToken(caller, getToken, patience, usual) {
-  const text = await patience.within(usual, `${caller}: getToken`, getToken());
-  const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
-  if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-  return token;
-}
-
 class Token {
-  constructor(request, onNew) {
-    this.request = request;
+  constructor(source, onNew) {
+    this.source = source;
     this.onNew = onNew;
     this.text = "";
     this.expires = 0; // a time of now
@@ -289,15 +477,19 @@ class Token {
 
   async prepare() {
     if (!this.doubted && !this.expired) return true;
-    return (await this.renew()) || !this.expired;
+    const renewal = this.renew();
+    // A valid token waits only for the usual time. The request continues, because it may have more.
+    const renewed = this.expired ? renewal : within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    return (await renewed) || !this.expired;
   }
 
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.source.abort();
   }
 
   renew() {
-    const renewal = (this.renewal ??= this.request().then((text) => {
+    const renewal = (this.renewal ??= this.source.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
       if (text === "") return false;
@@ -321,12 +513,12 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
 class Authenticator {
   constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    this.patience = new Patience(longestRequest);
-    const request = () => requestToken(caller, getToken, this.patience, owner.wire.timing.timeout).catch((error) => {
-      report(error);
-      return "";
-    });
-    this.token = new Token(request, (text) => guarded(report, () => owner.admission.obtained(text)));
+    const onLoggedOut = () => {
+      this.forget();
+      owner.admission.loginEnded(report);
+    };
+    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    this.token = new Token(this.source, (text) => guarded(report, () => owner.admission.obtained(text)));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
@@ -338,6 +530,10 @@ class Authenticator {
   forget() {
     this.token.forget();
     this.wake();
+  }
+
+  lostConnection() {
+    if (this.source.url) this.token.doubt();
   }
 
   dialed() {
@@ -458,6 +654,7 @@ class OwnCheck {
 
 const userEvent = "skein:user";
 const anotherUser = "another user";
+const loggedOut = "logged out";
 
 function checkedUser(caller, user) {
   if (typeof user === "string" || Number.isSafeInteger(user)) return String(user);
@@ -475,7 +672,7 @@ class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = (null); // the reason for which the latest attempt has failed
     this.reported = (null); // the latest reason since a connection has worked
-    this.foreign = false; // another user was refused, and no connection has worked since; a disconnect keeps the cookie
+    this.foreign = false; // another user was refused or the login has ended, and no connection has worked since; a disconnect keeps the cookie
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
@@ -579,6 +776,15 @@ class Admission {
     this.rejected(reason);
   }
 
+  loginEnded(report) {
+    const { owner, refusal } = this;
+    if (owner.connector.state === "closed") return;
+    if (owner.connector.busy) owner.drop({ reason: loggedOut });
+    else if (refusal !== loggedOut) owner.connector.announce();
+    [this.admitted, this.foreign] = ["", true];
+    this.tell(loggedOut, report);
+  }
+
   waiting() {
     const { current } = this.logins;
     if (this.refusal !== null || current.wasOffline) return;
@@ -587,13 +793,16 @@ class Admission {
   }
 
   rejected(reason) {
-    const { authenticator, report } = this.owner;
+    const { authenticator } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";
     this.foreign ||= reason === anotherUser;
     if (reason === anotherUser) authenticator?.forget();
     else authenticator?.token.doubt();
-    if (outdated) return;
+    if (!outdated) this.tell(reason);
+  }
+
+  tell(reason, report = this.owner.report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;
@@ -984,75 +1193,6 @@ class KeyList {
   }
 }
 
-// src/message.js
-
-// What send accepts, and what it keeps of a message.
-
-const maxKey = 128; // bytes
-const maxBinaryEvent = 255; // bytes; a binary frame has one byte for the length
-const maxDepth = 512; // levels of a JSON payload
-
-export class SendError extends Error {
-  constructor(event, reason, reply) {
-    super(event === null ? `a stored message was not sent: ${reason}` : `send "${event}": ${reason}`);
-    this.name = "SendError";
-    this.reason = reason;
-    this.status = reply?.status;
-    this.response = reply?.response;
-  }
-}
-
-const randomWords = [];
-
-function randomKey() {
-  if (randomWords.length === 0) {
-    const words = new Uint32Array(256);
-    randomWords.push(...(globalThis.crypto?.getRandomValues(words) ?? words.map(() => Math.random() * 2 ** 32)));
-  }
-  return randomWords.splice(-4).map((word) => word.toString(36).padStart(7, "0")).join("");
-}
-
-function checkedMessage(event, key, payload) {
-  if (typeof event !== "string" || event === "" || event.startsWith("phx_")) throw new TypeError('send: the event must be a name that does not begin with "phx_"');
-  const copy = snapshot(payload);
-  for (const [name, value] of Object.entries({ event, key, payload: copy.payload })) checkJSON(value, `send "${event}": the ${name}`);
-  if (typeof key !== "string" || key === "" || utf8(key).length > maxKey) throw new TypeError(`send "${event}": the key must be a string of 1 to ${maxKey} bytes`);
-  if (copy.payload instanceof ArrayBuffer && utf8(event).length > maxBinaryEvent) throw new TypeError(`send "${event}": the event must have at most ${maxBinaryEvent} bytes`);
-  return { event, key, ...copy };
-}
-
-function outgoing(content, login) {
-  const [reply, stored] = [outcome(), outcome()];
-  // A message with a final reply needs no store, and that of a closed client is still written.
-  reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
-  return { ...content, login, reply, stored, refs: [], suspicion: 0 };
-}
-
-function outcome() {
-  const settlers = { resolve() {}, reject() {} };
-  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
-  promise.catch(() => {}); // the application need not wait for it
-  return { promise, ...settlers };
-}
-
-function snapshot(payload) {
-  if (payload instanceof ArrayBuffer) return { payload: payload.slice(0), size: payload.byteLength };
-  if (ArrayBuffer.isView(payload)) return { payload: new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice().buffer, size: payload.byteLength };
-  const text = JSON.stringify(payload);
-  return { payload: JSON.parse(text), size: text.length };
-}
-
-function checkJSON(value, name, level = 1) {
-  // With the flag u, a whole pair is one character, and does not match.
-  if (typeof value === "string" && /[\ud800-\udfff]/u.test(value)) throw new TypeError(`${name} has half a surrogate pair; cut text only between characters`);
-  if (typeof value !== "object" || value === null) return;
-  if (level > maxDepth) throw new TypeError(`${name} has more than ${maxDepth} levels`);
-  for (const [field, item] of Object.entries(value)) {
-    checkJSON(field, name);
-    checkJSON(item, name, level + 1);
-  }
-}
-
 // src/archive.js
 
 class Archive {
@@ -1221,591 +1361,449 @@ async function storedTopics(store, prefix, report, listed) {
   return new Map(runs.map(({ topic, params }) => [topic, Object(params)]));
 }
 
-// src/old-pages.js
+// src/order.js
 
-const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
-const maxPages = 100_000; // a longer range is damaged
+// How a list compares ids, versions and the fields of its items.
 
-async function oldTopics(item) {
-  const list = await item.read();
-  const entries = Array.isArray(list) ? list.filter((entry) => Array.isArray(entry) && entry[0]) : [];
-  return new Map(entries.map(([topic, params]) => [String(topic), Object(params)]));
+function numericOf(value) {
+  if (typeof value === "bigint" || (typeof value === "number" && Number.isFinite(value))) return value;
+  if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return undefined;
+  return value.includes(".") || Number.isSafeInteger(Number(value)) ? Number(value) : BigInt(value);
 }
 
-class OldPages {
-  constructor(store, prefix, topic, owner) {
-    this.topic = topic;
-    this.owner = owner;
-    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, owner.report);
-    this.head = this.item("unsent"); // page 0; its lock, which 0.6.0 takes too, covers all pages
-    this.topics = new Item(store, `${prefix}:topics`, owner.report);
-    this.pages = (new Map()); // the push keys that each page had at the load
-    this.edits = (new Set());
-    this.exists = false; // the store may have keys to remove
-  }
+const ascending = (a, b) => (a < b ? -1 : Number(a > b));
 
-  async readPage(page) {
-    const list = await this.item(page).read();
-    return Array.isArray(list) ? list.filter(Boolean) : [];
-  }
+function byId(a, b) {
+  if (a.number !== undefined && b.number !== undefined) return ascending(a.number, b.number) || ascending(a.id, b.id);
+  return Number(a.number === undefined) - Number(b.number === undefined) || ascending(a.id, b.id);
+}
 
-  async readPages() {
-    const { first, end } = Object(await this.item("pages").read());
-    const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
-    const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
-    return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
-  }
+function byValue(a, b) {
+  const [lacksA, lacksB] = [a === null || a === undefined, b === null || b === undefined];
+  if (lacksA || lacksB) return Number(lacksA) - Number(lacksB);
+  const [x, y] = [numericOf(a), numericOf(b)];
+  return x === undefined || y === undefined ? ascending(a, b) : ascending(x, y);
+}
 
-  async load() {
-    const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
-    this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
-    this.exists = topics.has(this.topic) || pages.length > 1 || pages[0][1].length > 0;
-    return pages.flatMap(([page, list]) => this.slotsOf(page, list));
-  }
+function orderOf(sort) {
+  if (typeof sort === "function") return (a, b) => sort(a.item, b.item) || byId(a, b);
+  const field = sort?.replace(/^-/, "") ?? "id";
+  const sign = sort?.startsWith("-") ? -1 : 1;
+  if (field === "id") return (a, b) => sign * byId(a, b);
+  return (a, b) => sign * byValue(a.item[field], b.item[field]) || byId(a, b);
+}
 
-  slotsOf(page, list) {
-    let left = list.length;
-    return list.map((stored) => ({
-      id: `${this.head.key} ${page} ${stored.key}`,
-      stored: { ...stored, time: -1 },
-      change: (next, replied) => {
-        this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
-        // A long page is rewritten only when a part of it has replies. A duplicate of these does no harm.
-        if (!replied || --left < this.edits.size * pageLength) this.save();
-      },
-    }));
-  }
-
-  save() {
-    if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
-  }
-
-  async applyEdits() {
-    for (const page of new Set([...this.edits].map(({ page }) => page))) {
-      const list = await this.readPage(page);
-      const edits = [...this.edits].filter((edit) => edit.page === page);
-      // A tab with an old client is adding to this page, and a write could erase its next message.
-      const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
-      if (isInUse && edits.every(({ replied }) => replied)) continue;
-      for (const { key, next } of edits) {
-        const i = list.findIndex((stored) => stored.key === key && this.owner.mayTake(stored));
-        if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
-      }
-      await this.item(page).write(list.length > 0 ? list : null);
-      for (const edit of edits) this.edits.delete(edit);
+function merged(sorted, added, compare) {
+  const result = [];
+  let next = 0;
+  for (const element of [...added].sort(compare)) {
+    let [low, high] = [next, sorted.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (compare(sorted[middle], element) < 0) low = middle + 1;
+      else high = middle;
     }
+    while (next < low) result.push(sorted[next++]);
+    result.push(element);
+  }
+  return result.concat(sorted.slice(next));
+}
+
+// src/rows.js
+
+const maxDeletions = 10_000; // that outlast a load which lacks them
+const minGrowth = 10_000; // rows that messages can add to those of a load
+
+const falseTexts = ["0", "f", "false"];
+
+function rowOf(item, source) {
+  const { id, version = null, deleted } = Object(item);
+  if (!(typeof id === "string" && id !== "") && numericOf(id) === undefined) {
+    throw failure(`${source}: an item has no id; give each item the field "id", with a string or a number`);
+  }
+  if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
+    throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
+  }
+  if (version !== null && numericOf(version) === undefined) throw failure(`${source}: the version of item ${id} is not a number`);
+  const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
+  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated: isDeleted && version === null };
+}
+
+class Rows {
+  constructor() {
+    this.all = (new Map()); // the latest change is last
+    this.capacity = minGrowth;
+    this.sorted = ([]);
+    this.added = (new Set()); // since the latest sort
+    this.changed = false; // since then
   }
 
-  tidy() {
-    const { head, topics } = this;
-    if (!this.exists) return;
-    void head.inTurn(() => withLock(head, async () => {
-      await this.applyEdits();
-      if ((await this.readPages()).some(([, list]) => list.length > 0)) return;
-      await this.item("pages").write(null);
-      await topics.run(() => withLock(topics, async () => {
-        const others = await oldTopics(topics);
-        if (others.delete(this.topic)) await topics.write(others.size > 0 ? [...others] : null);
-      }));
-      this.exists = false;
-    }));
+  get isFull() {
+    return this.all.size > this.capacity;
+  }
+
+  isAmbiguous(row) {
+    const known = this.all.get(row.id);
+    return Boolean(known?.undated && row.item && row.version !== undefined && !isOutdated(row, known));
+  }
+
+  put(row) {
+    const known = this.all.get(row.id);
+    if (known && isOutdated(row, known)) return;
+    this.changed ||= Boolean(row.item || known?.item);
+    if (known) {
+      row.version ??= known.version;
+      known.item = null;
+      this.added.delete(known);
+      this.all.delete(row.id);
+    }
+    this.all.set(row.id, row);
+    if (row.item) this.added.add(row);
+  }
+
+  replace(rows) {
+    const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
+    const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
+    // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
+    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)].slice(-maxDeletions);
+    this.all = new Map(deletions.map((row) => [row.id, { ...row, item: null }]));
+    [this.sorted, this.added, this.changed] = [[], new Set(), true];
+    for (const row of rows) this.put(row);
+    this.capacity = this.all.size + Math.max(minGrowth, rows.length);
+  }
+
+  sort(compare, { anew }) {
+    const kept = this.sorted.filter(({ item }) => item);
+    this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);
+    [this.added, this.changed] = [new Set(), false];
   }
 }
 
-// src/device.js
-
-// What a browser reports about its page and its network. Other platforms have none of these events.
-
-function watchDevice(listener) {
-  const scope = globalThis.window ?? globalThis; // a worker has no window
-  const { document } = scope;
-  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
-  const events = [
-    [scope, "online", () => listener.wake(true)],
-    [scope, "pagehide", () => listener.suspend()],
-    [scope, "pageshow", () => listener.wake(false)],
-    [document, "visibilitychange", shown],
-    [document, "resume", shown],
-  ];
-  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
-  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
+function isOutdated({ version }, known) {
+  if (version === undefined || known.version === undefined) return false;
+  return known.item ? version < known.version : version <= known.version;
 }
 
-function pageIsHiding() {
-  return globalThis.window?.event?.type === "pagehide";
+// src/options.js
+
+// Plain JavaScript has no type check, and a mistyped expectedUser would silently turn a protection off.
+
+const ofLoads = ["onLoad", "onGap", "since", "onError"];
+const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
+
+const optionNames = {
+  SkeinClient: ["expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs"],
+  join: [...ofLoads, "params", "onRestore", "storeCursor"],
+  list: ofList,
+  leave: ["discard"],
+  send: ["key", "signal"],
+  resume: ofLoads,
+  persist: ["cursor", "prefix", "onRestore", "onError"],
+  authenticate: ["param", "onError"],
+  follow: ["expectedUser", "since", "onLoad", "onError", "param", "credentials", "fetch"],
+  useChannel: [...ofLoads, "on", "params", "onRestore", "store"],
+  useList: ofList,
+  usePresence: ["params"],
+};
+
+const synonyms = [[/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"], [/order|compar/, "sort"], [/abort/, "signal"]];
+
+const warnings = new Set();
+
+function warnOfUnknown(caller, options) {
+  if (typeof options !== "object" || options === null) return;
+  const known = optionNames[caller];
+  for (const name of Object.keys(options)) {
+    if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
+    warnings.add(`${caller} ${name}`);
+    const meant = likeliest(name.toLowerCase().replace(/[_-]/g, ""), known);
+    const advice = meant ? `did you mean "${meant}"?` : `the options are ${known.join(", ")}`;
+    console.warn(`${caller}: the unknown option "${name}" is ignored; ${advice}`);
+  }
 }
 
-// src/secrets.js
-
-// The errors of WebSocket and fetch can quote the URL or the subprotocol, and both can have a token.
-
-const secretParts = /(\?(?=\S*=)|base64url\.bearer\.phx\.)\S+/g;
-
-const redacted = (text) => text.replace(secretParts, "$1[redacted]");
-
-function quotesSecret(value, depth = 0) {
-  if (typeof value === "string") return redacted(value) !== value;
-  if (typeof value !== "object" || value === null || depth > 3) return false;
-  const { message, cause } = Object(value);
-  return [message, cause, ...Object.values(value)].some((field) => quotesSecret(field, depth + 1));
+function likeliest(name, known) {
+  const candidates = known.map((option) => ({ option, lower: option.toLowerCase(), edits: editsBetween(name, option.toLowerCase()) }));
+  candidates.sort((a, b) => a.edits - b.edits);
+  const isPart = (part, whole) => part.length > 2 && whole.includes(part);
+  const similar = candidates.find(({ lower, edits }) => edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name));
+  return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
 }
 
-function withoutSecrets(error) {
-  if (!quotesSecret(error)) return error;
-  const { name = "Error", message = error } = Object(error);
-  return Object.assign(new Error(redacted(String(message))), { name });
+function editsBetween(a, b) {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) next.push(Math.min(next[j] + 1, row[j + 1] + 1, row[j] + Number(a[i] !== b[j])));
+    row = next;
+  }
+  return row[b.length];
 }
 
-// src/connector.js
+// src/loader.js
 
-class Connector {
-  constructor(line) {
-    this.line = line;
-    this.state = ("closed");
-    this.listeners = (new Set());
-    this.transitions = 0; // a token that arrives after a further one begins no connection
+const longestLoad = 320_000;
+
+class Loader {
+  constructor(reader, name) {
+    this.reader = reader;
+    this.name = name;
+    this.unfinished = false; // the state of the application is incomplete until a call succeeds
+    this.call = (null); // the one that counts, while it runs
+    this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
-    this.hold = new Hold();
-    this.timer = (undefined); // ends with its state
-    this.unwatch = () => {};
+    this.error = (null); // of the latest call, until one succeeds
+    this.patience = new Patience(longestLoad);
+    this.timer = (undefined); // of the call, or before the next
   }
 
-  get busy() {
-    return this.state === "connecting" || this.state === "open";
+  get exists() {
+    return Boolean(this.reader.app[this.name]);
   }
 
-  enter(state) {
-    clearTimeout(this.timer);
-    this.transitions++;
-    if (state === this.state) return;
-    if (this.state === "closed") this.unwatch = watchDevice(this);
-    if (state === "closed") this.unwatch();
-    this.state = state;
-    this.announce();
-  }
-
-  announce() {
-    const { state } = this;
-    for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
-  }
-
-  after(milliseconds, action) {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(action, milliseconds);
-  }
-
-  async start() {
-    if (this.state === "closed") await this.attempt();
-  }
-
-  stop() {
+  start() {
     this.failures = 0;
-    this.enter("closed");
+    void this.attempt();
+  }
+
+  request() {
+    if (this.call) this.again = true;
+    else if (!this.unfinished) this.pause();
+  }
+
+  cancel() {
+    const { call } = this;
+    clearTimeout(this.timer);
+    [this.call, this.again] = [null, false];
+    call?.abort();
+  }
+
+  pause() {
+    this.cancel();
+    this.unfinished = true;
+    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
   }
 
   async attempt() {
-    this.enter("connecting");
-    const { line, transitions } = this;
+    const { reader } = this;
+    this.cancel();
+    if (reader.finished) return;
+    if (reader.foreign()) return this.pause();
+    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
+    const call = { abort: () => controller?.abort() };
+    this.call = call;
+    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
+    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
     try {
-      const preparing = line.prepare();
-      const ready = preparing === true || (await preparing);
-      if (transitions !== this.transitions) return;
-      if (ready) line.dial();
-      else this.fail();
+      const result = reader.app[this.name]?.(controller?.signal);
+      this.unfinished = true;
+      if (isPromise(result)) await result;
+      if (call === this.call) this.succeeded();
+      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
     } catch (error) {
-      this.fail();
-      line.report(withoutSecrets(error));
+      if (call !== this.call) return;
+      this.pause();
+      this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
+      reader.report(error);
     }
+    reader.proceed();
   }
 
-  fail() {
-    if (this.busy) this.wait(this.line.pauseAfter(++this.failures));
+  succeeded() {
+    clearTimeout(this.timer);
+    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
+    this.patience.succeeded();
+    if (this.again) this.pause();
   }
 
-  wait(pause) {
-    this.enter("waiting");
-    this.after(this.hold.extend(pause), () => {
-      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
-      this.line.redial();
+  overdue() {
+    const { reader } = this;
+    const limit = this.patience.limit();
+    if (reader.ordered) {
+      this.patience.timedOut();
+      this.pause();
+    }
+    this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);
+    reader.report(this.error);
+    reader.proceed();
+  }
+}
+
+// src/reader.js
+
+const maxWaiting = 10_000; // messages of one reader; more are a gap
+
+class Reader {
+  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
+    this.topic = topic;
+    this.app = app;
+    this.report = report;
+    this.listenersOf = listenersOf;
+    this.listens = listens;
+    this.held = held;
+    this.foreign = foreign;
+    this.ordered = ordered;
+    this.stored = stored;
+    this.onProgress = onProgress;
+    this.onLoad = new Loader(this, "onLoad");
+    this.loaders = [new Loader(this, "onGap"), this.onLoad];
+
+    this.received = app.since ?? null; // the position of the latest message
+    this.handled = this.received; // that of the latest one that no longer waits
+    this.complete = this.received; // the cursor, while the state is incomplete
+    this.waiting = ([]);
+    this.current = (null); // the message for whose listeners the others wait
+    this.started = this.received !== null; // false until there are messages that can be missed
+    this.placed = false; // it knows where the messages of the channel begin
+    this.doubted = false; // its state may be that of another user, so the next join calls onLoad
+    this.stuck = false; // a listener has failed, and no load has begun since
+    this.finished = false; // no further load begins
+  }
+
+  get incomplete() {
+    return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
+  }
+
+  get loaded() {
+    return this.placed && !this.doubted && !this.loaders.some(({ call, unfinished }) => call || unfinished);
+  }
+
+  get loadError() {
+    return this.loaders.find(({ error }) => error !== null)?.error ?? null;
+  }
+
+  get cursor() {
+    return this.incomplete ? this.complete : this.handled;
+  }
+
+  continueAt(position) {
+    this.received = this.handled = this.complete = position;
+    this.started ||= position !== null;
+  }
+
+  place(continued, position) {
+    if (this.finished) return;
+    const { doubted } = this;
+    [this.placed, this.doubted] = [true, false];
+    const hasHistory = position !== null || this.received !== null;
+    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
+    if (doubted && this.onLoad.exists) this.reload(this.onLoad);
+    this.receive({ position });
+  }
+
+  skipTo(position, { routine } = { routine: false }) {
+    const gap = this.started;
+    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
+    this.started = true;
+    if (loaders.length === 0) {
+      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
+      return this.receive({ position });
+    }
+    [this.complete, this.stuck] = [this.cursor, false];
+    this.received = this.handled = position;
+    this.waiting = []; // the load is newer
+    if (this.current) this.current.position = undefined;
+    for (const loader of loaders) loader.start();
+    this.onProgress();
+  }
+
+  receive(message) {
+    if (!this.placed) return;
+    if (this.waiting.length >= maxWaiting) {
+      this.waiting = [];
+      this.skipTo(this.received);
+    }
+    if (message.position !== undefined) this.received = message.position;
+    this.waiting.push(message);
+    this.proceed();
+  }
+
+  proceed() {
+    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
+      const message = this.waiting.shift();
+      if (!message) break;
+      this.handle(message);
+    }
+    if (this.placed) this.onProgress();
+  }
+
+  handle(message) {
+    const done = () => {
+      this.current = null;
+      if (message.position !== undefined) this.handled = message.position;
+    };
+    this.current = message;
+    const promises = this.callListeners(message);
+    if (!this.ordered || promises.length === 0) return done();
+    void reportIfSlow(this.report, `the listener of "${message.event}" in "${this.topic}"`, Promise.all(promises)).then(() => {
+      done();
+      this.proceed();
     });
   }
 
-  wake(networkChanged) {
-    if (networkChanged) this.failures = 0;
-    if (this.state === "waiting") this.wait(0);
-    if (this.busy) this.line.probe(networkChanged);
-  }
-
-  suspend() {
-    if (this.state === "closed") return;
-    this.wait(longestPause);
-    this.line.suspend();
-  }
-}
-
-// src/login.js
-
-const isBlank = (login) => (labelOf(login) ?? login.mark ?? login.known) === undefined;
-
-const storedGuest = { known: "", guest: true };
-
-class Logins {
-  constructor() {
-    this.expected = (null);
-    this.current = ({});
-    this.active = false; // between connect and disconnect
-    this.over = false; // the next connect begins a new login
-    this.first = this.current; // only its user can be the last one of a store
-    this.getUser = (null); // with identify
-    this.name = (null); // the argument of connect
-  }
-
-  begin() {
-    if (this.over) this.current = {};
-    [this.active, this.over] = [true, false];
-  }
-
-  end() {
-    this.over ||= this.active && this.expected === null;
-    this.active = false;
-  }
-
-  newName() {
-    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
-    return name === null || name === this.current.offered || this.expected !== null ? null : { name, offered: name };
-  }
-
-  learn(facts) {
-    const { current } = this;
-    const differ = (mine, theirs) => mine !== undefined && theirs !== undefined && mine !== theirs;
-    const guessed = !(current.known && facts.known) && differ(current.subject, facts.subject);
-    const changed = guessed || differ(current.known, facts.known) || differ(labelOf(current), facts.name);
-    if (changed) this.replace();
-    Object.assign(this.current, facts);
-    return changed;
-  }
-
-  replace() {
-    this.current.replaced = true;
-    this.current = { offered: this.current.offered };
-  }
-
-  compare(login) {
-    const { current } = this;
-    if (login === current) return "same";
-    if (login === storedGuest && !current.heard) return "undecided";
-    if (login === storedGuest) return current.guest && !current.known && !labelOf(current) ? "same" : "other";
-    if (login.replaced || (login.name ?? current.name) !== (current.name ?? login.name)) return "other";
-    if (login.known !== undefined && current.known !== undefined && (login.known || current.known)) {
-      return login.known === current.known ? "same" : "other";
-    }
-    if (isBlank(current)) return "undecided";
-    if (seemSame(login, current)) return "same";
-    return login.known && !current.heard ? "undecided" : "other";
-  }
-
-  mayShow(login) {
-    const { current } = this;
-    const verdict = this.compare(login);
-    const isNameless = (Boolean(login.known) || login === storedGuest) && (labelOf(login) ?? login.mark ?? labelOf(current)) === undefined;
-    return verdict === "same" || (verdict === "undecided" && isNameless && Boolean(current.wasOffline));
-  }
-}
-
-// src/silence.js
-
-class Silence {
-  constructor(owner) {
-    this.owner = owner;
-    this.patience = new Patience();
-    this.openedAt = 0;
-    this.check = (null); // the ref of that heartbeat, until the next one is due
-  }
-
-  opened() {
-    [this.openedAt, this.check] = [now(), null];
-  }
-
-  timedOut() {
-    if (this.patience.timedOut()) this.report();
-  }
-
-  broken() {
-    if (now() - this.openedAt >= patience && this.patience.failed()) this.report();
-  }
-
-  report() {
-    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
-  }
-
-  heard({ ref }) {
-    if (this.patience.failures > 0) void Promise.resolve().then(() => this.handled(ref));
-  }
-
-  handled(ref) {
-    const { owner } = this;
-    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
-      this.check = null;
-    } else if (this.check === null) {
-      this.check = owner.beat();
-    } else if (this.check === ref) {
-      this.patience.succeeded();
-      if (owner.wire.polls) owner.beat(); // its reply ends the poll that still has the longer limit
-    }
-  }
-}
-
-// src/size.js
-
-// A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
-const guilty = 4;
-const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
-
-class SizeGuard {
-  constructor(channels) {
-    this.channels = channels;
-    this.suspects = (new Set());
-    this.largest = { ref: "", size: 0 }; // on this connection, including plain pushes and joins
-  }
-
-  reset() {
-    this.largest = { ref: "", size: 0 };
-  }
-
-  written(ref, data) {
-    const size = typeof data === "string" ? data.length : data.byteLength;
-    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
-  }
-
-  refused() {
-    this.blame(2);
-  }
-
-  perhapsRefused() {
-    if (this.largest.size > minProxyLimit) this.blame(1);
-  }
-
-  blame(weight) {
-    const { ref } = this.largest;
-    this.reset();
-    for (const { outbox } of this.channels) {
-      const message = outbox.find(ref);
-      if (!message) continue;
-      this.suspects.add(message);
-      message.suspicion += weight;
-      if (message.suspicion >= guilty) outbox.giveUp(message, "message too large");
-    }
-  }
-
-  admits(message) {
-    if (this.suspects.size === 0) return true;
-    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
-    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
-    return !outboxes.some(({ next }) => next && this.suspects.has(next));
-  }
-
-  passed(message) {
-    if (this.suspects.size === 0) return;
-    if (message && this.suspects.delete(message)) message.suspicion = 0;
-    for (const { outbox } of this.channels) outbox.flushSoon();
-  }
-}
-
-// src/connection.js
-
-const closeNormal = 1000;
-const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
-const closeKicked = 1001;
-const closePolicy = 1008;
-const closeTooLarge = 1009;
-const closeForbidden = 4403; // the reason is JSON that says why
-const closeRefused = 4429; // the reason is JSON with the time to wait
-const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
-
-class Connection {
-  constructor(wire) {
-    this.wire = wire;
-    this.connector = new Connector(this);
-    this.channels = (new Set());
-    this.logins = new Logins();
-    this.admission = new Admission(this);
-    this.sizes = new SizeGuard(this.channels);
-    this.authenticator = (null); // with getToken
-    this.listings = (new WeakMap());
-    this.opens = 0;
-    this.report = reporter(undefined);
-    this.onOpen = () => {}; // precedes the joins of each connection
-    this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
-    this.handshakes = new Patience(longestRequest);
-    this.silence = new Silence(this);
-    this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
-  }
-
-  get isOpen() {
-    return this.connector.state === "open";
-  }
-
-  connect() {
-    if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
-    this.logins.begin();
-    guarded(this.report, () => this.author());
-    this.identified();
-    return this.connector.start();
-  }
-
-  disconnect(closing) {
-    this.connector.stop();
-    this.logins.end();
-    this.admission.refusal = this.admission.reported = null;
-    this.authenticator?.forget(); // the next connect may be that of another user
-    this.wire.hangUp(closing);
-  }
-
-  prepare() {
-    const { admission, authenticator } = this;
-    this.replyDue = Infinity;
-    admission.askApp();
-    if (authenticator) return authenticator.token.prepare();
-    admission.credentials = this.wire.credentials();
-    admission.obtained(admission.credentials);
-    return true;
-  }
-
-  dial() {
-    this.expectOpen();
-    this.wire.dial();
-  }
-
-  redial() {
-    guarded(this.report, () => this.wire.redial());
-  }
-
-  pauseAfter(failures) {
-    return guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures)) ?? backoff.reconnectAfterMs(failures);
-  }
-
-  expectOpen() {
-    this.authenticator?.dialed();
-    this.admission.greeted = false;
-    this.connector.enter("connecting");
-    this.replyDue = Infinity;
-    this.expectReply(Math.max(this.handshakes.limit(), this.wire.timing.timeout));
-  }
-
-  expectReply(limit) {
-    this.replyDue = Math.min(this.replyDue, now() + limit);
-    const left = Math.max(this.replyDue - now(), 0);
-    const interval = this.wire.timing.heartbeatIntervalMs;
-    // Heartbeats continue during a long download, or the edge would take the client for idle.
-    if (this.isOpen && left > interval) return this.connector.after(interval, () => this.heartbeat(left - interval));
-    this.connector.after(left, () => {
-      (this.isOpen ? this.silence : this.handshakes).timedOut();
-      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
+  callListeners(message) {
+    const { event, payload, position = this.handled } = message;
+    const before = this.cursor;
+    const fail = (error) => {
+      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
+      this.report(error);
+    };
+    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
+      try {
+        const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
+        return isPromise(result) ? [result.then(null, fail)] : [];
+      } catch (error) {
+        fail(error);
+        return [];
+      }
     });
   }
 
-  opened(announce) {
-    if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
-    this.connector.enter("open");
-    this.handshakes.succeeded();
-    this.silence.opened();
-    this.planHeartbeat();
-    this.sizes.reset();
-    this.authenticator?.token.trust();
-    this.opens++;
-    this.onOpen();
-    announce?.();
-    for (const channel of this.channels) channel.opened();
+  failed(before) {
+    if (!this.incomplete) this.complete = before;
+    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
+    else this.stuck = true;
+    this.onProgress();
   }
 
-  heard(frame) {
-    if (!this.isOpen) return true;
-    this.admission.receive(frame);
-    if (!this.isOpen) return false;
-    this.connector.failures = 0; // not earlier, because a refused connection opens too
-    this.connector.hold.release();
-    if (this.replyDue < Infinity) this.planHeartbeat();
-    this.silence.heard(frame);
-    return true;
+  reload(loader) {
+    this.complete = null; // no cursor describes the state
+    loader.start();
   }
 
-  planHeartbeat() {
-    const { heartbeatIntervalMs } = this.wire.timing;
-    this.replyDue = Infinity;
-    this.connector.after(heartbeatIntervalMs, () => {
-      if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
-    });
+  refresh() {
+    if (this.finished || !this.onLoad.exists) return;
+    if (!this.placed) return void (this.doubted = true);
+    [this.complete, this.stuck] = [this.cursor, false];
+    this.onLoad.start();
+    this.onProgress();
   }
 
-  heartbeat(limit) {
-    this.expectReply(limit);
-    this.silence.check = null;
-    this.beat();
+  forget() {
+    this.interrupt();
+    this.continueAt(null);
+    this.stuck = false;
+    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
   }
 
-  beat() {
-    const ref = this.wire.makeRef();
-    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
-    return ref;
+  interrupt() {
+    [this.placed, this.waiting] = [false, []];
+    for (const loader of this.loaders) loader.cancel();
   }
 
-  probe() {
-    this.authenticator?.wake();
-    this.authenticator?.patience.hurry();
-    if (this.isOpen) this.heartbeat(patience);
-    else this.expectReply(patience);
+  finish() {
+    this.finished = true;
+    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
   }
 
-  suspend() {
-    // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
-    const { current } = this.logins;
-    if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
-    this.wire.hangUp();
-  }
-
-  drop(closing) {
-    this.closed(closing);
-    this.wire.hangUp(closing);
-  }
-
-  closed({ code, reason = "" }) {
-    if (code === closeKicked || code === closeSessionGone) this.authenticator?.forget();
-    if (code === closePolicy) this.authenticator?.token.doubt();
-    if (code === closeTooLarge) this.sizes.refused();
-    if (code === closeRefused) this.refused(parseRefusal(reason));
-    if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
-    if (this.connector.busy) this.admission.refusal = null;
-    this.connector.fail();
-    if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
-  }
-
-  refused(refusal) {
-    this.connector.hold.refused(refusal);
-    this.authenticator?.token.trust(); // a new token would not help, and costs the busy backend a request
-  }
-
-  listingOf(store, report) {
-    const listing = this.listings.get(store) ?? new Listing(this, store, report);
-    this.listings.set(store, listing);
-    return listing;
-  }
-
-  author() {
-    this.admission.askApp();
-    return this.logins.current;
-  }
-
-  identified() {
-    for (const channel of this.channels) channel.identified();
+  close() {
+    this.finished = true;
+    this.interrupt();
   }
 }
 
-function parseRefusal(reason) {
-  try {
-    return JSON.parse(reason);
-  } catch {
-    return null; // a proxy has changed the reason, so the usual backoff applies
-  }
+function gapError(topic) {
+  return Object.assign(new Error(`messages of "${topic}" may be missing; pass onLoad to load them from your backend`), { name: "GapError", topic });
 }
 
 // src/cursor.js
@@ -1883,6 +1881,75 @@ function distance(from, to) {
   return a[1] === b[1] ? parseInt(b[2], 36) - parseInt(a[2], 36) : NaN;
 }
 
+// src/login.js
+
+const isBlank = (login) => (labelOf(login) ?? login.mark ?? login.known) === undefined;
+
+const storedGuest = { known: "", guest: true };
+
+class Logins {
+  constructor() {
+    this.expected = (null);
+    this.current = ({});
+    this.active = false; // between connect and disconnect
+    this.over = false; // the next connect begins a new login
+    this.first = this.current; // only its user can be the last one of a store
+    this.getUser = (null); // with identify
+    this.name = (null); // the argument of connect
+  }
+
+  begin() {
+    if (this.over) this.current = {};
+    [this.active, this.over] = [true, false];
+  }
+
+  end() {
+    this.over ||= this.active && this.expected === null;
+    this.active = false;
+  }
+
+  newName() {
+    const name = this.name ?? (this.getUser && String(this.getUser() ?? ""));
+    return name === null || name === this.current.offered || this.expected !== null ? null : { name, offered: name };
+  }
+
+  learn(facts) {
+    const { current } = this;
+    const differ = (mine, theirs) => mine !== undefined && theirs !== undefined && mine !== theirs;
+    const guessed = !(current.known && facts.known) && differ(current.subject, facts.subject);
+    const changed = guessed || differ(current.known, facts.known) || differ(labelOf(current), facts.name);
+    if (changed) this.replace();
+    Object.assign(this.current, facts);
+    return changed;
+  }
+
+  replace() {
+    this.current.replaced = true;
+    this.current = { offered: this.current.offered };
+  }
+
+  compare(login) {
+    const { current } = this;
+    if (login === current) return "same";
+    if (login === storedGuest && !current.heard) return "undecided";
+    if (login === storedGuest) return current.guest && !current.known && !labelOf(current) ? "same" : "other";
+    if (login.replaced || (login.name ?? current.name) !== (current.name ?? login.name)) return "other";
+    if (login.known !== undefined && current.known !== undefined && (login.known || current.known)) {
+      return login.known === current.known ? "same" : "other";
+    }
+    if (isBlank(current)) return "undecided";
+    if (seemSame(login, current)) return "same";
+    return login.known && !current.heard ? "undecided" : "other";
+  }
+
+  mayShow(login) {
+    const { current } = this;
+    const verdict = this.compare(login);
+    const isNameless = (Boolean(login.known) || login === storedGuest) && (labelOf(login) ?? login.mark ?? labelOf(current)) === undefined;
+    return verdict === "same" || (verdict === "undecided" && isNameless && Boolean(current.wasOffline));
+  }
+}
+
 // src/outbox.js
 
 const maxQueued = 5000; // messages of one channel
@@ -1907,6 +1974,7 @@ class Outbox {
     this.backlog = (new Set()); // the messages that have waited for the latest join
     this.failures = 0; // since the last final reply
     this.pause = (undefined); // before the next round
+    this.postponed = (null); // the message whose failure has begun that pause
     this.watchers = (new Set());
   }
 
@@ -1972,7 +2040,7 @@ class Outbox {
     this.backlog.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
-    if (this.queue.size === 0) this.endPause();
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
     this.owner.connection.sizes.passed(message);
     this.owner.store?.remove(message, replied);
   }
@@ -2023,14 +2091,16 @@ class Outbox {
     this.flush();
   }
 
-  interrupt() {
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
     this.round.clear();
     this.owner.connection.sizes.passed();
   }
 
   endPause() {
     clearTimeout(this.pause);
-    this.pause = undefined;
+    [this.pause, this.postponed] = [undefined, null];
   }
 
   flushSoon() {
@@ -2088,10 +2158,20 @@ class Outbox {
   postpone(message, reply) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
+    this.postponed = message;
     this.pause = setTimeout(() => {
       this.endPause();
       this.flush();
     }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+    const reason = String(reply.response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
 }
 
@@ -2226,6 +2306,7 @@ class ChannelState {
     this.store = (null);
     this.presence = (null);
     this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
+    this.reporterOf = () => connection.report;
 
     this.wanted = false; // the application has asked for the join
     this.deferred = false; // the join waits for the store, or for the first frame
@@ -2234,6 +2315,7 @@ class ChannelState {
     this.hold = new Hold();
     this.timer = (undefined); // of the current join, or before the next
     this.response = (null); // to the latest join that succeeded
+    this.replayMark = -1; // the reply to a later heartbeat follows the missed messages of that join; see Echo
     this.error = (null); // the response to a rejected join, or the payload of phx_close
 
     if (!this.ended) connection.channels.add(this);
@@ -2291,6 +2373,7 @@ class ChannelState {
     this.renewal.joined();
     this.presence?.expectState();
     const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    this.replayMark = continued === null ? -1 : this.connection.echo.sent;
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
     this.outbox.joined();
   }
@@ -2306,6 +2389,7 @@ class ChannelState {
 
   abandon(reason) {
     const { status } = this.wire;
+    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
 
@@ -2336,8 +2420,10 @@ class ChannelState {
   }
 
   failed(reason) {
+    const { connector, isOpen } = this.connection;
     this.error = null;
-    this.outbox.interrupt();
+    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
+    else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
     this.renewal.channelFailed(reason);
   }
 
@@ -2385,6 +2471,1066 @@ class ChannelState {
     for (const reader of this.readers) reader.finish();
     this.outbox.clear("channel closed");
     this.store?.tabs.close();
+  }
+}
+
+// src/device.js
+
+// What a browser reports about its page and its network. Other platforms have none of these events.
+
+function watchDevice(listener) {
+  const scope = globalThis.window ?? globalThis; // a worker has no window
+  const { document } = scope;
+  const shown = () => document?.visibilityState !== "hidden" && listener.wake(false);
+  const events = [
+    [scope, "online", () => listener.wake(true)],
+    [scope, "offline", () => listener.offline()],
+    [scope, "pagehide", () => listener.suspend()],
+    [scope, "pageshow", () => listener.wake(false)],
+    [document, "visibilitychange", shown],
+    [document, "resume", shown],
+  ];
+  for (const [target, name, handle] of events) target?.addEventListener?.(name, handle);
+  return () => events.forEach(([target, name, handle]) => target?.removeEventListener?.(name, handle));
+}
+
+function pageIsHiding() {
+  return globalThis.window?.event?.type === "pagehide";
+}
+
+// src/connector.js
+
+class Connector {
+  constructor(line) {
+    this.line = line;
+    this.state = ("closed");
+    this.listeners = (new Set());
+    this.transitions = 0; // a token that arrives after a further one begins no connection
+    this.failures = 0; // in a row
+    this.hold = new Hold();
+    this.timer = (undefined); // ends with its state
+    this.unwatch = () => {};
+  }
+
+  get busy() {
+    return this.state === "connecting" || this.state === "open";
+  }
+
+  enter(state) {
+    clearTimeout(this.timer);
+    this.transitions++;
+    if (state === this.state) return;
+    if (this.state === "closed") this.unwatch = watchDevice(this);
+    if (state === "closed") this.unwatch();
+    this.state = state;
+    this.announce();
+  }
+
+  announce() {
+    const { state } = this;
+    for (const listener of this.listeners) void Promise.resolve().then(() => this.listeners.has(listener) && listener(state));
+  }
+
+  after(milliseconds, action) {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(action, milliseconds);
+  }
+
+  async start() {
+    if (this.state === "closed") await this.attempt();
+  }
+
+  stop() {
+    this.failures = 0;
+    this.enter("closed");
+  }
+
+  async attempt() {
+    this.enter("connecting");
+    const { line, transitions } = this;
+    try {
+      const preparing = line.prepare();
+      const ready = preparing === true || (await preparing);
+      if (transitions !== this.transitions) return;
+      if (ready) line.dial();
+      else this.fail();
+    } catch (error) {
+      this.fail();
+      line.report(withoutSecrets(error));
+    }
+  }
+
+  fail() {
+    if (this.busy) this.wait(this.line.pauseAfter(++this.failures));
+  }
+
+  wait(pause) {
+    this.enter("waiting");
+    this.after(this.hold.extend(pause), () => {
+      this.wait(longestPause); // phoenix.js makes no attempt while its page is hidden
+      this.line.redial();
+    });
+  }
+
+  wake(networkChanged) {
+    if (networkChanged) this.failures = 0;
+    if (this.state === "waiting") this.wait(0);
+    if (this.busy) this.line.probe(networkChanged);
+  }
+
+  offline() {
+    this.line.offline?.();
+  }
+
+  suspend() {
+    if (this.state === "closed") return;
+    this.wait(longestPause);
+    this.line.suspend();
+  }
+}
+
+// src/echo.js
+
+// An edge pauses a replay while its send queue is half full, and checks again within 200 ms. A reply can pass it then.
+const longReplay = 64 * 2 ** 10; // bytes or characters
+const replayPause = 250;
+const maxRounds = 8; // a busy connection always looks like a long replay
+
+class Echo {
+  constructor(owner) {
+    this.owner = owner;
+    this.sent = 0;
+    this.replied = 0;
+    this.doubted = -1; // the latest heartbeat before the device lost its network or slept
+    this.size = 0; // of the frames since the latest reply
+    this.rounds = 0; // how many further heartbeats may wait for the end of a long replay
+    this.timer = (undefined); // before the next one
+    this.listeners = (new Set());
+  }
+
+  get inDoubt() {
+    return this.replied <= this.doubted;
+  }
+
+  opened() {
+    clearTimeout(this.timer);
+    [this.replied, this.doubted, this.size, this.rounds] = [this.sent, -1, 0, 0];
+  }
+
+  doubt() {
+    this.doubted = this.sent;
+    this.announce();
+  }
+
+  heard({ topic, event, ref }, size) {
+    this.size += size;
+    if (topic !== "phoenix" || event !== "phx_reply" || !(Number(ref) > this.replied)) return;
+    const mayContinue = this.rounds > 0 && this.size >= longReplay;
+    [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
+    if (mayContinue) {
+      this.timer = setTimeout(() => this.owner.isOpen && this.owner.beat(), replayPause);
+    } else {
+      this.replied = Number(ref);
+      this.announce();
+    }
+  }
+
+  request(mark) {
+    if (!this.owner.isOpen || this.replied > mark) return;
+    this.rounds ||= maxRounds;
+    if (this.replied >= this.sent) this.owner.beat();
+  }
+
+  announce() {
+    for (const listener of [...this.listeners]) listener();
+  }
+}
+
+// src/silence.js
+
+class Silence {
+  constructor(owner) {
+    this.owner = owner;
+    this.patience = new Patience();
+    this.openedAt = 0;
+    this.check = (null); // the ref of that heartbeat, until the next one is due
+  }
+
+  opened() {
+    [this.openedAt, this.check] = [now(), null];
+  }
+
+  timedOut() {
+    if (this.patience.timedOut()) this.report();
+  }
+
+  broken() {
+    if (now() - this.openedAt >= patience && this.patience.failed()) this.report();
+  }
+
+  report() {
+    void Promise.resolve(stalledError("connections end before they have caught up")).then(this.owner.report);
+  }
+
+  heard({ ref }) {
+    if (this.patience.failures > 0) void Promise.resolve().then(() => this.handled(ref));
+  }
+
+  handled(ref) {
+    const { owner } = this;
+    if (!owner.isOpen || [...owner.channels].some(({ isBehind }) => isBehind)) {
+      this.check = null;
+    } else if (this.check === null) {
+      this.check = owner.beat();
+    } else if (this.check === ref) {
+      this.patience.succeeded();
+      if (owner.wire.polls) owner.beat(); // its reply ends the poll that still has the longer limit
+    }
+  }
+}
+
+// src/size.js
+
+// A refusal adds 2 to the suspicion of a message, and a long-poll request without a response adds 1.
+const guilty = 4;
+const minProxyLimit = 64 * 2 ** 10; // bytes that every proxy is assumed to allow
+
+class SizeGuard {
+  constructor(channels) {
+    this.channels = channels;
+    this.suspects = (new Set());
+    this.largest = { ref: "", size: 0 }; // on this connection, including plain pushes and joins
+  }
+
+  reset() {
+    this.largest = { ref: "", size: 0 };
+  }
+
+  written(ref, data) {
+    const size = typeof data === "string" ? data.length : data.byteLength;
+    if (size > this.largest.size) this.largest = { ref: ref ?? "", size };
+  }
+
+  refused() {
+    this.blame(2);
+  }
+
+  perhapsRefused() {
+    if (this.largest.size > minProxyLimit) this.blame(1);
+  }
+
+  blame(weight) {
+    const { ref } = this.largest;
+    this.reset();
+    for (const { outbox } of this.channels) {
+      const message = outbox.find(ref);
+      if (!message) continue;
+      this.suspects.add(message);
+      message.suspicion += weight;
+      if (message.suspicion >= guilty) outbox.giveUp(message, "message too large");
+    }
+  }
+
+  admits(message) {
+    if (this.suspects.size === 0) return true;
+    const outboxes = Array.from(this.channels, ({ outbox }) => outbox);
+    if (this.suspects.has(message)) return outboxes.every(({ round }) => round.size === 0);
+    return !outboxes.some(({ next }) => next && this.suspects.has(next));
+  }
+
+  passed(message) {
+    if (this.suspects.size === 0) return;
+    if (message && this.suspects.delete(message)) message.suspicion = 0;
+    for (const { outbox } of this.channels) outbox.flushSoon();
+  }
+}
+
+// src/connection.js
+
+const closeNormal = 1000;
+const closeSessionGone = 3410; // long-poll, which does not say whether a backend has ended the session
+const closeKicked = 1001;
+const closePolicy = 1008;
+const closeTooLarge = 1009;
+const closeForbidden = 4403; // the reason is JSON that says why
+const closeRefused = 4429; // the reason is JSON with the time to wait
+const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
+
+class Connection {
+  constructor(wire) {
+    this.wire = wire;
+    this.connector = new Connector(this);
+    this.channels = (new Set());
+    this.logins = new Logins();
+    this.admission = new Admission(this);
+    this.sizes = new SizeGuard(this.channels);
+    this.authenticator = (null); // with getToken
+    this.listings = (new WeakMap());
+    this.opens = 0;
+    this.report = reporter(undefined);
+    this.onOpen = () => {}; // precedes the joins of each connection
+    this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
+    this.handshakes = new Patience(longestRequest);
+    this.silence = new Silence(this);
+    this.echo = new Echo(this);
+    this.beatDue = Infinity; // the time of the next heartbeat
+    this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
+  }
+
+  get isOpen() {
+    return this.connector.state === "open";
+  }
+
+  connect() {
+    if (!this.logins.active) this.authenticator?.forget(); // a refresh since the disconnect may have been for the previous user
+    this.logins.begin();
+    guarded(this.report, () => this.author());
+    this.identified();
+    return this.connector.start();
+  }
+
+  disconnect(closing) {
+    this.connector.stop();
+    this.logins.end();
+    this.admission.refusal = this.admission.reported = null;
+    this.authenticator?.forget(); // the next connect may be that of another user
+    this.wire.hangUp(closing);
+  }
+
+  prepare() {
+    const { admission, authenticator } = this;
+    this.replyDue = Infinity;
+    admission.askApp();
+    if (authenticator) return authenticator.token.prepare();
+    admission.credentials = this.wire.credentials();
+    admission.obtained(admission.credentials);
+    return true;
+  }
+
+  dial() {
+    this.expectOpen();
+    this.wire.dial();
+  }
+
+  redial() {
+    guarded(this.report, () => this.wire.redial());
+  }
+
+  pauseAfter(failures) {
+    return guarded(this.report, () => this.wire.timing.reconnectAfterMs(failures)) ?? backoff.reconnectAfterMs(failures);
+  }
+
+  expectOpen() {
+    this.authenticator?.dialed();
+    this.admission.greeted = false;
+    this.connector.enter("connecting");
+    this.replyDue = Infinity;
+    this.expectReply(Math.max(this.handshakes.limit(), this.wire.timing.timeout));
+  }
+
+  expectReply(limit) {
+    this.replyDue = Math.min(this.replyDue, now() + limit);
+    const left = Math.max(this.replyDue - now(), 0);
+    const interval = this.wire.timing.heartbeatIntervalMs;
+    // Heartbeats continue during a long download, or the edge would take the client for idle.
+    if (this.isOpen && left > interval) return this.connector.after(interval, () => this.heartbeat(left - interval));
+    this.connector.after(left, () => {
+      (this.isOpen ? this.silence : this.handshakes).timedOut();
+      this.drop({ reason: this.isOpen ? "heartbeat timeout" : "handshake timeout" });
+    });
+  }
+
+  opened(announce) {
+    if (this.authenticator?.expiredInHandshake()) return this.drop({ reason: "token expired" });
+    this.connector.enter("open");
+    this.handshakes.succeeded();
+    this.silence.opened();
+    this.echo.opened();
+    this.planHeartbeat();
+    this.sizes.reset();
+    this.authenticator?.token.trust();
+    this.opens++;
+    this.onOpen();
+    announce?.();
+    for (const channel of this.channels) channel.opened();
+  }
+
+  heard(frame, data) {
+    if (!this.isOpen) return true;
+    this.admission.receive(frame);
+    if (!this.isOpen) return false;
+    this.connector.failures = 0; // not earlier, because a refused connection opens too
+    this.connector.hold.release();
+    if (this.replyDue < Infinity) this.planHeartbeat();
+    this.silence.heard(frame);
+    this.echo.heard(frame, typeof data === "string" ? data.length : data.byteLength);
+    return true;
+  }
+
+  planHeartbeat() {
+    const { heartbeatIntervalMs } = this.wire.timing;
+    this.replyDue = Infinity;
+    this.beatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
+    this.connector.after(heartbeatIntervalMs, () => {
+      if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
+    });
+  }
+
+  heartbeat(limit) {
+    this.expectReply(limit);
+    this.silence.check = null;
+    this.beat();
+  }
+
+  beat() {
+    const ref = this.wire.makeRef();
+    this.echo.sent = Number(ref);
+    this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
+    return ref;
+  }
+
+  offline() {
+    this.echo.doubt();
+  }
+
+  probe() {
+    if (this.isOpen && now() > this.beatDue + patience) this.echo.doubt(); // the device has slept
+    this.authenticator?.wake();
+    this.authenticator?.source.patience.hurry();
+    if (this.isOpen) this.heartbeat(patience);
+    else this.expectReply(patience);
+  }
+
+  suspend() {
+    // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
+    const { current } = this.logins;
+    if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
+    this.wire.hangUp();
+  }
+
+  drop(closing) {
+    this.closed(closing);
+    this.wire.hangUp(closing);
+  }
+
+  closed({ code, reason = "" }) {
+    if (code === closeKicked || code === closeSessionGone) this.authenticator?.forget();
+    if (code === closePolicy) this.authenticator?.token.doubt();
+    if (code === closeTooLarge) this.sizes.refused();
+    if (code === closeRefused) this.refused(parseRefusal(reason));
+    if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
+    if (this.isOpen && (code === undefined || brokenCodes.includes(code))) this.authenticator?.lostConnection();
+    if (this.connector.busy) this.admission.refusal = null;
+    this.connector.fail();
+    if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
+  }
+
+  refused(refusal) {
+    this.connector.hold.refused(refusal);
+    this.authenticator?.token.trust(); // a new token would not help, and costs the busy backend a request
+  }
+
+  listingOf(store, report) {
+    const listing = this.listings.get(store) ?? new Listing(this, store, report);
+    this.listings.set(store, listing);
+    return listing;
+  }
+
+  author() {
+    this.admission.askApp();
+    return this.logins.current;
+  }
+
+  identified() {
+    for (const channel of this.channels) channel.identified();
+  }
+}
+
+function parseRefusal(reason) {
+  try {
+    return JSON.parse(reason);
+  } catch {
+    return null; // a proxy has changed the reason, so the usual backoff applies
+  }
+}
+
+// src/websocket.js
+
+function closeQuietly(conn, code, reason) {
+  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
+  conn.close(code, reason);
+}
+
+const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
+
+class WebSocketWire {
+  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
+    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) throw new TypeError("SkeinClient: the URL must be that of a mount, such as wss://example.com/socket or /socket; put a query into params");
+    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
+    this.url = url;
+    this.params = () => currentParams(params);
+    this.protocols = (() => undefined);
+    this.transport = transport;
+    this.timing = { ...backoff, timeout: patience, heartbeatIntervalMs };
+    this.polls = false;
+    this.conn = (null);
+    this.refs = 0;
+    this.channels = (new Map());
+    this.connection = new Connection(this);
+  }
+
+  credentials() {
+    return credentialsIn(this.params());
+  }
+
+  useToken(current, param) {
+    const { params } = this;
+    if (param) this.params = () => ({ ...params(), [param]: current() });
+    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
+  }
+
+  dial() {
+    const { connection, url, transport = globalThis.WebSocket } = this;
+    if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
+    const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
+    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.admission.params() }).join("&");
+    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
+    this.conn = conn;
+    conn.binaryType = "arraybuffer";
+    conn.onopen = () => connection.opened();
+    conn.onclose = (event) => connection.drop(event);
+    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
+    conn.onmessage = ({ data }) => {
+      const frame = guarded(connection.report, () => decodeFrame(data));
+      if (frame && connection.heard(frame, data)) this.channels.get(frame.topic)?.receive(frame);
+    };
+  }
+
+  redial() {
+    void this.connection.connector.attempt();
+  }
+
+  hangUp() {
+    if (this.conn) closeQuietly(this.conn, closeNormal, "");
+    this.conn = null;
+    for (const { state } of this.channels.values()) state.abandon("connection lost");
+  }
+
+  makeRef() {
+    return String(++this.refs);
+  }
+
+  write(frame) {
+    if (!this.connection.isOpen) return;
+    const data = encodeFrame(frame);
+    this.connection.sizes.written(frame.ref, data);
+    this.conn?.send(data);
+  }
+
+  channel(topic, params) {
+    const channel = new WebSocketChannel(this, topic, params);
+    this.channels.set(topic, channel);
+    return channel.state;
+  }
+}
+
+function queryOf(params, parent) {
+  return Object.entries(params).flatMap(([key, value]) => {
+    const name = parent ? `${parent}[${key}]` : key;
+    if (value === undefined || value === null) return [];
+    return typeof value === "object" ? queryOf(value, name) : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
+  });
+}
+
+class WebSocketChannel {
+  constructor(socket, topic, params) {
+    this.socket = socket;
+    this.topic = topic;
+    this.params = params;
+    this.status = ("waiting");
+    this.joinRef = (null);
+    this.state = new ChannelState(socket.connection, this);
+  }
+
+  join() {
+    const { socket, state } = this;
+    if (!state.beginJoin() || !socket.connection.isOpen) return;
+    this.status = "joining";
+    this.joinRef = socket.makeRef();
+    state.after(state.patience.limit(), () => {
+      state.write("phx_leave", {});
+      this.abandon("timeout");
+      state.joinTimedOut();
+    });
+    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
+  }
+
+  receive(frame) {
+    const { state } = this;
+    const { event, payload, ref, join_ref } = frame;
+    if (join_ref && join_ref !== this.joinRef) return;
+    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
+    if (event === "phx_close") return this.close(payload);
+    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
+    state.receive(frame);
+    if (reply?.status === "ok") {
+      this.status = "joined";
+      state.joined(reply.response);
+    } else if ((reply || event === "phx_error") && !state.ended) {
+      this.status = "waiting";
+      state.pause();
+    }
+    state.onChange();
+  }
+
+  abandon(reason) {
+    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
+    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
+  }
+
+  leave() {
+    if (this.joinRef) this.state.write("phx_leave", {});
+    this.close(null);
+  }
+
+  close(payload) {
+    this.status = "closed";
+    this.socket.channels.delete(this.topic);
+    this.state.closed(payload);
+    this.state.onChange();
+  }
+}
+
+// src/screen.js
+
+class Screen {
+  constructor(topic, options, report, hook) {
+    const { channel } = topic;
+    this.topic = topic;
+    this.channel = channel;
+    this.report = report;
+    this.hook = hook;
+    this.options = options;
+    this.params = () => currentParams(options.params);
+    this.left = false;
+    this.listeners = (new Set());
+    this.observers = (new Set());
+    this.shown = ({}); // to the observers
+    this.reader = new Reader(channel.wire.topic, options, {
+      report,
+      listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
+      listens: hook?.listens ?? (() => this.listeners.size > 0),
+      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
+      foreign: () => channel.connection.admission.foreign,
+      ordered: !hook?.stock,
+      stored: options.storeCursor ?? true,
+      onProgress: () => this.progressed(),
+    });
+    const earlier = hook?.component.login;
+    if (earlier) this.reader.started = true;
+    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
+    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
+  }
+
+  get status() {
+    return this.left ? "closed" : this.channel.wire.status;
+  }
+
+  expectParams(ofChannel) {
+    guarded(this.report, () => {
+      const used = ofChannel();
+      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
+      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
+    });
+  }
+
+  get loadHasChanged() {
+    return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
+  }
+
+  progressed() {
+    this.channel.store?.saveCursor();
+    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+  }
+
+  notify() {
+    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries && !this.loadHasChanged)) return;
+    this.shown = { status, error, entries, loaded, loadError };
+    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
+    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
+    for (const observer of [...this.observers]) callListener(this.report, observer);
+  }
+
+  enqueue(event, payload, options = {}) {
+    const { key = randomKey(), signal } = options;
+    warnOfUnknown("send", options);
+    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
+    message.sender = this;
+    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
+    else this.channel.outbox.add(message, signal);
+    return message;
+  }
+
+  push(event, payload) {
+    const { channel } = this;
+    const content = checkedMessage(event, "unused", payload ?? {});
+    channel.connection.author(); // ends the connection of an earlier user
+    if (this.left || !channel.isJoined) return false;
+    channel.cursor?.expectJump();
+    channel.write(event, content.payload);
+    return true;
+  }
+
+  leave(options = {}) {
+    const { discard = false } = options;
+    warnOfUnknown("leave", options);
+    if (this.left) return;
+    this.left = true;
+    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
+    this.reader.close();
+    this.unwatch?.();
+    this.topic.remove(this);
+    if (!discard) return;
+    this.channel.store?.discard();
+    this.channel.outbox.clear("channel closed");
+  }
+}
+
+function subscribe(set, element) {
+  set.add(element);
+  return () => void set.delete(element);
+}
+
+function handleOf(screen) {
+  const { channel, reader, topic } = screen;
+  return {
+    topic: reader.topic,
+    get state() {
+      return screen.status;
+    },
+    get error() {
+      return screen.left ? null : channel.error;
+    },
+    get response() {
+      return channel.response;
+    },
+    get presence() {
+      return topic.presence.entries;
+    },
+    get cursor() {
+      return reader.cursor;
+    },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
+    },
+    reload: () => reader.refresh(),
+    on(event, listener) {
+      checkFunctions(`on "${event}"`, { listener: listener ?? false });
+      return subscribe(screen.listeners, { event, listener: (listener) });
+    },
+    onChange: (listener) => subscribe(screen.observers, () => listener()),
+    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
+    enqueue(event, payload, options) {
+      const message = screen.enqueue(event, payload, options);
+      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
+      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
+    },
+    push: (event, payload) => screen.push(event, payload),
+    leave: (options) => screen.leave(options),
+  };
+}
+
+// src/list.js
+
+// Listeners wait for further messages, and longer while those keep coming. A hidden tab has no animation frames, but timers.
+const shortestDelay = 10;
+const longestDelay = 250;
+const burstGap = 50; // a message that follows the listeners within this time continues a burst
+
+function checkListOptions(topic, { event, load, sort }) {
+  if (typeof event !== "string" || event === "") throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
+  if (typeof load !== "function" && !urlIn(load)) throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
+  if (!["function", "string"].includes(typeof (sort ?? ""))) throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+}
+
+class LiveList {
+  constructor(connection, options, join) {
+    this.connection = connection;
+    this.options = options;
+    this.rows = new Rows();
+    this.items = ([]);
+    this.sortedBy = options.sort;
+    this.loads = 0;
+    this.hasLoaded = false;
+    this.hasJoined = false;
+    this.interrupted = false; // an attempt to connect or join has failed
+    this.badMessage = (null); // its error, until a load has made up for it
+    this.badSort = (null);
+    this.problem = (null); // the latest one, which keeps its identity
+
+    this.listeners = (new Set());
+    this.timer = (undefined);
+    this.delay = shortestDelay;
+    this.notified = -Infinity;
+
+    this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
+    const { params, onRestore } = options;
+    const { channel, replayMark } = join({ params, onRestore, onError: this.report, storeCursor: false, onLoad: (signal) => this.load(signal) });
+    this.channel = channel;
+    this.channelState = channel.state;
+    this.replayMark = replayMark;
+    const update = () => this.update();
+    channel.on(options.event, (payload) => this.receive(payload));
+    channel.onChange(update);
+    this.subscriptions = [subscribe(connection.connector.listeners, update), subscribe(connection.echo.listeners, update)];
+  }
+
+  async load(signal) {
+    const { load } = this.options;
+    const number = ++this.loads;
+    const url = urlIn(load) ?? "";
+    const items = await (typeof load === "function" ? load((signal)) : requestFresh(url, { signal }, "a JSON array", arrayIn));
+    // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
+    if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
+    const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
+    if (!Array.isArray(items)) throw failure(`${source}: the result is not an array`);
+    this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
+    [this.hasLoaded, this.badMessage] = [true, null];
+    this.notifyLater();
+  }
+
+  receive(payload) {
+    const { channel, rows } = this;
+    const row = this.rowOfMessage(payload);
+    if (rows.isFull && !rows.all.has(row.id)) return; // a load is due, and brings it
+    const ambiguous = rows.isAmbiguous(row);
+    if (!ambiguous) rows.put(row);
+    if ((ambiguous || rows.isFull) && channel.loaded) channel.reload();
+    if (rows.changed) this.notifyLater();
+  }
+
+  rowOfMessage(payload) {
+    try {
+      return rowOf(payload, `"${this.options.event}" in "${this.channel.topic}"`);
+    } catch (error) {
+      this.badMessage ??= error;
+      throw error;
+    }
+  }
+
+  currentItems() {
+    const { rows, options: { sort }, badSort, items } = this;
+    const { changed } = rows;
+    if (!changed && sort === this.sortedBy) return items;
+    try {
+      rows.sort(orderOf(sort), { anew: sort !== this.sortedBy || badSort !== null });
+      this.badSort = null;
+    } catch (error) {
+      rows.sort(byId, { anew: true });
+      this.badSort ??= failure(`sort of "${this.channel.topic}": ${Object(error).message ?? error}`, { cause: error });
+      if (badSort === null) void Promise.resolve(this.badSort).then(this.report);
+    }
+    this.sortedBy = sort;
+    const sorted = rows.sorted.map(({ item }) => item);
+    if (changed || sorted.some((item, i) => item !== items[i])) this.items = sorted;
+    return this.items;
+  }
+
+  cause() {
+    const { channel, connection, hasLoaded } = this;
+    const { admission, connector, echo } = connection;
+    if (channel.state === "closed") return channel.error?.reason ? channel.error : "channel closed";
+    if (admission.refusal !== null) return admission.refusal;
+    if (channel.error && connection.isOpen) return channel.error.reason ? channel.error : "rejected";
+    if (channel.state !== "joined" || !connection.isOpen) return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+    if (echo.inDoubt) return "not connected";
+    if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? "catching up" : null);
+    if (echo.replied <= this.replayMark()) return "catching up";
+    this.currentItems();
+    return this.badSort;
+  }
+
+  get error() {
+    const cause = this.cause();
+    if (cause === null) return null;
+    const fields = typeof cause === "object" ? Object(cause) : {};
+    const reason = String(fields.reason || fields.message || cause);
+    if (reason === this.problem?.reason) return this.problem;
+    this.problem = reason === fields.reason ? fields : { reason, ...(reason !== cause && { cause }) };
+    return this.problem;
+  }
+
+  get status() {
+    if (!this.hasLoaded) return "loading";
+    return this.cause() === null ? "current" : "stale";
+  }
+
+  update() {
+    const { channel, connection, channelState } = this;
+    const { state, response } = channel;
+    if (this.hasJoined && response === null) this.forgetUser();
+    this.interrupted ||= connection.connector.state === "waiting" || (state === "waiting" && channelState !== "waiting");
+    [this.channelState, this.hasJoined] = [state, response !== null];
+    if (state === "joined") connection.echo.request(this.replayMark());
+    if (state === "closed") for (const end of this.subscriptions) end();
+    this.notifySoon(); // a page that the user leaves runs no further timer
+  }
+
+  forgetUser() {
+    [this.rows, this.items, this.hasLoaded] = [new Rows(), [], false];
+    this.loads++;
+  }
+
+  notifySoon() {
+    void Promise.resolve().then(() => this.notify({ statusOnly: true }));
+  }
+
+  notifyLater() {
+    if (this.timer !== undefined) return;
+    this.delay = now() - this.notified < burstGap ? Math.min(2 * this.delay, longestDelay) : shortestDelay;
+    this.timer = setTimeout(() => {
+      this.timer = undefined;
+      this.notify({ statusOnly: false });
+      this.notified = now();
+    }, this.delay);
+  }
+
+  notify({ statusOnly }) {
+    for (const entry of [...this.listeners]) {
+      const { status, error } = this;
+      if (!this.listeners.has(entry)) continue;
+      if (status === entry.seen[0] && error === entry.seen[1] && (statusOnly || this.currentItems() === entry.seen[2])) continue;
+      entry.seen = [status, error, this.currentItems()];
+      callListener(this.report, entry.listener);
+    }
+  }
+
+  leave(options) {
+    this.listeners.clear();
+    clearTimeout(this.timer);
+    this.channel.leave(options);
+    this.update();
+  }
+}
+
+function arrayIn(text) {
+  const value = jsonIn(text);
+  return Array.isArray(value) ? value : undefined;
+}
+
+function handleOfList(list) {
+  return {
+    channel: list.channel,
+    get items() {
+      return list.currentItems();
+    },
+    get status() {
+      return list.status;
+    },
+    get error() {
+      return list.error;
+    },
+    onChange(listener) {
+      if (typeof listener !== "function") throw new TypeError("onChange: the listener must be a function");
+      list.notifySoon();
+      return subscribe(list.listeners, { listener, seen: [] });
+    },
+    leave: (options) => list.leave(options),
+  };
+}
+
+// src/old-pages.js
+
+const pageLength = 16; // messages; only page 0 of 0.4.0 is longer
+const maxPages = 100_000; // a longer range is damaged
+
+async function oldTopics(item) {
+  const list = await item.read();
+  const entries = Array.isArray(list) ? list.filter((entry) => Array.isArray(entry) && entry[0]) : [];
+  return new Map(entries.map(([topic, params]) => [String(topic), Object(params)]));
+}
+
+class OldPages {
+  constructor(store, prefix, topic, owner) {
+    this.topic = topic;
+    this.owner = owner;
+    this.item = (name) => new Item(store, `${prefix}:${name}:${topic}`, owner.report);
+    this.head = this.item("unsent"); // page 0; its lock, which 0.6.0 takes too, covers all pages
+    this.topics = new Item(store, `${prefix}:topics`, owner.report);
+    this.pages = (new Map()); // the push keys that each page had at the load
+    this.edits = (new Set());
+    this.exists = false; // the store may have keys to remove
+  }
+
+  async readPage(page) {
+    const list = await this.item(page).read();
+    return Array.isArray(list) ? list.filter(Boolean) : [];
+  }
+
+  async readPages() {
+    const { first, end } = Object(await this.item("pages").read());
+    const length = Number.isSafeInteger(first) && first > 0 && end - first <= maxPages ? end - first : 0;
+    const pages = ["unsent", ...Array.from({ length }, (_, i) => `page:${first + i}`)];
+    return Promise.all(pages.map(async (page) => [page, await this.readPage(page)]));
+  }
+
+  async load() {
+    const [pages, topics] = await this.head.run(() => Promise.all([this.readPages(), oldTopics(this.topics)]));
+    this.pages = new Map(pages.map(([page, list]) => [page, new Set(list.map(({ key }) => key))]));
+    this.exists = topics.has(this.topic) || pages.length > 1 || pages[0][1].length > 0;
+    return pages.flatMap(([page, list]) => this.slotsOf(page, list));
+  }
+
+  slotsOf(page, list) {
+    let left = list.length;
+    return list.map((stored) => ({
+      id: `${this.head.key} ${page} ${stored.key}`,
+      stored: { ...stored, time: -1 },
+      change: (next, replied) => {
+        this.edits.add({ page, key: stored.key, next: next && { user: next.user, known: next.known }, replied });
+        // A long page is rewritten only when a part of it has replies. A duplicate of these does no harm.
+        if (!replied || --left < this.edits.size * pageLength) this.save();
+      },
+    }));
+  }
+
+  save() {
+    if (this.edits.size > 0) this.head.plan(() => withLock(this.head, () => this.applyEdits()));
+  }
+
+  async applyEdits() {
+    for (const page of new Set([...this.edits].map(({ page }) => page))) {
+      const list = await this.readPage(page);
+      const edits = [...this.edits].filter((edit) => edit.page === page);
+      // A tab with an old client is adding to this page, and a write could erase its next message.
+      const isInUse = list.some(({ key }) => !this.pages.get(page)?.has(key));
+      if (isInUse && edits.every(({ replied }) => replied)) continue;
+      for (const { key, next } of edits) {
+        const i = list.findIndex((stored) => stored.key === key && this.owner.mayTake(stored));
+        if (i >= 0) list.splice(i, 1, ...(next ? [{ ...list[i], ...next }] : []));
+      }
+      await this.item(page).write(list.length > 0 ? list : null);
+      for (const edit of edits) this.edits.delete(edit);
+    }
+  }
+
+  tidy() {
+    const { head, topics } = this;
+    if (!this.exists) return;
+    void head.inTurn(() => withLock(head, async () => {
+      await this.applyEdits();
+      if ((await this.readPages()).some(([, list]) => list.length > 0)) return;
+      await this.item("pages").write(null);
+      await topics.run(() => withLock(topics, async () => {
+        const others = await oldTopics(topics);
+        if (others.delete(this.topic)) await topics.write(others.size > 0 ? [...others] : null);
+      }));
+      this.exists = false;
+    }));
   }
 }
 
@@ -2481,153 +3627,6 @@ class PhoenixChannel {
 
   leave() {
     this.channel.leave();
-  }
-}
-
-// src/websocket.js
-
-function closeQuietly(conn, code, reason) {
-  conn.onopen = conn.onerror = conn.onmessage = conn.onclose = () => {};
-  conn.close(code, reason);
-}
-
-const currentParams = (params) => ({ ...(typeof params === "function" ? params() : params) });
-
-class WebSocketWire {
-  constructor(url, { params, transport, heartbeatIntervalMs = 30_000 }) {
-    if (!/^((ws|http)s?:\/)?\/[^?#]*$/.test(url)) throw new TypeError("SkeinClient: the URL must be that of a mount, such as wss://example.com/socket or /socket; put a query into params");
-    if (!(heartbeatIntervalMs > 0)) throw new TypeError("SkeinClient: heartbeatIntervalMs must be a positive number");
-    this.url = url;
-    this.params = () => currentParams(params);
-    this.protocols = (() => undefined);
-    this.transport = transport;
-    this.timing = { ...backoff, timeout: patience, heartbeatIntervalMs };
-    this.polls = false;
-    this.conn = (null);
-    this.refs = 0;
-    this.channels = (new Map());
-    this.connection = new Connection(this);
-  }
-
-  credentials() {
-    return credentialsIn(this.params());
-  }
-
-  useToken(current, param) {
-    const { params } = this;
-    if (param) this.params = () => ({ ...params(), [param]: current() });
-    else this.protocols = () => ["phoenix", `base64url.bearer.phx.${toBase64(bytesOf(current()))}`];
-  }
-
-  dial() {
-    const { connection, url, transport = globalThis.WebSocket } = this;
-    if (!transport) throw new TypeError('SkeinClient: this platform has no WebSocket; pass the class of the package "ws" as the option transport');
-    const mount = (url.startsWith("/") ? new URL(url, location.href).href : url).replace(/^http/, "ws").replace(/\/$/, "");
-    const query = queryOf({ ...this.params(), vsn: "2.0.0", ...connection.admission.params() }).join("&");
-    const conn = (new transport(`${mount}/websocket?${query}`, this.protocols()));
-    this.conn = conn;
-    conn.binaryType = "arraybuffer";
-    conn.onopen = () => connection.opened();
-    conn.onclose = (event) => connection.drop(event);
-    conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
-    conn.onmessage = ({ data }) => {
-      const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame && connection.heard(frame)) this.channels.get(frame.topic)?.receive(frame);
-    };
-  }
-
-  redial() {
-    void this.connection.connector.attempt();
-  }
-
-  hangUp() {
-    if (this.conn) closeQuietly(this.conn, closeNormal, "");
-    this.conn = null;
-    for (const { state } of this.channels.values()) state.abandon("connection lost");
-  }
-
-  makeRef() {
-    return String(++this.refs);
-  }
-
-  write(frame) {
-    if (!this.connection.isOpen) return;
-    const data = encodeFrame(frame);
-    this.connection.sizes.written(frame.ref, data);
-    this.conn?.send(data);
-  }
-
-  channel(topic, params) {
-    const channel = new WebSocketChannel(this, topic, params);
-    this.channels.set(topic, channel);
-    return channel.state;
-  }
-}
-
-function queryOf(params, parent) {
-  return Object.entries(params).flatMap(([key, value]) => {
-    const name = parent ? `${parent}[${key}]` : key;
-    if (value === undefined || value === null) return [];
-    return typeof value === "object" ? queryOf(value, name) : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`;
-  });
-}
-
-class WebSocketChannel {
-  constructor(socket, topic, params) {
-    this.socket = socket;
-    this.topic = topic;
-    this.params = params;
-    this.status = ("waiting");
-    this.joinRef = (null);
-    this.state = new ChannelState(socket.connection, this);
-  }
-
-  join() {
-    const { socket, state } = this;
-    if (!state.beginJoin() || !socket.connection.isOpen) return;
-    this.status = "joining";
-    this.joinRef = socket.makeRef();
-    state.after(state.patience.limit(), () => {
-      state.write("phx_leave", {});
-      this.abandon("timeout");
-      state.joinTimedOut();
-    });
-    state.write("phx_join", { ...this.params(), ...state.joinParams() }, this.joinRef);
-  }
-
-  receive(frame) {
-    const { state } = this;
-    const { event, payload, ref, join_ref } = frame;
-    if (join_ref && join_ref !== this.joinRef) return;
-    const reply = event === "phx_reply" && ref === this.joinRef && this.status === "joining" ? Object(payload) : null;
-    if (event === "phx_close") return this.close(payload);
-    if (this.status !== "joined" && !reply && event !== "phx_error" && !namesUser(frame)) return;
-    state.receive(frame);
-    if (reply?.status === "ok") {
-      this.status = "joined";
-      state.joined(reply.response);
-    } else if ((reply || event === "phx_error") && !state.ended) {
-      this.status = "waiting";
-      state.pause();
-    }
-    state.onChange();
-  }
-
-  abandon(reason) {
-    if (this.status === "joining") this.joinRef = null; // the phx_close of this join must not close the channel
-    this.receive({ topic: this.topic, event: "phx_error", payload: { reason }, ref: null, join_ref: null });
-  }
-
-  leave() {
-    if (this.joinRef) this.state.write("phx_leave", {});
-    this.close(null);
-  }
-
-  close(payload) {
-    this.status = "closed";
-    this.socket.channels.delete(this.topic);
-    this.state.closed(payload);
-    this.state.onChange();
   }
 }
 
@@ -2734,7 +3733,7 @@ class PhoenixSocket {
       this.watchPolls(socket.conn);
     };
     socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame) && callback(frame));
+    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame, data) && callback(frame));
     socket.onConnClose = (event) => {
       // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
       if (event?.code === closeForbidden) for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);
@@ -2887,374 +3886,6 @@ function whenClosed(conn, callback) {
     clearTimeout(timer);
     conn.onclose = () => {};
     callback();
-  };
-}
-
-// src/loader.js
-
-const longestLoad = 320_000;
-
-class Loader {
-  constructor(reader, name) {
-    this.reader = reader;
-    this.name = name;
-    this.unfinished = false; // the state of the application is incomplete until a call succeeds
-    this.call = (null); // the one that counts, while it runs
-    this.again = false; // that call began too early to complete the state
-    this.failures = 0; // in a row
-    this.patience = new Patience(longestLoad);
-    this.timer = (undefined); // of the call, or before the next
-  }
-
-  get exists() {
-    return Boolean(this.reader.app[this.name]);
-  }
-
-  start() {
-    this.failures = 0;
-    void this.attempt();
-  }
-
-  request() {
-    if (this.call) this.again = true;
-    else if (!this.unfinished) this.pause();
-  }
-
-  cancel() {
-    const { call } = this;
-    clearTimeout(this.timer);
-    [this.call, this.again] = [null, false];
-    call?.abort();
-  }
-
-  pause() {
-    this.cancel();
-    this.unfinished = true;
-    if (!this.reader.finished) this.timer = setTimeout(() => this.attempt(), backoff.rejoinAfterMs(++this.failures));
-  }
-
-  async attempt() {
-    const { reader } = this;
-    this.cancel();
-    if (reader.finished) return;
-    if (reader.foreign()) return this.pause();
-    const controller = globalThis.AbortController && new AbortController(); // it is no part of the language
-    const call = { abort: () => controller?.abort() };
-    this.call = call;
-    this.unfinished ||= reader.ordered; // otherwise a function that loads at once may read the new cursor
-    this.timer = setTimeout(() => this.overdue(), this.patience.limit());
-    try {
-      const result = reader.app[this.name]?.(controller?.signal);
-      this.unfinished = true;
-      if (isPromise(result)) await result;
-      if (call === this.call) this.succeeded();
-      else if (!this.unfinished) reader.reload(this); // the outdated result may have replaced newer state
-    } catch (error) {
-      if (call !== this.call) return;
-      this.pause();
-      reader.report(error);
-    }
-    reader.proceed();
-  }
-
-  succeeded() {
-    clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures] = [null, false, 0];
-    this.patience.succeeded();
-    if (this.again) this.pause();
-  }
-
-  overdue() {
-    const { reader } = this;
-    const limit = this.patience.limit();
-    if (reader.ordered) {
-      this.patience.timedOut();
-      this.pause();
-    }
-    reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));
-    reader.proceed();
-  }
-}
-
-// src/reader.js
-
-const maxWaiting = 10_000; // messages of one reader; more are a gap
-
-class Reader {
-  constructor(topic, app, { report, listenersOf = () => [], listens = () => true, held = () => false, foreign = () => false, ordered = false, stored = false, onProgress = () => {} }) {
-    this.topic = topic;
-    this.app = app;
-    this.report = report;
-    this.listenersOf = listenersOf;
-    this.listens = listens;
-    this.held = held;
-    this.foreign = foreign;
-    this.ordered = ordered;
-    this.stored = stored;
-    this.onProgress = onProgress;
-    this.onLoad = new Loader(this, "onLoad");
-    this.loaders = [new Loader(this, "onGap"), this.onLoad];
-
-    this.received = app.since ?? null; // the position of the latest message
-    this.handled = this.received; // that of the latest one that no longer waits
-    this.complete = this.received; // the cursor, while the state is incomplete
-    this.waiting = ([]);
-    this.current = (null); // the message for whose listeners the others wait
-    this.started = this.received !== null; // false until there are messages that can be missed
-    this.placed = false; // it knows where the messages of the channel begin
-    this.doubted = false; // its state may be that of another user, so the next join calls onLoad
-    this.stuck = false; // a listener has failed, and no load has begun since
-    this.finished = false; // no further load begins
-  }
-
-  get incomplete() {
-    return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
-  }
-
-  get cursor() {
-    return this.incomplete ? this.complete : this.handled;
-  }
-
-  continueAt(position) {
-    this.received = this.handled = this.complete = position;
-    this.started ||= position !== null;
-  }
-
-  place(continued, position) {
-    if (this.finished) return;
-    const { doubted } = this;
-    [this.placed, this.doubted] = [true, false];
-    const hasHistory = position !== null || this.received !== null;
-    if (continued === null || continued !== this.received) return this.skipTo(position, { routine: !hasHistory });
-    if (doubted && this.onLoad.exists) this.reload(this.onLoad);
-    this.receive({ position });
-  }
-
-  skipTo(position, { routine } = { routine: false }) {
-    const gap = this.started;
-    const loaders = this.loaders.filter(({ exists, name }) => exists && (gap || name === "onLoad"));
-    this.started = true;
-    if (loaders.length === 0) {
-      if (gap && !routine && this.listens()) this.report(gapError(this.topic));
-      return this.receive({ position });
-    }
-    [this.complete, this.stuck] = [this.cursor, false];
-    this.received = this.handled = position;
-    this.waiting = []; // the load is newer
-    if (this.current) this.current.position = undefined;
-    for (const loader of loaders) loader.start();
-    this.onProgress();
-  }
-
-  receive(message) {
-    if (!this.placed) return;
-    if (this.waiting.length >= maxWaiting) {
-      this.waiting = [];
-      this.skipTo(this.received);
-    }
-    if (message.position !== undefined) this.received = message.position;
-    this.waiting.push(message);
-    this.proceed();
-  }
-
-  proceed() {
-    while (this.placed && !this.current && !this.held() && !(this.ordered && this.loaders.some(({ call }) => call))) {
-      const message = this.waiting.shift();
-      if (!message) break;
-      this.handle(message);
-    }
-    if (this.placed) this.onProgress();
-  }
-
-  handle(message) {
-    const done = () => {
-      this.current = null;
-      if (message.position !== undefined) this.handled = message.position;
-    };
-    this.current = message;
-    const promises = this.callListeners(message);
-    if (!this.ordered || promises.length === 0) return done();
-    void reportIfSlow(this.report, `the listener of "${message.event}" in "${this.topic}"`, Promise.all(promises)).then(() => {
-      done();
-      this.proceed();
-    });
-  }
-
-  callListeners(message) {
-    const { event, payload, position = this.handled } = message;
-    const before = this.cursor;
-    const fail = (error) => {
-      this.failed(this.ordered ? this.cursor : before); // without order, the cursor has not waited for a promise
-      this.report(error);
-    };
-    return (event === undefined ? [] : this.listenersOf(event)).flatMap((listener) => {
-      try {
-        const result = this.placed && listener(payload, this.incomplete ? this.complete : position);
-        return isPromise(result) ? [result.then(null, fail)] : [];
-      } catch (error) {
-        fail(error);
-        return [];
-      }
-    });
-  }
-
-  failed(before) {
-    if (!this.incomplete) this.complete = before;
-    if (this.onLoad.exists) this.onLoad.request(); // not onGap, in which a page may reload itself
-    else this.stuck = true;
-    this.onProgress();
-  }
-
-  reload(loader) {
-    this.complete = null; // no cursor describes the state
-    loader.start();
-  }
-
-  forget() {
-    this.interrupt();
-    this.continueAt(null);
-    this.stuck = false;
-    if (this.current) this.current.position = undefined; // its listener still runs, and no later message may overtake it
-  }
-
-  interrupt() {
-    [this.placed, this.waiting] = [false, []];
-    for (const loader of this.loaders) loader.cancel();
-  }
-
-  finish() {
-    this.finished = true;
-    for (const loader of this.loaders) if (!loader.call || !this.ordered) clearTimeout(loader.timer);
-  }
-
-  close() {
-    this.finished = true;
-    this.interrupt();
-  }
-}
-
-function gapError(topic) {
-  return Object.assign(new Error(`messages of "${topic}" may be missing; pass onLoad to load them from your backend`), { name: "GapError", topic });
-}
-
-// src/screen.js
-
-class Screen {
-  constructor(topic, options, report, hook) {
-    const { channel } = topic;
-    this.topic = topic;
-    this.channel = channel;
-    this.report = report;
-    this.hook = hook;
-    this.params = () => currentParams(options.params);
-    this.left = false;
-    this.listeners = (new Set());
-    this.observers = (new Set());
-    this.shown = ({}); // to the observers
-    this.reader = new Reader(channel.wire.topic, options, {
-      report,
-      listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
-      listens: hook?.listens ?? (() => this.listeners.size > 0),
-      held: () => !channel.ended && channel.connection.logins.compare(channel.login) === "undecided",
-      foreign: () => channel.connection.admission.foreign,
-      ordered: !hook?.stock,
-      stored: options.storeCursor ?? true,
-      onProgress: () => channel.store?.saveCursor(),
-    });
-    const earlier = hook?.component.login;
-    if (earlier) this.reader.started = true;
-    if (earlier && channel.connection.logins.compare(earlier) !== "same") this.reader.forget();
-    this.unwatch = options.onRestore && channel.outbox.watch(options.onRestore, report, { queued: !hook?.stock });
-  }
-
-  get status() {
-    return this.left ? "closed" : this.channel.wire.status;
-  }
-
-  expectParams(ofChannel) {
-    guarded(this.report, () => {
-      const used = ofChannel();
-      const [name] = Object.entries(this.params()).find(([key, value]) => JSON.stringify(value) !== JSON.stringify(used[key])) ?? [];
-      if (name !== undefined) throw new Error(`join "${this.reader.topic}": the channel is open with other params, so "${name}" is ignored; leave its other screens first`);
-    });
-  }
-
-  notify() {
-    const { status, shown, channel: { error }, topic: { presence: { entries } } } = this;
-    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries)) return;
-    this.shown = { status, error, entries };
-    const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
-    if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
-    for (const observer of [...this.observers]) callListener(this.report, observer);
-  }
-
-  enqueue(event, payload, { key = randomKey(), signal } = {}) {
-    const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
-    if (this.left) message.reply.reject(new SendError(event, "channel closed"));
-    else this.channel.outbox.add(message, signal);
-    return message;
-  }
-
-  push(event, payload) {
-    const { channel } = this;
-    const content = checkedMessage(event, "unused", payload ?? {});
-    channel.connection.author(); // ends the connection of an earlier user
-    if (this.left || !channel.isJoined) return false;
-    channel.cursor?.expectJump();
-    channel.write(event, content.payload);
-    return true;
-  }
-
-  leave({ discard = false } = {}) {
-    if (this.left) return;
-    this.left = true;
-    if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
-    this.reader.close();
-    this.unwatch?.();
-    this.topic.remove(this);
-    if (!discard) return;
-    this.channel.store?.discard();
-    this.channel.outbox.clear("channel closed");
-  }
-}
-
-function subscribe(set, element) {
-  set.add(element);
-  return () => void set.delete(element);
-}
-
-function handleOf(screen) {
-  const { channel, reader, topic } = screen;
-  return {
-    topic: reader.topic,
-    get state() {
-      return screen.status;
-    },
-    get error() {
-      return screen.left ? null : channel.error;
-    },
-    get response() {
-      return channel.response;
-    },
-    get presence() {
-      return topic.presence.entries;
-    },
-    get cursor() {
-      return reader.cursor;
-    },
-    on(event, listener) {
-      checkFunctions(`on "${event}"`, { listener: listener ?? false });
-      return subscribe(screen.listeners, { event, listener: (listener) });
-    },
-    onChange: (listener) => subscribe(screen.observers, () => listener()),
-    send: async (event, payload, options) => screen.enqueue(event, payload, options).reply.promise,
-    enqueue(event, payload, options) {
-      const message = screen.enqueue(event, payload, options);
-      if (!channel.store && channel.outbox.queue.has(message)) message.stored.resolve(undefined);
-      return { key: message.key, stored: message.stored.promise, response: message.reply.promise, cancel: () => channel.outbox.cancel(message) };
-    },
-    push: (event, payload) => screen.push(event, payload),
-    leave: (options) => screen.leave(options),
   };
 }
 
@@ -3689,6 +4320,12 @@ class SharedTopic {
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
     this.presence = this.channel.presence = new PresenceList();
     this.channel.onChange = () => this.changed();
+    this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
+  }
+
+  reporterOf(sender) {
+    const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
+    return screen?.report ?? this.channel.connection.report;
   }
 
   params() {
@@ -3785,6 +4422,7 @@ export class SkeinClient {
     this.networkAvailable = () => connector.wake(true);
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
+    this.list = client.list.bind(client);
     this.close = client.close.bind(client);
   }
 }
@@ -3792,7 +4430,8 @@ export class SkeinClient {
 class Client {
   constructor(url, options) {
     const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
-    checkFunctions("SkeinClient", { getToken, onError, transport });
+    warnOfUnknown("SkeinClient", options);
+    checkFunctions("SkeinClient", { onError, transport });
     if (store) checkStore("SkeinClient", store);
     this.connection = wireFor(url, options).connection;
     this.store = store;
@@ -3845,6 +4484,7 @@ class Client {
 
   join(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
+    warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
     if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
     checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
@@ -3859,6 +4499,19 @@ class Client {
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
     return handleOf(screen);
+  }
+
+  list(name, options, hook) {
+    warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
+    checkListOptions(name, options ?? {});
+    checkFunctions(`list "${name}"`, { onError: options.onError });
+    const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
+      const channel = this.join(name, joinOptions, hook);
+      const state = this.topics.get(name)?.channel;
+      return { channel, replayMark: () => state?.replayMark ?? -1 };
+    });
+    hook?.onList?.(() => list.notify({ statusOnly: false }));
+    return handleOfList(list);
   }
 
   open(name) {
@@ -4020,6 +4673,12 @@ export function follow(url, getToken, listeners, options = {}) {
     get cursor() {
       return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
     },
+    get loaded() {
+      return follower.topics.every(({ reader }) => reader.loaded);
+    },
+    get loadError() {
+      return follower.topics.find(({ reader }) => reader.loadError !== null)?.reader.loadError ?? null;
+    },
     refresh: () => follower.refresh(),
     close: () => follower.close(),
   };
@@ -4030,14 +4689,13 @@ class Follower {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
     if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
-    if (getToken && typeof getToken !== "function") throw new TypeError("follow: getToken must be a function, or null for no token");
+    warnOfUnknown("follow", options);
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
-    this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
-    this.tokenPatience = new Patience(longestRequest);
+    this.token = getToken ? this.tokenOf(getToken) : null;
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
     this.pace = new TokenPace();
     this.user = (undefined); // of the latest stream, if its token names one
@@ -4060,12 +4718,15 @@ class Follower {
     for (const topic of this.topics) topic.continueAt(entries);
   }
 
-  requestToken(getToken) {
-    this.proven = false;
-    return requestToken("follow", getToken, this.tokenPatience, patience).catch((error) => {
-      this.report(error);
-      return "";
-    });
+  tokenOf(getToken) {
+    const { report, options: { credentials } } = this;
+    const onRequest = () => (this.proven = false);
+    const onLoggedOut = (status) => {
+      this.suspend();
+      this.foreign = true;
+      this.tellRejection(null, { reason: loggedOut, status });
+    };
+    return new Token(new TokenSource(getToken, { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => patience }));
   }
 
   prepare() {
@@ -4091,7 +4752,7 @@ class Follower {
   }
 
   probe(networkChanged) {
-    this.tokenPatience.hurry();
+    this.token?.source.patience.hurry();
     if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
   }
 
@@ -4119,6 +4780,8 @@ class Follower {
       if (!told) this.receive(topics, event, fields);
     }, () => (this.heard = now()));
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
+    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
@@ -4177,9 +4840,7 @@ class Follower {
       this.doubt(reason);
       return 0;
     }
-    if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
-      this.report(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
-    }
+    this.tellRejection(name, payload);
     const topic = topics.find((each) => each.name === name);
     if (topic && topics.length > 1) {
       topic.rejection = status;
@@ -4188,6 +4849,11 @@ class Follower {
     if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
+  }
+
+  tellRejection(topic, payload) {
+    if (this.emit({ topic, event: "skein:rejected", payload })) return;
+    this.report(new Error(`follow: ${topic === null ? "the stream" : `topic "${topic}"`} was rejected: ${payload.reason}`, { cause: payload }));
   }
 
   takeTurns(last, status) {
@@ -4249,6 +4915,7 @@ class Follower {
   close() {
     this.closed = true;
     this.connector.stop();
+    this.token?.source.abort();
     this.connection.abort();
     for (const topic of this.topics) topic.reader.finish();
   }
@@ -4285,7 +4952,9 @@ function sleep(milliseconds, signal) {
 
 // The exports of the package. The functions give a socket or a channel of phoenix.js one part of what a SkeinClient has.
 
-export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
+export function resume(channel, options = {}) {
+  const { since = null, onLoad, onGap, onError } = options;
+  warnOfUnknown("resume", options);
   if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
   const wire = adoptChannel(channel);
   const { state } = wire;
@@ -4294,14 +4963,23 @@ export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
   wire.reader = reader;
   state.readers = new Set([reader]);
   state.cursor = new Cursor(state, since);
+  if (onError) state.reporterOf = () => reader.report;
   return {
     get cursor() {
       return reader.cursor;
     },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
+    },
   };
 }
 
-export function send(channel, event, payload, { key = randomKey(), signal } = {}) {
+export function send(channel, event, payload, options = {}) {
+  const { key = randomKey(), signal } = options;
+  warnOfUnknown("send", options);
   return new Promise((resolve, reject) => {
     const { connection, outbox } = adoptChannel(channel).state;
     const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
@@ -4310,17 +4988,22 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
   });
 }
 
-export function persist(channel, store, { cursor, prefix, onRestore, onError } = {}) {
+export function persist(channel, store, options = {}) {
+  const { cursor, prefix, onRestore, onError } = options;
+  warnOfUnknown("persist", options);
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
   checkStore("persist", store);
   const { state } = adoptChannel(channel);
   const report = reporter(onError);
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
   state.store = new ChannelStore(state, store, { cursor, prefix, report, onOrphan: onRestore });
+  if (onError) state.reporterOf = () => report;
   if (onRestore) state.outbox.watch(onRestore, report, { queued: false });
 }
 
-export function authenticate(socket, getToken, { param, onError } = {}) {
+export function authenticate(socket, getToken, options = {}) {
+  const { param, onError } = options;
+  warnOfUnknown("authenticate", options);
   const { connection } = adoptSocket(socket);
   const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
   connection.authenticator = authenticator;

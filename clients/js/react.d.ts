@@ -1,4 +1,4 @@
-import type { PresenceEntries, PresenceEntry, RestoredMessage, SendOptions, SkeinClient, Store } from "./index.js";
+import type { ListOptions, PresenceEntries, PresenceEntry, RestoredMessage, SendOptions, SkeinClient, SkeinList, Store } from "./index.js";
 
 export type { PresenceEntries, PresenceEntry };
 
@@ -42,6 +42,10 @@ export interface ChannelState {
   readonly status: "idle" | "joining" | "joined" | "rejected" | "closed";
   /** The response to a rejected join, or the payload with which the server closed the channel. */
   readonly error: { readonly reason?: string; readonly [field: string]: unknown } | null;
+  /** False until `onLoad` has succeeded, and again from a gap until the next load has. */
+  readonly loaded: boolean;
+  /** Why the latest load has failed or timed out, or null. */
+  readonly loadError: unknown;
 }
 
 /** `Outgoing` maps the names of events to their payloads. The functions change only with the client or the topic. */
@@ -65,6 +69,19 @@ export function useChannel<Incoming = Record<string, unknown>, Outgoing = Record
   topic: string | null | undefined,
   options?: ChannelOptions<Incoming>,
 ): ChannelHandle<Outgoing>;
+
+export type ListHandle<Item = any, Outgoing = Record<string, object>> =
+  Pick<SkeinList<Item>, "items" | "status" | "error"> & Pick<ChannelHandle<Outgoing>, "send" | "push">;
+
+/**
+ * Keeps a live list while the component is mounted. Another client, topic or event begins a new list,
+ * and another URL in `load` loads again. Without a client or a topic, the list is empty and `loading`.
+ */
+export function useList<Item = any, Outgoing = Record<string, object>>(
+  client: SkeinClient | ChannelSocket | null | undefined,
+  topic: string | null | undefined,
+  options: ListOptions<Item>,
+): ListHandle<Item, Outgoing>;
 
 /** Joins a topic like `useChannel`, and returns its presence list. It keeps the last list during a reconnect. */
 export function usePresence<Meta = Record<string, unknown>>(

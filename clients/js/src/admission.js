@@ -5,6 +5,7 @@ import { OwnCheck, hintsOf } from "./guess.js";
 
 export const userEvent = "skein:user";
 export const anotherUser = "another user";
+export const loggedOut = "logged out";
 
 /** @type {(caller: string, user: unknown) => string} */
 export function checkedUser(caller, user) {
@@ -25,7 +26,7 @@ export class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = /** @type {string | null} */ (null); // the reason for which the latest attempt has failed
     this.reported = /** @type {string | null} */ (null); // the latest reason since a connection has worked
-    this.foreign = false; // another user was refused, and no connection has worked since; a disconnect keeps the cookie
+    this.foreign = false; // another user was refused or the login has ended, and no connection has worked since; a disconnect keeps the cookie
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
@@ -140,6 +141,16 @@ export class Admission {
     this.rejected(reason);
   }
 
+  /** @type {(report: (error: unknown) => void) => void} follows the backend's refusal of a token */
+  loginEnded(report) {
+    const { owner, refusal } = this;
+    if (owner.connector.state === "closed") return;
+    if (owner.connector.busy) owner.drop({ reason: loggedOut });
+    else if (refusal !== loggedOut) owner.connector.announce();
+    [this.admitted, this.foreign] = ["", true];
+    this.tell(loggedOut, report);
+  }
+
   /** @returns {void} follows the end of a connection or an attempt */
   waiting() {
     const { current } = this.logins;
@@ -150,13 +161,17 @@ export class Admission {
 
   /** @type {(reason: string) => void} tells the application about a refusal by the edge or by this client */
   rejected(reason) {
-    const { authenticator, report } = this.owner;
+    const { authenticator } = this.owner;
     const outdated = authenticator && this.admitted === this.credentials; // a new token may be all that is needed
     this.admitted = "";
     this.foreign ||= reason === anotherUser;
     if (reason === anotherUser) authenticator?.forget();
     else authenticator?.token.doubt();
-    if (outdated) return;
+    if (!outdated) this.tell(reason);
+  }
+
+  /** @type {(reason: string, report?: (error: unknown) => void) => void} */
+  tell(reason, report = this.owner.report) {
     this.refusal = reason;
     if (reason === this.reported) return;
     this.reported = reason;

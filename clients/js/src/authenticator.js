@@ -1,8 +1,8 @@
 import { backoff } from "./backoff.js";
 import { guarded } from "./callback.js";
 import { now } from "./clock.js";
-import { Patience, longestRequest } from "./patience.js";
-import { Token, requestToken } from "./token.js";
+import { TokenSource } from "./token-source.js";
+import { Token } from "./token.js";
 
 const sharedFor = 1000; // milliseconds in which further channels take a new token instead of requesting another
 
@@ -10,17 +10,17 @@ const sharedFor = 1000; // milliseconds in which further channels take a new tok
 export class Authenticator {
   /**
    * @param {import("./connection.js").Connection} owner
-   * @param {() => string | Promise<string>} getToken
+   * @param {import("../index.js").GetToken} getToken
    * @param {{ caller: string, param?: string, report: (error: unknown) => void }} options
    */
   constructor(owner, getToken, { caller, param, report }) {
     this.owner = owner;
-    this.patience = new Patience(longestRequest);
-    const request = () => requestToken(caller, getToken, this.patience, owner.wire.timing.timeout).catch((error) => {
-      report(error);
-      return "";
-    });
-    this.token = new Token(request, (text) => guarded(report, () => owner.admission.obtained(text)));
+    const onLoggedOut = () => {
+      this.forget();
+      owner.admission.loginEnded(report);
+    };
+    this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
+    this.token = new Token(this.source, (text) => guarded(report, () => owner.admission.obtained(text)));
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
@@ -33,6 +33,11 @@ export class Authenticator {
   forget() {
     this.token.forget();
     this.wake();
+  }
+
+  /** @returns {void} A disconnect by the backend may have been lost with it, and the URL tells whether the login has ended. */
+  lostConnection() {
+    if (this.source.url) this.token.doubt();
   }
 
   /** @returns {void} */

@@ -38,6 +38,8 @@ export class ChannelState {
     this.store = /** @type {import("./store.js").ChannelStore | null} */ (null);
     this.presence = /** @type {import("./presence.js").PresenceList | null} */ (null);
     this.onChange = () => {}; // follows whatever may have changed the status, the presence list or the queue
+    /** @type {(message: import("./message.js").Outgoing) => (error: unknown) => void} */
+    this.reporterOf = () => connection.report;
 
     this.wanted = false; // the application has asked for the join
     this.deferred = false; // the join waits for the store, or for the first frame
@@ -46,6 +48,7 @@ export class ChannelState {
     this.hold = new Hold();
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the current join, or before the next
     this.response = /** @type {JoinReply | null} */ (null); // to the latest join that succeeded
+    this.replayMark = -1; // the reply to a later heartbeat follows the missed messages of that join; see Echo
     this.error = /** @type {Params | null} */ (null); // the response to a rejected join, or the payload of phx_close
 
     if (!this.ended) connection.channels.add(this);
@@ -113,6 +116,7 @@ export class ChannelState {
     this.renewal.joined();
     this.presence?.expectState();
     const continued = cursor?.joined(reply?._skein ?? {}) ?? null; // absent if the topic has no history
+    this.replayMark = continued === null ? -1 : this.connection.echo.sent;
     for (const reader of [...this.readers]) reader.place(continued, cursor?.position ?? null);
     this.outbox.joined();
   }
@@ -131,6 +135,7 @@ export class ChannelState {
   /** @type {(reason: string) => void} gives up the current join if there is one, after which the next one is due */
   abandon(reason) {
     const { status } = this.wire;
+    if (this.connection.isOpen) this.outbox.interrupt(); // this is no failure of a message
     if (status === "joined" || status === "joining") this.wire.abandon(reason);
   }
 
@@ -164,8 +169,10 @@ export class ChannelState {
 
   /** @type {(reason: unknown) => void} */
   failed(reason) {
+    const { connector, isOpen } = this.connection;
     this.error = null;
-    this.outbox.interrupt();
+    if (isOpen) this.outbox.interrupt(typeof reason === "string" ? reason : "channel failed");
+    else this.outbox.interrupt(connector.state === "closed" ? undefined : "connection lost");
     this.renewal.channelFailed(reason);
   }
 

@@ -4,8 +4,10 @@ import { Authenticator } from "./authenticator.js";
 import { callListener, checkFunctions, patience, reporter, within } from "./callback.js";
 import { labelOf } from "./guess.js";
 import { Item, checkStore, writesOf } from "./item.js";
+import { LiveList, checkListOptions, handleOfList } from "./list.js";
 import { checkJSON } from "./message.js";
 import { oldTopics } from "./old-pages.js";
+import { warnOfUnknown } from "./options.js";
 import { adoptSocket } from "./phoenix-socket.js";
 import { Screen, handleOf, subscribe } from "./screen.js";
 import { ChannelStore, prefixOfUser } from "./store.js";
@@ -35,6 +37,7 @@ export class SkeinClient {
     this.networkAvailable = () => connector.wake(true);
     this.refreshToken = async () => connector.state !== "closed" && Boolean(await connection.authenticator?.refresh());
     this.join = client.join.bind(client);
+    this.list = client.list.bind(client);
     this.close = client.close.bind(client);
   }
 }
@@ -47,7 +50,8 @@ class Client {
    */
   constructor(url, options) {
     const { expectedUser, getToken, onError, param, prefix = "skein", store, transport } = options;
-    checkFunctions("SkeinClient", { getToken, onError, transport });
+    warnOfUnknown("SkeinClient", options);
+    checkFunctions("SkeinClient", { onError, transport });
     if (store) checkStore("SkeinClient", store);
     this.connection = wireFor(url, options).connection;
     this.store = store;
@@ -107,6 +111,7 @@ class Client {
   /** @type {(name: string, options?: api.JoinOptions, hook?: Hook) => api.SkeinChannel} */
   join(name, options = {}, hook) {
     const { onLoad, onGap, onRestore, onError, params } = options;
+    warnOfUnknown(hook?.caller ?? "join", hook?.options ?? options);
     if (this.closed && !hook) throw new Error(`join "${name}": the client is closed; create a new one`);
     if (typeof name !== "string" || name === "") throw new TypeError('join: the topic must be a string such as "room:1"');
     checkFunctions(`join "${name}"`, { onLoad, onGap, onRestore, onError });
@@ -121,6 +126,20 @@ class Client {
     topic.add(screen);
     if (this.closed) topic.close(); // a component can mount during a logout
     return handleOf(screen);
+  }
+
+  /** @type {(name: string, options: api.ListOptions, hook?: Hook) => api.SkeinList} */
+  list(name, options, hook) {
+    warnOfUnknown(hook?.caller ?? "list", hook?.options ?? options);
+    checkListOptions(name, options ?? {});
+    checkFunctions(`list "${name}"`, { onError: options.onError });
+    const list = new LiveList(this.connection, hook ? options : { ...options }, (joinOptions) => {
+      const channel = this.join(name, joinOptions, hook);
+      const state = this.topics.get(name)?.channel;
+      return { channel, replayMark: () => state?.replayMark ?? -1 };
+    });
+    hook?.onList?.(() => list.notify({ statusOnly: false }));
+    return handleOfList(list);
   }
 
   /** @type {(name: string) => SharedTopic} */

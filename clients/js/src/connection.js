@@ -3,6 +3,7 @@ import { backoff } from "./backoff.js";
 import { guarded, patience, reporter } from "./callback.js";
 import { now } from "./clock.js";
 import { Connector } from "./connector.js";
+import { Echo } from "./echo.js";
 import { labelOf } from "./guess.js";
 import { Listing } from "./listing.js";
 import { Logins } from "./login.js";
@@ -43,6 +44,8 @@ export class Connection {
     this.whileHidden = false; // a Socket of phoenix.js reconnects in a hidden page too
     this.handshakes = new Patience(longestRequest);
     this.silence = new Silence(this);
+    this.echo = new Echo(this);
+    this.beatDue = Infinity; // the time of the next heartbeat
     this.replyDue = Infinity; // the time by which the handshake must end, or a frame must follow a heartbeat
   }
 
@@ -124,6 +127,7 @@ export class Connection {
     this.connector.enter("open");
     this.handshakes.succeeded();
     this.silence.opened();
+    this.echo.opened();
     this.planHeartbeat();
     this.sizes.reset();
     this.authenticator?.token.trust();
@@ -133,8 +137,8 @@ export class Connection {
     for (const channel of this.channels) channel.opened();
   }
 
-  /** @type {(frame: import("./wire.js").Frame) => boolean} reports whether the wire may pass a frame on */
-  heard(frame) {
+  /** @type {(frame: import("./wire.js").Frame, data: string | ArrayBuffer) => boolean} reports whether the wire may pass a frame on */
+  heard(frame, data) {
     if (!this.isOpen) return true;
     this.admission.receive(frame);
     if (!this.isOpen) return false;
@@ -142,6 +146,7 @@ export class Connection {
     this.connector.hold.release();
     if (this.replyDue < Infinity) this.planHeartbeat();
     this.silence.heard(frame);
+    this.echo.heard(frame, typeof data === "string" ? data.length : data.byteLength);
     return true;
   }
 
@@ -149,6 +154,7 @@ export class Connection {
   planHeartbeat() {
     const { heartbeatIntervalMs } = this.wire.timing;
     this.replyDue = Infinity;
+    this.beatDue = this.wire.polls ? Infinity : now() + heartbeatIntervalMs;
     this.connector.after(heartbeatIntervalMs, () => {
       if (!this.wire.polls) this.heartbeat(this.silence.patience.limit(heartbeatIntervalMs));
     });
@@ -164,14 +170,21 @@ export class Connection {
   /** @returns {string} the ref of the heartbeat */
   beat() {
     const ref = this.wire.makeRef();
+    this.echo.sent = Number(ref);
     this.wire.write({ topic: "phoenix", event: "heartbeat", payload: {}, ref, join_ref: null });
     return ref;
   }
 
+  /** @returns {void} A connection to localhost outlasts the network, so only the next heartbeat decides. */
+  offline() {
+    this.echo.doubt();
+  }
+
   /** @returns {void} */
   probe() {
+    if (this.isOpen && now() > this.beatDue + patience) this.echo.doubt(); // the device has slept
     this.authenticator?.wake();
-    this.authenticator?.patience.hurry();
+    this.authenticator?.source.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
     else this.expectReply(patience);
   }
@@ -197,6 +210,7 @@ export class Connection {
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
+    if (this.isOpen && (code === undefined || brokenCodes.includes(code))) this.authenticator?.lostConnection();
     if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
     if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));

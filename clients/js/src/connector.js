@@ -11,6 +11,7 @@ import { withoutSecrets } from "./secrets.js";
  * @property {() => void} dial begins a connection, which opens or fails in a limited time
  * @property {() => void} redial follows a pause, and leads to attempt
  * @property {(networkChanged: boolean) => void} probe finds out whether the connection or the attempt still works
+ * @property {() => void} [offline] follows the browser's report that it has no network
  * @property {() => void} suspend ends the connection of a page that the user has left
  * @property {(failures: number) => number} pauseAfter
  * @property {(error: unknown) => void} report
@@ -112,6 +113,11 @@ export class Connector {
     if (networkChanged) this.failures = 0;
     if (this.state === "waiting") this.wait(0);
     if (this.busy) this.line.probe(networkChanged);
+  }
+
+  /** @returns {void} */
+  offline() {
+    this.line.offline?.();
   }
 
   /** @returns {void} A page in the cache of the back button runs no timers, so the pause lasts until wake. */

@@ -2,7 +2,7 @@
 
 /**
  * watchDevice returns a function that ends the reports.
- * @param {{ wake(networkChanged: boolean): void, suspend(): void }} listener
+ * @param {{ wake(networkChanged: boolean): void, offline(): void, suspend(): void }} listener
  * @returns {() => void}
  */
 export function watchDevice(listener) {
@@ -12,6 +12,7 @@ export function watchDevice(listener) {
   /** @type {[EventTarget | undefined, string, () => void][]} */
   const events = [
     [scope, "online", () => listener.wake(true)],
+    [scope, "offline", () => listener.offline()],
     [scope, "pagehide", () => listener.suspend()],
     [scope, "pageshow", () => listener.wake(false)],
     [document, "visibilitychange", shown],

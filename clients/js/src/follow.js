@@ -1,13 +1,14 @@
-import { anotherUser, checkedUser, userEvent } from "./admission.js";
+import { anotherUser, checkedUser, loggedOut, userEvent } from "./admission.js";
 import { TokenPace, backoff, retryTime } from "./backoff.js";
 import { callListener, patience, reporter } from "./callback.js";
 import { now } from "./clock.js";
 import { Connector } from "./connector.js";
 import { OwnCheck, hintsOf } from "./guess.js";
-import { Patience, longestRequest } from "./patience.js";
+import { warnOfUnknown } from "./options.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
 import { readStream, streamHeartbeat } from "./stream.js";
-import { Token, requestToken } from "./token.js";
+import { TokenSource } from "./token-source.js";
+import { Token } from "./token.js";
 
 /** @import * as api from "../index.js" */
 /** @import { Ending } from "./stream.js" */
@@ -24,6 +25,12 @@ export function follow(url, getToken, listeners, options = {}) {
   return {
     get cursor() {
       return follower.topics.map(({ reader }) => reader.cursor).filter(Boolean).join() || null;
+    },
+    get loaded() {
+      return follower.topics.every(({ reader }) => reader.loaded);
+    },
+    get loadError() {
+      return follower.topics.find(({ reader }) => reader.loadError !== null)?.reader.loadError ?? null;
     },
     refresh: () => follower.refresh(),
     close: () => follower.close(),
@@ -45,14 +52,13 @@ class Follower {
     this.url = absoluteURL(typeof url === "string" ? url : url.href);
     const query = this.url.searchParams;
     if (!query.has("topic")) throw new TypeError("follow: the URL needs the parameter topic, as in /socket/sse?topic=feed:1");
-    if (getToken && typeof getToken !== "function") throw new TypeError("follow: getToken must be a function, or null for no token");
+    warnOfUnknown("follow", options);
     if (typeof listeners !== "object" || !listeners) throw new TypeError("follow: listeners must be an object with a function for each event");
     this.listeners = listeners;
     this.options = options;
     this.report = reporter(options.onError);
     this.connector = new Connector(this);
-    this.token = getToken ? new Token(() => this.requestToken(getToken)) : null;
-    this.tokenPatience = new Patience(longestRequest);
+    this.token = getToken ? this.tokenOf(getToken) : null;
     this.proven = false; // a stream has opened since the latest request for a token, so a new one may differ
     this.pace = new TokenPace();
     this.user = /** @type {unknown} */ (undefined); // of the latest stream, if its token names one
@@ -76,13 +82,17 @@ class Follower {
     for (const topic of this.topics) topic.continueAt(entries);
   }
 
-  /** @type {(getToken: () => string | Promise<string>) => Promise<string>} */
-  requestToken(getToken) {
-    this.proven = false;
-    return requestToken("follow", getToken, this.tokenPatience, patience).catch((error) => {
-      this.report(error);
-      return "";
-    });
+  /** @type {(getToken: api.GetToken) => Token} */
+  tokenOf(getToken) {
+    const { report, options: { credentials } } = this;
+    const onRequest = () => (this.proven = false);
+    /** @type {(status: number) => void} */
+    const onLoggedOut = (status) => {
+      this.suspend();
+      this.foreign = true;
+      this.tellRejection(null, { reason: loggedOut, status });
+    };
+    return new Token(new TokenSource(getToken, { caller: "follow", report, credentials, onRequest, onLoggedOut, usual: () => patience }));
   }
 
   /** @returns {true | Promise<boolean>} */
@@ -113,7 +123,7 @@ class Follower {
 
   /** @type {(networkChanged: boolean) => void} A stream cannot send a heartbeat, so it is replaced if there is a doubt. */
   probe(networkChanged) {
-    this.tokenPatience.hurry();
+    this.token?.source.patience.hurry();
     if (networkChanged || now() - this.heard > streamHeartbeat + patience) this.connection.abort();
   }
 
@@ -143,6 +153,8 @@ class Follower {
       if (!told) this.receive(topics, event, fields);
     }, () => (this.heard = now()));
     if (foreign) return this.rejected(topics, { kind: "rejected", topic: null, payload: { reason: anotherUser, status: 403 } });
+    // A disconnect by the backend may have been lost with the stream, and the URL tells whether the login has ended.
+    if (token?.source.url && open && token.text === used && ending.payload.reason === "connection lost") token.doubt();
     if (connection.signal.aborted) return backoff.reconnectAfterMs(1);
     connection.abort();
     if (ending.kind === "rejected") this.ownCheck?.refused(ending.payload.reason);
@@ -207,9 +219,7 @@ class Follower {
       this.doubt(reason);
       return 0;
     }
-    if (!this.emit({ topic: name, event: "skein:rejected", payload })) {
-      this.report(new Error(`follow: ${name === null ? "the stream" : `topic "${name}"`} was rejected: ${reason}`, { cause: payload }));
-    }
+    this.tellRejection(name, payload);
     const topic = topics.find((each) => each.name === name);
     if (topic && topics.length > 1) {
       topic.rejection = status;
@@ -218,6 +228,12 @@ class Follower {
     if (isAboutRights(status) && (!topic || this.pace.take())) this.doubt(reason);
     if (topic && this.topics.length > 1) this.takeTurns(topic, status);
     return backoff.rejoinAfterMs(++this.connector.failures);
+  }
+
+  /** @type {(topic: string | null, payload: Ending["payload"]) => void} */
+  tellRejection(topic, payload) {
+    if (this.emit({ topic, event: "skein:rejected", payload })) return;
+    this.report(new Error(`follow: ${topic === null ? "the stream" : `topic "${topic}"`} was rejected: ${payload.reason}`, { cause: payload }));
   }
 
   /** @type {(last: StreamTopic, status: number) => void} lets the next rejected topic try, after all were rejected */
@@ -287,6 +303,7 @@ class Follower {
   close() {
     this.closed = true;
     this.connector.stop();
+    this.token?.source.abort();
     this.connection.abort();
     for (const topic of this.topics) topic.reader.finish();
   }

@@ -8,6 +8,7 @@ import { Cursor } from "./cursor.js";
 import { follow } from "./follow.js";
 import { checkStore } from "./item.js";
 import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
+import { warnOfUnknown } from "./options.js";
 import { adoptChannel, adoptSocket } from "./phoenix-socket.js";
 import { Reader } from "./reader.js";
 import { ChannelStore } from "./store.js";
@@ -23,7 +24,9 @@ export { SendError, SkeinClient, backoff, follow };
  * @param {api.ResumeOptions} options
  * @returns {api.Resumption}
  */
-export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
+export function resume(channel, options = {}) {
+  const { since = null, onLoad, onGap, onError } = options;
+  warnOfUnknown("resume", options);
   if (channel.joinedOnce) throw new Error(`resume: channel "${channel.topic}" is joined already; call resume before join`);
   const wire = adoptChannel(channel);
   const { state } = wire;
@@ -32,9 +35,16 @@ export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
   wire.reader = reader;
   state.readers = new Set([reader]);
   state.cursor = new Cursor(state, since);
+  if (onError) state.reporterOf = () => reader.report;
   return {
     get cursor() {
       return reader.cursor;
+    },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
     },
   };
 }
@@ -48,7 +58,9 @@ export function resume(channel, { since = null, onLoad, onGap, onError } = {}) {
  * @param {api.SendOptions} options
  * @returns {Promise<unknown>} the response of the reply
  */
-export function send(channel, event, payload, { key = randomKey(), signal } = {}) {
+export function send(channel, event, payload, options = {}) {
+  const { key = randomKey(), signal } = options;
+  warnOfUnknown("send", options);
   return new Promise((resolve, reject) => {
     const { connection, outbox } = adoptChannel(channel).state;
     const message = outgoing(checkedMessage(event, key, payload ?? {}), connection.author());
@@ -64,24 +76,29 @@ export function send(channel, event, payload, { key = randomKey(), signal } = {}
  * @param {api.PersistOptions} options
  * @returns {void}
  */
-export function persist(channel, store, { cursor, prefix, onRestore, onError } = {}) {
+export function persist(channel, store, options = {}) {
+  const { cursor, prefix, onRestore, onError } = options;
+  warnOfUnknown("persist", options);
   if (channel.joinedOnce) throw new Error(`persist: channel "${channel.topic}" is joined already; call persist before join`);
   checkStore("persist", store);
   const { state } = adoptChannel(channel);
   const report = reporter(onError);
   if (state.store) throw new Error(`persist: channel "${channel.topic}" has a store already`);
   state.store = new ChannelStore(state, store, { cursor, prefix, report, onOrphan: onRestore });
+  if (onError) state.reporterOf = () => report;
   if (onRestore) state.outbox.watch(onRestore, report, { queued: false });
 }
 
 /**
  * authenticate keeps the token of a socket valid, while it is connected and for each reconnect.
  * @param {Socket} socket
- * @param {() => string | Promise<string>} getToken
+ * @param {api.GetToken} getToken
  * @param {api.AuthenticateOptions} options
  * @returns {api.Authentication}
  */
-export function authenticate(socket, getToken, { param, onError } = {}) {
+export function authenticate(socket, getToken, options = {}) {
+  const { param, onError } = options;
+  warnOfUnknown("authenticate", options);
   const { connection } = adoptSocket(socket);
   const authenticator = new Authenticator(connection, getToken, { caller: "authenticate", param, report: reporter(onError) });
   connection.authenticator = authenticator;

@@ -17,6 +17,7 @@ export class Loader {
     this.call = /** @type {{ abort(): void } | null} */ (null); // the one that counts, while it runs
     this.again = false; // that call began too early to complete the state
     this.failures = 0; // in a row
+    this.error = /** @type {unknown} */ (null); // of the latest call, until one succeeds
     this.patience = new Patience(longestLoad);
     this.timer = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // of the call, or before the next
   }
@@ -73,6 +74,7 @@ export class Loader {
     } catch (error) {
       if (call !== this.call) return;
       this.pause();
+      this.error = error ?? new Error(`${this.name} of "${reader.topic}" failed`);
       reader.report(error);
     }
     reader.proceed();
@@ -81,7 +83,7 @@ export class Loader {
   /** @returns {void} */
   succeeded() {
     clearTimeout(this.timer);
-    [this.call, this.unfinished, this.failures] = [null, false, 0];
+    [this.call, this.unfinished, this.failures, this.error] = [null, false, 0, null];
     this.patience.succeeded();
     if (this.again) this.pause();
   }
@@ -94,7 +96,8 @@ export class Loader {
       this.patience.timedOut();
       this.pause();
     }
-    reader.report(tooSlow(`${this.name} of "${reader.topic}"`, limit));
+    this.error = tooSlow(`${this.name} of "${reader.topic}"`, limit);
+    reader.report(this.error);
     reader.proceed();
   }
 }

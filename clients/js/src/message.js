@@ -18,6 +18,8 @@ import { utf8 } from "./frame.js";
  * @property {Outcome} stored
  * @property {string[]} refs the numbers in the refs of its attempts
  * @property {number} suspicion see SizeGuard
+ * @property {number} failures of its attempts
+ * @property {import("./screen.js").Screen} [sender]
  * @property {boolean} [announced] an onRestore has received it
  * @property {() => void} [unlisten] removes its listener from the signal
  *
@@ -43,6 +45,12 @@ export class SendError extends Error {
     this.status = reply?.status;
     this.response = reply?.response;
   }
+}
+
+/** @type {(topic: string, message: Content, reason: string, cancel: () => void) => import("../index.js").RetryError} */
+export function retryError(topic, { event, key, payload }, reason, cancel) {
+  const error = new Error(`send "${event}" in "${topic}" keeps failing: ${reason}; the client keeps trying, and later messages wait`);
+  return Object.assign(error, { name: /** @type {const} */ ("RetryError"), reason, topic, event, payload, key, cancel });
 }
 
 /** @type {number[]} A call of getRandomValues costs about as much for 256 words as for four. */
@@ -79,7 +87,7 @@ export function outgoing(content, login) {
   const [reply, stored] = [outcome(), outcome()];
   // A message with a final reply needs no store, and that of a closed client is still written.
   reply.promise.then(() => stored.resolve(undefined), (error) => error?.reason === "client closed" || stored.reject(error));
-  return { ...content, login, reply, stored, refs: [], suspicion: 0 };
+  return { ...content, login, reply, stored, refs: [], suspicion: 0, failures: 0 };
 }
 
 /** @returns {Outcome} */

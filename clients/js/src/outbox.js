@@ -1,6 +1,7 @@
 import { repeatAfterMs, retryTime } from "./backoff.js";
 import { callListener } from "./callback.js";
-import { SendError } from "./message.js";
+import { SendError, retryError } from "./message.js";
+import { worthReporting } from "./patience.js";
 
 /** @import { Reply } from "../phoenix.js" */
 /** @import { ChannelState } from "./channel.js" */
@@ -40,6 +41,7 @@ export class Outbox {
     this.backlog = /** @type {Set<Outgoing>} */ (new Set()); // the messages that have waited for the latest join
     this.failures = 0; // since the last final reply
     this.pause = /** @type {ReturnType<typeof setTimeout> | undefined} */ (undefined); // before the next round
+    this.postponed = /** @type {Outgoing | null} */ (null); // the message whose failure has begun that pause
     this.watchers = /** @type {Set<{ due: Set<Outgoing>, show(message: RestoredMessage): void }>} */ (new Set());
   }
 
@@ -119,7 +121,7 @@ export class Outbox {
     this.backlog.delete(message);
     this.queue.delete(message);
     this.size -= message.size;
-    if (this.queue.size === 0) this.endPause();
+    if (this.queue.size === 0 || message === this.postponed) this.endPause();
     this.owner.connection.sizes.passed(message);
     this.owner.store?.remove(message, replied);
   }
@@ -177,8 +179,14 @@ export class Outbox {
     this.flush();
   }
 
-  /** @returns {void} ends the round, because its join has ended. A pause continues: the backend is still busy. */
-  interrupt() {
+  /**
+   * interrupt ends the round, because its join has ended. A pause continues: the backend is still busy.
+   * @param {string} [reason] is absent if the client has ended the join
+   * @returns {void}
+   */
+  interrupt(reason) {
+    const [oldest] = this.round;
+    if (oldest && reason) this.countFailure(oldest, reason);
     this.round.clear();
     this.owner.connection.sizes.passed();
   }
@@ -186,7 +194,7 @@ export class Outbox {
   /** @returns {void} */
   endPause() {
     clearTimeout(this.pause);
-    this.pause = undefined;
+    [this.pause, this.postponed] = [undefined, null];
   }
 
   /** @returns {void} */
@@ -249,9 +257,20 @@ export class Outbox {
   postpone(message, reply) {
     this.round.clear();
     this.owner.connection.sizes.passed(message);
+    this.postponed = message;
     this.pause = setTimeout(() => {
       this.endPause();
       this.flush();
     }, Math.max(repeatAfterMs(this.failures++), retryTime(reply.response)));
+    const reason = String(reply.response?.reason);
+    if (reason !== "earlier push failed") this.countFailure(message, reason);
+  }
+
+  /** @type {(message: Outgoing, reason: string) => void} The application may cancel or disconnect, so it is called later. */
+  countFailure(message, reason) {
+    if (++message.failures !== worthReporting) return;
+    const { owner } = this;
+    const error = retryError(owner.wire.topic, message, reason, () => this.cancel(message));
+    void Promise.resolve().then(() => this.queue.has(message) && owner.reporterOf(message)(error));
   }
 }

@@ -3,7 +3,7 @@ import { patience, tooSlow } from "./callback.js";
 /** A handshake or a token is small, and an attempt that hangs delays the return after an outage. */
 export const longestRequest = 80_000;
 const longestTransfer = 3_600_000;
-const worthReporting = 3; // failures in a row; one lost connection can cause two
+export const worthReporting = 3; // failures in a row; one lost connection can cause two
 
 /** Patience is the time limit of something that is repeated. It doubles with each timeout, until a success. */
 export class Patience {

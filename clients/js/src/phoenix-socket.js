@@ -134,7 +134,7 @@ class PhoenixSocket {
       this.watchPolls(socket.conn);
     };
     socket.onConnOpen = () => connection.opened(() => onConnOpen.call(socket));
-    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame) && callback(frame));
+    socket.decode = (data, callback) => decode.call(socket, data, (frame) => connection.heard(frame, data) && callback(frame));
     socket.onConnClose = (event) => {
       // Pages look for a logout in onError, which a browser calls only for a handshake that fails.
       if (event?.code === closeForbidden) for (const [, listener] of [...socket.stateChangeCallbacks.error]) listener(event);

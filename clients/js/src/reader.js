@@ -64,6 +64,16 @@ export class Reader {
     return this.stuck || this.loaders.some(({ unfinished }) => unfinished);
   }
 
+  /** @returns {boolean} whether the messages have begun, and no load is due */
+  get loaded() {
+    return this.placed && !this.doubted && !this.loaders.some(({ call, unfinished }) => call || unfinished);
+  }
+
+  /** @returns {unknown} */
+  get loadError() {
+    return this.loaders.find(({ error }) => error !== null)?.error ?? null;
+  }
+
   /** @returns {string | null} the position up to which the application has everything, and which it may store */
   get cursor() {
     return this.incomplete ? this.complete : this.handled;
@@ -177,6 +187,15 @@ export class Reader {
   reload(loader) {
     this.complete = null; // no cursor describes the state
     loader.start();
+  }
+
+  /** @returns {void} loads again, because the application asks for that */
+  refresh() {
+    if (this.finished || !this.onLoad.exists) return;
+    if (!this.placed) return void (this.doubted = true);
+    [this.complete, this.stuck] = [this.cursor, false];
+    this.onLoad.start();
+    this.onProgress();
   }
 
   /** @returns {void} drops all that belongs to the previous user, so that the next join is a gap */

@@ -1,5 +1,6 @@
 import { callListener, checkFunctions, guarded } from "./callback.js";
 import { SendError, checkedMessage, outgoing, randomKey } from "./message.js";
+import { warnOfUnknown } from "./options.js";
 import { Reader } from "./reader.js";
 import { currentParams } from "./websocket.js";
 
@@ -10,8 +11,11 @@ import { currentParams } from "./websocket.js";
 /**
  * Hook is what react.js passes to join besides the options. It is no part of the API.
  * @typedef {object} Hook
- * @property {(event: string) => MessageListener[]} listenersOf
- * @property {() => boolean} listens
+ * @property {string} caller the name of the hook
+ * @property {object} options as the application has passed them
+ * @property {(event: string) => MessageListener[]} [listenersOf]
+ * @property {() => boolean} [listens]
+ * @property {(resort: () => void) => void} [onList] gets the function that follows a new option sort
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
  * @property {{ login?: import("./login.js").Login }} component keeps its state while it is hidden, and remembers whose that is
  * @property {api.Store} [store]
@@ -31,11 +35,12 @@ export class Screen {
     this.channel = channel;
     this.report = report;
     this.hook = hook;
+    this.options = options;
     this.params = () => currentParams(options.params);
     this.left = false;
     this.listeners = /** @type {Set<{ event: string, listener: MessageListener }>} */ (new Set());
     this.observers = /** @type {Set<() => unknown>} */ (new Set());
-    this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown }} */ ({}); // to the observers
+    this.shown = /** @type {{ status?: string, error?: Params | null, entries?: unknown, loaded?: boolean, loadError?: unknown }} */ ({}); // to the observers
     this.reader = new Reader(channel.wire.topic, options, {
       report,
       listenersOf: hook?.listenersOf ?? ((event) => [...this.listeners].filter((each) => each.event === event).map(({ listener }) => listener)),
@@ -44,7 +49,7 @@ export class Screen {
       foreign: () => channel.connection.admission.foreign,
       ordered: !hook?.stock,
       stored: options.storeCursor ?? true,
-      onProgress: () => channel.store?.saveCursor(),
+      onProgress: () => this.progressed(),
     });
     const earlier = hook?.component.login;
     if (earlier) this.reader.started = true;
@@ -66,19 +71,33 @@ export class Screen {
     });
   }
 
+  /** @returns {boolean} */
+  get loadHasChanged() {
+    return this.reader.loaded !== this.shown.loaded || this.reader.loadError !== this.shown.loadError;
+  }
+
+  /** @returns {void} The observers come later, because onLoad may have yet to follow an onGap that has returned. */
+  progressed() {
+    this.channel.store?.saveCursor();
+    if (this.loadHasChanged) void Promise.resolve().then(() => this.notify());
+  }
+
   /** @returns {void} */
   notify() {
-    const { status, shown, channel: { error }, topic: { presence: { entries } } } = this;
-    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries)) return;
-    this.shown = { status, error, entries };
+    const { status, shown, channel: { error }, reader: { loaded, loadError }, topic: { presence: { entries } } } = this;
+    if (this.left || (status === shown.status && error === shown.error && entries === shown.entries && !this.loadHasChanged)) return;
+    this.shown = { status, error, entries, loaded, loadError };
     const newlyRejected = status === "waiting" && error && error.reason !== shown.error?.reason && error.retry_after_ms === undefined;
     if (newlyRejected && !this.hook) this.report(new Error(`join "${this.reader.topic}": ${error.reason}`, { cause: error }));
     for (const observer of [...this.observers]) callListener(this.report, observer);
   }
 
   /** @type {(event: string, payload: unknown, options?: api.SendOptions) => import("./message.js").Outgoing} */
-  enqueue(event, payload, { key = randomKey(), signal } = {}) {
+  enqueue(event, payload, options = {}) {
+    const { key = randomKey(), signal } = options;
+    warnOfUnknown("send", options);
     const message = outgoing(checkedMessage(event, key, payload ?? {}), this.channel.connection.author());
+    message.sender = this;
     if (this.left) message.reply.reject(new SendError(event, "channel closed"));
     else this.channel.outbox.add(message, signal);
     return message;
@@ -96,7 +115,9 @@ export class Screen {
   }
 
   /** @type {(options?: { discard?: boolean }) => void} */
-  leave({ discard = false } = {}) {
+  leave(options = {}) {
+    const { discard = false } = options;
+    warnOfUnknown("leave", options);
     if (this.left) return;
     this.left = true;
     if (this.hook && this.reader.placed) this.hook.component.login = this.channel.login;
@@ -139,6 +160,13 @@ export function handleOf(screen) {
     get cursor() {
       return reader.cursor;
     },
+    get loaded() {
+      return reader.loaded;
+    },
+    get loadError() {
+      return reader.loadError;
+    },
+    reload: () => reader.refresh(),
     on(event, listener) {
       checkFunctions(`on "${event}"`, { listener: listener ?? false });
       return subscribe(screen.listeners, { event, listener: /** @type {MessageListener} */ (listener) });

@@ -1,8 +1,7 @@
 import { fromBase64 } from "./base64.js";
+import { within } from "./callback.js";
 import { now } from "./clock.js";
 import { textOf } from "./frame.js";
-
-/** @import { Patience } from "./patience.js" */
 
 /** @type {(token: string) => Record<string, unknown> | null} returns null for a token that is not a JWT */
 export function claimsOf(token) {
@@ -14,25 +13,14 @@ export function claimsOf(token) {
   }
 }
 
-/**
- * requestToken calls getToken of the application, and fails if that has no token in time.
- * @type {(caller: string, getToken: () => string | Promise<string>, patience: Patience, usual: number) => Promise<string>}
- */
-export async function requestToken(caller, getToken, patience, usual) {
-  const text = await patience.within(usual, `${caller}: getToken`, getToken());
-  const token = typeof text === "string" ? text.trim() : ""; // the body of a response often ends in a line break
-  if (token === "") throw new TypeError(`${caller}: getToken must return the token as a string`);
-  return token;
-}
-
 /** Token is the latest token of a socket or a stream. */
 export class Token {
   /**
-   * @param {() => Promise<string>} request returns an empty string after an error
+   * @param {import("./token-source.js").TokenSource} source
    * @param {(text: string) => void} [onNew] can forget the token again
    */
-  constructor(request, onNew) {
-    this.request = request;
+  constructor(source, onNew) {
+    this.source = source;
     this.onNew = onNew;
     this.text = "";
     this.expires = 0; // a time of now
@@ -63,18 +51,22 @@ export class Token {
   /** @returns {Promise<boolean>} whether a connection may begin; without a valid token, the edge could admit it without a user */
   async prepare() {
     if (!this.doubted && !this.expired) return true;
-    return (await this.renew()) || !this.expired;
+    const renewal = this.renew();
+    // A valid token waits only for the usual time. The request continues, because it may have more.
+    const renewed = this.expired ? renewal : within(this.source.usual(), "", renewal).catch(() => this.expired && renewal);
+    return (await renewed) || !this.expired;
   }
 
   /** @returns {void} also drops the result of a request that is under way */
   forget() {
     [this.text, this.expires, this.renewal] = ["", 0, null];
+    this.source.abort();
   }
 
   /** @returns {Promise<boolean>} whether there is a new token; concurrent calls share one request */
   renew() {
     /** @type {Promise<boolean>} */
-    const renewal = (this.renewal ??= this.request().then((text) => {
+    const renewal = (this.renewal ??= this.source.request().then((text) => {
       if (this.renewal !== renewal) return false;
       this.renewal = null;
       if (text === "") return false;

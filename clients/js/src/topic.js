@@ -21,6 +21,13 @@ export class SharedTopic {
     this.cursor = this.channel.cursor = new Cursor(this.channel, null);
     this.presence = this.channel.presence = new PresenceList();
     this.channel.onChange = () => this.changed();
+    this.channel.reporterOf = ({ sender }) => this.reporterOf(sender);
+  }
+
+  /** @type {(sender?: Screen) => (error: unknown) => void} A message can outlast its screen and its page. */
+  reporterOf(sender) {
+    const screen = sender && !sender.left ? sender : [...this.screens].find(({ options }) => options.onError);
+    return screen?.report ?? this.channel.connection.report;
   }
 
   /** @returns {import("../phoenix.js").Params} */

@@ -66,7 +66,7 @@ export class WebSocketWire {
     conn.onerror = () => connection.isOpen || connection.drop({}); // Node reports no close after a failed handshake
     conn.onmessage = ({ data }) => {
       const frame = guarded(connection.report, () => decodeFrame(data));
-      if (frame && connection.heard(frame)) this.channels.get(frame.topic)?.receive(frame);
+      if (frame && connection.heard(frame, data)) this.channels.get(frame.topic)?.receive(frame);
     };
   }
 
