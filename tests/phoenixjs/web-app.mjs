@@ -118,7 +118,7 @@ test("users log in, see each other and chat", async () => {
 
 test("topics and handlers are private", async () => {
   const eve = await browser.page(`${app}/login/eve`);
-  await shows(eve, "strong", "not your room");
+  await shows(eve, "em", "not your room");
   const reasons = await eve.evaluate(() => Promise.all(["user:ada", "team:blue", "other"].map((topic) => {
     const channel = window.client.join(topic);
     return new Promise((resolve) => channel.onChange(() => channel.error && resolve(channel.error.reason)));
@@ -128,6 +128,11 @@ test("topics and handlers are private", async () => {
   const data = { caller: { user: "ada", topic: "room:1" } };
   const headers = { "webhook-timestamp": (Date.now() / 1000).toFixed(), "webhook-signature": "v1,AAAA" };
   assert.equal((await eve.request.post(`${app}/skein/join`, { data, headers })).status(), 400);
+  assert.equal((await eve.request.delete(`${app}/messages/room:1/2`)).status(), 403);
+  assert.equal((await bob.request.delete(`${app}/messages/room:1/2`)).status(), 404); // it is Ada's
+  for (const path of ["token", "messages/user:eve"]) {
+    assert.equal((await eve.request.get(`${app}/${path}`)).headers()["cache-control"], "no-store");
+  }
   await eve.close();
 });
 
@@ -151,26 +156,76 @@ test("a restart loses no message", async () => {
   await stops.get(serve)();
   await shows(ada, "em", "not connected");
   await say(ada, "three");
-  assert.throws(() => sh("flask notify bob"), /ConnectionError/); // only onLoad can bring this notice
+  assert.throws(() => sh("flask notify bob"), /ConnectionError/); // only a load can bring this notice
   await start(serve, ready);
-  await lists(bob, "ada: one", "ada: two", "ada: three", notice);
-  assert.equal(await bob.textContent("em"), "");
+  await lists(bob, notice, "ada: one", "ada: two", "ada: three");
+  await bob.locator("em:empty").waitFor({ state: "attached" });
 });
 
-test("a message waits while the database fails", async () => {
+test("a message waits while the database fails, and the page says so", async () => {
   sh("mv chat.db away.db");
-  const [socket] = await Promise.all([ada.waitForEvent("websocket"), ada.reload()]);
-  const failed = socket.waitForEvent("framereceived", ({ payload }) => payload.includes("unavailable"));
   await say(ada, "four");
-  await failed;
+  await shows(ada, "strong", "unavailable");
   sh("mv away.db chat.db");
   await shows(bob, "li", "ada: four");
+  await ada.locator("strong:empty").waitFor({ state: "attached" });
 });
 
-test("an edited message replaces its first version", async () => {
-  const body = JSON.stringify({ topic: "room:1", event: "message", payload: { id: 3, author: "ada", text: "edited" } });
-  await fetch("http://127.0.0.1:5002/v1/publish", { method: "POST", body });
-  await lists(bob, "ada: one", "ada: edited", "ada: three", notice, "ada: four");
+test("a retried push undoes neither an edit nor a deletion", async () => {
+  const retry = () => ada.evaluate(() => window.client.join("room:1").send("message", { text: "two" }, { key: "k" }));
+  await ada.request.put(`${app}/messages/room:1/3`, { data: "edited" });
+  assert.deepEqual(await retry(), { id: 3 }); // the restart has made Skein forget the key
+  await lists(bob, notice, "ada: one", "ada: edited", "ada: three", "ada: four");
+  await ada.request.delete(`${app}/messages/room:1/3`);
+  await retry();
+  await say(ada, "five");
+  await lists(bob, notice, "ada: one", "ada: three", "ada: four", "ada: five");
+  await bob.reload();
+  await lists(bob, notice, "ada: one", "ada: three", "ada: four", "ada: five");
+});
+
+test("a publish that no page can receive is logged", () => {
+  assert.match(sh(`/usr/bin/python3 -c 'import app; app.call_skein("publish", topic="rooms:1", event="message", payload={})' 2>&1`), /WARNING.*rooms:1/);
+});
+
+test("an unexpired token of an ended login opens no socket, and other devices continue", async () => {
+  await stops.get(flask)();
+  writeFileSync("app.py", backend);
+  await start(flask, app);
+  const phone = await browser.page(`${app}/login/ada`);
+  const { token } = await (await phone.request.get(`${app}/token`)).json();
+  await phone.request.post(`${app}/logout`);
+  await shows(phone, "em", "logged out");
+  const refusals = await phone.evaluate(async (token) => {
+    const { SkeinClient } = await import("/skein.js");
+    return Promise.all([{ getToken: () => token }, {}].map((options) => new Promise((resolve) => {
+      const client = new SkeinClient("ws://127.0.0.1:4000/socket", options);
+      client.onState(() => client.refusal && resolve(client.refusal));
+      client.connect();
+    })));
+  }, token);
+  assert.deepEqual(refusals, ["logged out", "logged out"]);
+  await phone.close();
+  await say(ada, "six");
+  await shows(bob, "li", "ada: six");
+});
+
+test("a logout whose disconnect fails still stops the tab from sending", async () => {
+  const phone = await browser.page(`${app}/login/ada`);
+  await shows(phone, "li", "ada: six");
+  await stops.get(flask)();
+  writeFileSync("app.py", backend.replace("/v1/", "/missing/"));
+  await start(flask, app);
+  assert.equal((await phone.request.post(`${app}/logout`)).status(), 200);
+  await say(phone, "late");
+  await shows(phone, "strong", "not your room");
+  await phone.close();
+  writeFileSync("app.py", backend);
+});
+
+test("a removed user leaves the room", async () => {
+  sh("flask remove bob");
+  await shows(bob, "em", "not your room");
 });
 
 // tests/debian installs the files and runs the service.
@@ -199,14 +254,14 @@ test("the production settings work behind TLS, with API keys", async () => {
   await say(ada, "live");
   await lists(ada, "ada: live");
   sh(`SKEIN_API_KEY=${appKey} flask notify ada`);
-  await lists(ada, "ada: live", notice);
+  await lists(ada, notice, "ada: live");
   const doctor = () => sh(`SKEIN_API_KEY=${operatorKey} skein doctor || true`);
   await eventually("doctor finds nothing", () => doctor().includes("Nothing is wrong"));
   assert.throws(() => sh("flask notify ada"), /401/);
 });
 
-test("a logout closes the client", async () => {
+test("a logout ends the connection", async () => {
   assert.equal(await ada.evaluate(async () => (await fetch("/logout", { method: "POST" })).status), 200);
-  await ada.waitForFunction(() => window.client.state === "closed");
+  await shows(ada, "em", "logged out");
   assert.deepEqual(browser.complaints.filter((text) => text.startsWith("exception")), []);
 });
