@@ -50,6 +50,9 @@ heavy=(./pkg/kube/client ./services/presence/kubernetes/costs ./services/presenc
 # This test of tests/e2e has the traffic of many clients, so no other runs beside it.
 rotation='^TestRulesAndSecretsChangeUnderTraffic$'
 
+# This one runs several seeds side by side, so it runs alone too.
+judge='^TestPagesEqualTheirDatabase$'
+
 # These tests of tests/e2e belong to make test.
 basics='^TestPhoenixJS$/^(channels|presence|longpoll|resume)\.test'
 
@@ -135,7 +138,7 @@ part_upgrade() {
     suite -parallel 2 -run "^TestUpgradeLosesNoMessage\$|^TestNamesStay\$|$stored" ./tests/compat
 }
 
-part_browser() { suite -run '^TestPhoenixJS$/^demo\.test' ./tests/e2e; }
+part_browser() { suite -run '^TestPhoenixJS$/^(demo|judge)\.test' ./tests/e2e; }
 
 # The linters have compiled the dependencies by now.
 part_heavy() { tests -short -count 1 "${heavy[@]}"; }
@@ -156,8 +159,10 @@ part_cluster() {
 }
 
 part_e2e() {
-  suite -parallel 4 -skip "$rotation|$basics" ./tests/e2e/...
+  suite -parallel 4 -skip "$rotation|$judge|$basics" ./tests/e2e/...
   suite -run "$rotation" ./tests/e2e
+  quietly .ci/tool geckodriver --version # installs it
+  suite -parallel 1 -run "$judge" ./tests/e2e
   suite -run OpenSSL ./services/edge/socket
 }
 
@@ -201,6 +206,7 @@ part_seeds() {
   RAPID_SEED=$seed tests -count 1 -p 2 $packages
   suite -run "$(seeded)" ./tests/cluster -first-fault "$seed" -faults 5
   suite -parallel 3 ./tests/chaos -seed "$seed" -plans 1
+  SKEIN_SEED=$seed suite -parallel 1 -run "$judge" ./tests/e2e
   quietly node tests/clients/run.mjs --only '^random' --seed "$seed" "node tests/clients/drivers/js.mjs"
 }
 

@@ -31,7 +31,22 @@ func TestPhoenixJS(t *testing.T) {
 	}
 }
 
-func runNode(t *testing.T, file string) {
+// TestPagesEqualTheirDatabase runs the judge with more seeds, apps and browsers than TestPhoenixJS does.
+func TestPagesEqualTheirDatabase(t *testing.T) {
+	t.Parallel()
+	for name, env := range map[string][]string{
+		"guide":   {"SKEIN_SEEDS=12"},
+		"table":   {"SKEIN_SEEDS=8", "SKEIN_APP=table"},
+		"firefox": {"SKEIN_SEEDS=3", "SKEIN_BROWSER=firefox"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runNode(t, "judge.test.mjs", env...)
+		})
+	}
+}
+
+func runNode(t *testing.T, file string, env ...string) {
 	t.Helper()
 	folder, err := filepath.Abs(filepath.Join("..", "phoenixjs"))
 	if err != nil {
@@ -46,6 +61,7 @@ func runNode(t *testing.T, file string) {
 	cmd := exec.CommandContext(ctx, "node", "--test", "--test-reporter=spec", file)
 	cmd.Dir = folder
 	cmd.Env = append(os.Environ(), "SKEIN_BIN="+filepath.Dir(process.Built(t, "skein")), "SKEIN_LOGS="+logs)
+	cmd.Env = append(cmd.Env, env...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // Node then stops its fleet
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.CombinedOutput()

@@ -1,0 +1,153 @@
+// What users do and what goes wrong. Each action returns at once if it is impossible at the moment.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+/**
+ * @import { Tab } from "./tab.mjs"
+ * @import { World } from "./world.mjs"
+ */
+
+export const users = ["ada", "bob", "cy"];
+
+/** @type {(world: World, tab: Tab, kind: string) => void} */
+function slow(world, tab, kind) {
+  // A page must become complete without its image.
+  world.fault(`${tab.name}: slow ${kind}`, () => tab.gates.close(kind), { isHarmless: kind === "image" });
+}
+
+/** @type {(world: World, tab: Tab, kind: string) => void} */
+function fail(world, tab, kind) {
+  world.fault(`${tab.name}: failing ${kind}`, () => {
+    tab.failing.add(kind);
+    if (kind === "network") tab.relay.cut();
+    return () => tab.failing.delete(kind);
+  });
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} lets the browser receive the cookie of an earlier logout */
+async function finishLogout(world, { device }) {
+  for (const tab of world.tabs.filter((tab) => tab.device === device)) await world.heal(`${tab.name}: logs out`);
+}
+
+/** @type {(tab: Tab) => boolean} */
+const isOnline = (tab) => !tab.failing.has("network") && !tab.gates.isClosed("network");
+
+/** @type {(world: World, tab: Tab) => Promise<void>} */
+async function navigate(world, tab) {
+  const { random, ledger } = world;
+  await finishLogout(world, tab);
+  if (random.chance(0.5)) slow(world, tab, "image");
+  if (random.chance(0.3)) random.pick([slow, fail])(world, tab, "load");
+  const { user } = ledger.logins.findLast(({ device }) => device === tab.device);
+  const moves = { "reloads": () => tab.go(0), "follows a link": () => tab.visit(tab.user ? undefined : user) };
+  if (tab.position > 0) moves["goes back"] = () => tab.go(-1);
+  if (tab.position < tab.entries.length - 1) moves["goes forward"] = () => tab.go(1);
+  // A browser rebuilds a tab that it has discarded from the entry in its history.
+  moves["is restored"] = () => tab.visit().then(() => write(world)).then(() => tab.go(-1));
+  const mustReturn = !tab.user && tab.entries[tab.position - 1]?.user;
+  const move = mustReturn ? "goes back" : random.pick(Object.keys(moves));
+  world.note(`${tab.name} ${move}`);
+  await moves[move]();
+}
+
+/** @type {(world: World) => Promise<void>} starts several writes at once */
+async function write(world) {
+  const { app, random } = world;
+  const writes = Array.from({ length: random.pick([1, 2, 4]) }, () => [random.pick(app.writes), random.pick(world.tabs), random.next()]);
+  for (const [name, tab, choice] of writes) await app[name](world, tab, choice);
+}
+
+/** @type {(world: World, tab: Tab, user: string) => Promise<void>} */
+export async function logIn(world, tab, user) {
+  const { ledger } = world;
+  if (!world.backend.isAppUp || !isOnline(tab)) return;
+  await finishLogout(world, tab);
+  world.note(`${tab.name} logs in as ${user}`);
+  const replaced = ledger.logins.findLast(({ device }) => device === tab.device);
+  ledger.logins.push({ user, device: tab.device, ended: Infinity });
+  const finish = await tab.request(`/login/${user}`, "GET");
+  if (replaced) replaced.ended = Math.min(replaced.ended, ledger.now());
+  await finish();
+  await tab.visit(user);
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} */
+async function logOut(world, tab) {
+  const login = world.ledger.logins.findLast(({ device }) => device === tab.device);
+  if (!world.backend.isAppUp || !isOnline(tab) || login.ended < Infinity) return;
+  const open = tab.gates.close("logout");
+  const finish = await tab.request("/logout", "POST");
+  login.ended = world.ledger.now();
+  const name = `${tab.name}: logs out`;
+  world.fault(name, () => () => (open(), finish()), { isHarmless: true });
+  if (world.random.chance(0.5)) await world.heal(name);
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} */
+async function remove(world, { user }) {
+  const { app, backend, ledger } = world;
+  if (!app.remove || !user || !backend.isAppUp || ledger.removals.size > 0) return;
+  world.note(`${user} is removed`);
+  await app.remove(world, user);
+  ledger.removals.set(user, ledger.now());
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} */
+async function goOffline(world, tab) {
+  await finishLogout(world, tab);
+  if (world.random.chance(0.6)) fail(world, tab, "network");
+  else slow(world, tab, "network"); // the page cannot know yet
+}
+
+/** @type {(world: World) => void} */
+function delayPublishes(world) {
+  const { backend, random } = world;
+  world.fault("publishes wait", () => {
+    const [open, order] = [backend.gates.close("publishes"), random.fork()];
+    return async () => {
+      open();
+      for (const publish of order.shuffle(backend.delayed.splice(0))) await publish();
+    };
+  });
+}
+
+/** @type {(world: World) => void} */
+function delayHandler(world) {
+  const route = `/skein/${world.random.pick(["connect", "join", "push"])}`;
+  world.fault(`slow ${route}`, () => world.backend.gates.close(route));
+}
+
+/** @type {(world: World) => Promise<void>} */
+async function stopSkein(world) {
+  const signal = world.random.pick(["SIGTERM", "SIGKILL"]);
+  if (!world.backend.isSkeinUp) return;
+  world.skeinStoppedAt = world.ledger.now();
+  await world.backend.stopSkein(signal);
+  world.fault(`Skein is down after ${signal}`, () => () => world.backend.startSkein());
+}
+
+/** @type {(world: World) => Promise<void>} */
+async function stopApp(world) {
+  if (!world.backend.isAppUp) return;
+  await world.backend.stopApp();
+  world.fault("the app is down", () => () => world.backend.startApp());
+}
+
+/** @type {[number, (world: World, tab: Tab) => unknown][]} */
+const weighted = [
+  [10, write],
+  [6, navigate],
+  [2, logOut],
+  [2, (world, tab) => logIn(world, tab, world.random.pick(users))],
+  [1, remove],
+  [3, goOffline],
+  [2, (world, tab) => world.random.pick([slow, fail])(world, tab, world.random.pick(["load", "load", "token"]))],
+  [2, delayPublishes],
+  [2, delayHandler],
+  [2, stopSkein],
+  [1, stopApp],
+  [5, (world) => world.heal(world.random.pick([...world.faults.keys()]))],
+  [3, (world) => sleep(world.random.next() * 1500)], // lets timers of the clients fire; no check relies on it
+];
+
+export const actions = weighted.flatMap(([weight, action]) => Array(weight).fill(action));

@@ -1,0 +1,140 @@
+// The app of docs/your-web-app.md. Other apps replace some of its members.
+
+import { readFileSync } from "node:fs";
+import { users } from "./actions.mjs";
+
+/**
+ * @import { Tab, View } from "./tab.mjs"
+ * @import { World } from "./world.mjs"
+ * @typedef {(world: World, tab: Tab, choice: number) => Promise<void>} Write choice is random, from 0 to below 1
+ */
+
+/** These routes stand for a look into the database, a background job and a terminal. */
+const routes = `
+ROOMS["room:1"].append("cy")
+
+@app.post("/judge/rows")
+def judge_rows():
+    return [row for row in query("SELECT * FROM messages ORDER BY id") if not row.get("deleted")]
+
+@app.post("/judge/job")
+def judge_job():
+    for topic, author, text in request.json:
+        call_skein("publish", topic=topic, event="message", payload=store(topic, author, text, text))
+    return {}
+
+@app.post("/judge/command")
+def judge_command():
+    return {"status": app.test_cli_runner().invoke(args=request.json).exit_code}
+`;
+
+export class Guide {
+  /** the members that write, as often as they are to be chosen */
+  writes = ["send", "send", "notify", "edit", "edit", "delete"];
+  /** @type {Record<string, string>} */
+  files = {};
+  /** @type {Map<string, string>} of each user's phone, which edits and deletes, and never logs out */
+  #cookies = new Map();
+
+  /** @type {(file: string) => string} */
+  read(file) {
+    return readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8");
+  }
+
+  /** @type {(language: string, page?: string) => string[]} */
+  blocks(language, page = "your-web-app") {
+    const all = [...this.read(`docs/${page}.md`).matchAll(/^```(\w+)\n(.*?)^```/gms)];
+    return all.filter((match) => match[1] === language).map((match) => match[2]);
+  }
+
+  /** @type {(world: World) => Promise<{rules: string, python: string, flags: string[]}>} */
+  async prepare() {
+    const [, html] = /index.html <<'EOF'\n(.*?)^EOF/ms.exec(this.read("docs/getting-started.md"));
+    this.files = {
+      "/index.html": `${html}<img src="/image">`,
+      "/other.html": "<!doctype html><title>Another page</title>",
+      "/chat.js": this.blocks("js").join("").replace('"ws://127.0.0.1:4000/socket"', '"ws://" + location.host + "/socket"'),
+      "/skein.js": this.read("clients/js/index.js"),
+    };
+    return { rules: this.blocks("yaml")[0], python: this.blocks("python").join("\n") + routes, flags: [] };
+  }
+
+  /** @type {(user: string) => string[]} */
+  loads(user) {
+    return [`/messages/user:${user}`, "/messages/room:1"];
+  }
+
+  /** @type {() => View} runs in the page */
+  view = () => ({
+    lines: [...document.querySelectorAll("ul li")].map((item) => item.textContent),
+    isComplete: document.querySelector("em").textContent === "",
+  });
+
+  /** @type {(world: World, user: string) => Promise<string[]>} the lines that a user's page must show */
+  async rows(world, user) {
+    const rows = await this.#call(world, "rows");
+    return [`user:${user}`, "room:1"].flatMap((topic) => rows.filter((row) => row.topic === topic)).map((row) => `${row.author}: ${row.text}`);
+  }
+
+  /** @type {Write} */
+  async send(world, { name, user, device, page }) {
+    if (!user) return;
+    const text = world.ledger.text({ inRoom: true, sender: { user, device } });
+    world.note(`${name} sends ${text}`);
+    await page.run((value) => {
+      const { form } = Object.assign(document.querySelector("input"), { value });
+      if (form.onsubmit) form.requestSubmit(); // otherwise the script has not run yet
+    }, text);
+  }
+
+  /** @type {Write} */
+  async notify(world, tab, choice) {
+    const [user, text] = [users[Math.floor(choice * users.length)], world.ledger.text()];
+    world.note(`${user} is notified of ${text}`);
+    world.writes.push(this.#call(world, "job", [[`user:${user}`, "app", text]]));
+  }
+
+  /** @type {Write} */
+  edit(world, tab, choice) {
+    return this.#change(world, "PUT", choice);
+  }
+
+  /** @type {Write} */
+  delete(world, tab, choice) {
+    return this.#change(world, "DELETE", choice);
+  }
+
+  /** @type {(world: World) => Promise<void>} writes to every topic */
+  async writeToAll(world) {
+    const { ledger } = world;
+    const notices = users.map((user) => [`user:${user}`, "app", ledger.text()]);
+    await this.#call(world, "job", [...notices, ...users.map((user) => ["room:1", user, ledger.text({ inRoom: true })])]);
+  }
+
+  /** @type {(world: World, user: string) => Promise<unknown>} */
+  remove(world, user) {
+    return this.#call(world, "command", ["remove", user]);
+  }
+
+  /** @type {(world: World, method: string, choice: number) => Promise<void>} changes one of the latest messages */
+  async #change(world, method, choice) {
+    const rows = (await this.#call(world, "rows"))?.filter(({ topic }) => topic === "room:1").slice(-3);
+    const row = rows?.[Math.floor(choice * rows.length)];
+    if (!row) return;
+    if (!this.#cookies.has(row.author)) {
+      const { headers } = await world.backend.callApp({ method: "GET", url: `/login/${row.author}`, headers: {} });
+      this.#cookies.set(row.author, headers["set-cookie"][0].split(";")[0]);
+    }
+    const text = method === "PUT" ? world.ledger.text({ inRoom: true }) : "";
+    world.note(`${row.author} changes ${row.text} to ${text || "deleted"}`);
+    const headers = { cookie: this.#cookies.get(row.author) };
+    world.writes.push(world.backend.callApp({ method, url: `/messages/room:1/${row.id}`, headers }, text));
+  }
+
+  /** @type {(world: World, route: string, input?: unknown) => Promise<any>} resolves to null if the call fails */
+  async #call({ backend }, route, input = []) {
+    const request = { method: "POST", url: `/judge/${route}`, headers: { "content-type": "application/json" } };
+    const { status, body } = await backend.callApp(request, JSON.stringify(input));
+    return status === 200 ? JSON.parse(body) : null;
+  }
+}

@@ -1,0 +1,151 @@
+// A tab with its own proxy. Tabs of one device have the same host, and so the same cookies, but each has its own port.
+
+import { eventually } from "../wait.mjs";
+import { Gates, Relay, failure, splice, upgrade } from "./network.mjs";
+
+/**
+ * @import { IncomingMessage } from "node:http"
+ * @import { Socket } from "node:net"
+ * @import { Reply } from "./network.mjs"
+ * @import { Login } from "./ledger.mjs"
+ * @import { World } from "./world.mjs"
+ * @typedef {{visit(url: string): Promise<unknown>, run(action: Function | string, ...args: unknown[]): Promise<any>, close(): Promise<unknown>}} Page
+ * @typedef {{lines: string[], isComplete: boolean}} View
+ */
+
+export class Tab {
+  gates = new Gates();
+  /** @type {Set<string>} the kinds of request that fail; "network" means all, and sockets */
+  failing = new Set();
+  /** @type {Map<string, number>} for each path, when its latest successful request began */
+  loads = new Map();
+  sockets = 0;
+  /** when the current document was opened */
+  openedAt = 0;
+  /** @type {{url: string, user?: string}[]} the history; pages of the app have a user */
+  entries = [];
+  position = -1;
+  relay = new Relay((request, body) => this.#respond(request, body));
+  /** @type {Map<number, number>} openedAt of each document, because a browser can keep one for the Back button */
+  #documents = new Map();
+  /** @type {Map<string, {login: Login, at: number}>} */
+  #tokens = new Map();
+  /** @type {Map<string, number>} */
+  #respondedAt = new Map();
+
+  /**
+   * @param {World} world
+   * @param {string} name
+   * @param {number} device
+   * @param {Page} page
+   */
+  constructor(world, name, device, page) {
+    Object.assign(this, { world, name, device, page });
+    this.relay.server.on("upgrade", (request, socket) => void this.#connect(request, socket));
+  }
+
+  /** @returns {string | undefined} */
+  get user() {
+    return this.entries[this.position]?.user;
+  }
+
+  /** @returns {Login | undefined} */
+  get login() {
+    return this.world.ledger.latestLogin(this.user, this.device);
+  }
+
+  /** @type {(user?: string) => Promise<void>} opens the app, or without a user another page */
+  async visit(user) {
+    const file = user ? `index.html?user=${user}&` : "other.html?";
+    const url = `http://${this.relay.address}/${file}visit=${this.world.ledger.now()}`;
+    this.entries.splice(this.position + 1, Infinity, { url, user });
+    await this.#navigate(1, () => this.page.visit(url));
+  }
+
+  /** @type {(steps: number) => Promise<void>} moves in the history, or reloads for 0 */
+  async go(steps) {
+    await this.#navigate(steps, () => this.page.run((steps) => void setTimeout(() => history.go(steps)), steps));
+  }
+
+  /** @type {(steps: number, begin: () => Promise<unknown>) => Promise<void>} */
+  async #navigate(steps, begin) {
+    const [now, left] = [this.world.ledger.now(), await this.page.run(() => performance.timeOrigin)];
+    this.position += steps;
+    await begin();
+    const { url } = this.entries[this.position];
+    const identify = (url) => location.href === url && document.readyState !== "loading" && performance.timeOrigin;
+    const id = await eventually(`${this.name} opens ${url}`, async () => {
+      const id = await this.page.run(identify, url).catch(() => false); // the old document can vanish under the call
+      return id !== left && id;
+    });
+    if (!this.#documents.has(id)) this.#documents.set(id, now);
+    this.openedAt = this.#documents.get(id);
+  }
+
+  /** @type {(path: string, method: string) => Promise<() => Promise<unknown>>} returns when the app has responded */
+  async request(path, method) {
+    const sentAt = this.world.ledger.now();
+    await this.page.run((path, method) => {
+      window.responded = false;
+      void fetch(path, { method, cache: "no-store" }).then(() => (window.responded = true));
+    }, path, method);
+    await eventually(`the app responds to ${path}`, () => this.#respondedAt.get(path) > sentAt);
+    return () => eventually(`${this.name} has the response to ${path}`, () => this.page.run(() => window.responded));
+  }
+
+  /** @type {(request: IncomingMessage, body: Buffer) => Promise<Reply>} */
+  async #respond(request, body) {
+    const { app, backend, ledger, droppedHeaders } = this.world;
+    const [path] = request.url.split("?");
+    if (path in app.files) {
+      const headers = path.endsWith(".js") ? { "content-type": "text/javascript", "cache-control": "max-age=3600" } : { "content-type": "text/html" };
+      return { status: 200, headers, body: app.files[path] };
+    }
+    if (path === "/favicon.ico") return failure(404);
+    const kind = /^\/(image|token|login|logout)/.exec(path)?.[1] ?? "load";
+    await this.gates.pass("network");
+    if (this.failing.has("network") || this.failing.has(kind)) return failure(503);
+    const at = ledger.now();
+    const reply = kind === "image" ? failure(204) : await backend.callApp(request, body);
+    this.#respondedAt.set(path, ledger.now());
+    if (kind === "token" && reply.status === 200) {
+      const { token } = JSON.parse(reply.body);
+      const { sub } = JSON.parse(Buffer.from(token.split(".")[1], "base64url"));
+      this.#tokens.set(token, { login: ledger.latestLogin(sub, this.device), at });
+    }
+    await this.gates.pass(kind);
+    await this.gates.pass("network");
+    if (reply.status === 200) this.loads.set(path, Math.max(at, this.loads.get(path) ?? 0));
+    if (kind !== "image") for (const name of droppedHeaders) delete reply.headers[name];
+    return reply;
+  }
+
+  /** @type {(request: IncomingMessage, near: Socket) => Promise<void>} forwards a socket, and checks what it receives */
+  async #connect(request, near) {
+    const { backend, ledger } = this.world;
+    near.on("error", () => {});
+    await this.gates.pass("network");
+    if (this.failing.has("network")) return void near.destroy();
+    const [, encoded = ""] = /bearer\.phx\.(\S+)/.exec(request.headers["sec-websocket-protocol"]) ?? [];
+    const token = this.#tokens.get(Buffer.from(encoded, "base64url").toString());
+    const at = ledger.now();
+    const far = upgrade(backend.socketAddress, request);
+    this.sockets++;
+    await splice(near, far, () => this.gates.pass("network"), (frames) => {
+      const hasJoined = frames.includes('"status":"ok"');
+      if (!token) return void (hasJoined && this.world.report("a socket without a known token has joined", this));
+      const { login } = token;
+      const [text] = ledger.forbidden(frames, login);
+      if (text || (hasJoined && at > login.ended)) this.world.report(`access has ended, but ${this.#explain(token, at)}`, this, text);
+    });
+    this.sockets--;
+  }
+
+  /** @type {(token: {login: Login, at: number}, connectedAt: number) => string} */
+  #explain({ login, at }, connectedAt) {
+    if (login.ended === Infinity) return "a removed user receives";
+    if (connectedAt < login.ended) return "a socket stays open";
+    if (at > login.ended) return "a page gets a new token";
+    return at < this.openedAt ? "a page connects with the token of an earlier page" : "a page connects with its old token";
+  }
+}
