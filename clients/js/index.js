@@ -1511,7 +1511,7 @@ const synonyms = [[/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage
 const warnings = new Set();
 
 function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null) return;
+  if (typeof options !== "object" || options === null || "preventDefault" in options) return; // as in onclick = room.leave
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
@@ -4360,8 +4360,9 @@ class SharedTopic {
   }
 
   reportRejection() {
-    const { connection, error, outbox, wire } = this.channel;
-    if (!error || error.reason === this.rejection || error.retry_after_ms !== undefined || outbox.queue.size === 0) return;
+    const { connection, error, failures, outbox, wire } = this.channel;
+    if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
+    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
@@ -4439,7 +4440,9 @@ class Client {
     this.topics = (new Map());
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
-    if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+    if (getToken !== undefined && getToken !== null) {
+      this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+    }
     // An undefined value is refused too, because it would silently turn the check off.
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
   }
@@ -4789,8 +4792,11 @@ class Follower {
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
     else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
     connector.hold.refused(ending.payload);
-    this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
-    return backoff.reconnectAfterMs(++connector.failures);
+    const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
+    if (++connector.failures === worthReporting && !hasListener) {
+      this.report(new Error(`follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`, { cause: ending.payload }));
+    }
+    return backoff.reconnectAfterMs(connector.failures);
   }
 
   allows(token) {

@@ -100,7 +100,7 @@ export interface Socket extends Timing {
   makeRef(): string;
   push(frame: Frame): void;
   encode(frame: Frame, callback: (data: string | ArrayBuffer) => unknown): unknown;
-  decode(data: unknown, callback: (frame: Frame) => unknown): unknown;
+  decode(data: string | ArrayBuffer, callback: (frame: Frame) => unknown): unknown;
   defaultEncoder<T>(frame: Frame, callback: (data: ArrayBuffer) => T): T;
   onConnOpen(): void;
   onConnClose(event?: Closing): void;

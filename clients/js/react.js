@@ -19,6 +19,7 @@ import { SkeinClient } from "./index.js";
 const idle = /** @type {State} */ ({ status: "idle", error: null, loaded: false, loadError: null });
 const joining = /** @type {State} */ ({ ...idle, status: "joining" });
 const loading = /** @type {ListState} */ ({ items: [], status: "loading", error: null });
+const catchingUp = /** @type {const} */ ({ status: "stale", error: { reason: "catching up" } });
 const nobody = /** @type {List} */ ([]);
 
 /**
@@ -46,7 +47,8 @@ export function useList(source, topic, options) {
   const member = useMemo(() => new ListMember(source, topic, options), [source, topic, options?.event]);
   useEffect(() => member.rendered(options));
   const state = useSyncExternalStore(member.subscribe, () => member.listState, () => loading);
-  return useMemo(() => ({ ...state, send: member.send, push: member.push }), [state, member]);
+  const isOfOtherURL = state.status === "current" && urlOf(options.load) !== urlOf(member.listOptions.load); // until the effect has run
+  return useMemo(() => ({ ...state, ...(isOfOtherURL && catchingUp), send: member.send, push: member.push }), [state, isOfOtherURL, member]);
 }
 
 /**
@@ -187,7 +189,7 @@ class ListMember extends Member {
     super({ caller: "useList", options }, source, topic, options ?? {});
     this.listOptions = { ...options };
     this.listState = loading;
-    this.resort = () => {};
+    this.refresh = () => {};
 
     /** @type {(render: () => void) => () => void} */
     this.subscribe = (render) => {
@@ -212,7 +214,7 @@ class ListMember extends Member {
     /** @type {{ list(topic: string, options: ListOptions, hook: Hook): SkeinList }} */
     const client = clientOf(source);
     this.follow();
-    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onList: (resort) => (this.resort = resort) });
+    return client.list(topic, this.listOptions, { ...this.call, component: {}, stock: false, onList: (refresh) => (this.refresh = refresh) });
   }
 
   /** @returns {void} gives the list the options of the latest render */
@@ -228,8 +230,9 @@ class ListMember extends Member {
     this.options = options ?? {};
     this.follow();
     if (!this.channel) return;
-    if (urlOf(options.load) !== urlOf(load)) this.channel.reload();
-    if (options.sort !== sort) this.resort();
+    const isNewURL = urlOf(options.load) !== urlOf(load);
+    if (isNewURL) this.channel.reload();
+    if (isNewURL || options.sort !== sort) this.refresh();
   }
 }
 

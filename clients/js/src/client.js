@@ -59,7 +59,9 @@ class Client {
     this.topics = /** @type {Map<string, SharedTopic>} */ (new Map());
     this.closed = false;
     if (onError) this.connection.report = reporter(onError);
-    if (getToken) this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+    if (getToken !== undefined && getToken !== null) {
+      this.connection.authenticator = new Authenticator(this.connection, getToken, { caller: "SkeinClient", param, report: this.connection.report });
+    }
     // An undefined value is refused too, because it would silently turn the check off.
     if ("expectedUser" in options) this.expect(checkedUser("SkeinClient", expectedUser));
   }

@@ -5,6 +5,7 @@ import { now } from "./clock.js";
 import { Connector } from "./connector.js";
 import { OwnCheck, hintsOf } from "./guess.js";
 import { warnOfUnknown } from "./options.js";
+import { worthReporting } from "./patience.js";
 import { StreamTopic, entriesOf } from "./stream-topic.js";
 import { readStream, streamHeartbeat } from "./stream.js";
 import { TokenSource } from "./token-source.js";
@@ -162,8 +163,11 @@ class Follower {
     if (ending.kind === "dismissed" && ending.topic === null) token?.forget(); // a backend may have ended the login
     else if (ending.kind === "dismissed") this.doubt(ending.payload.reason);
     connector.hold.refused(ending.payload);
-    this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
-    return backoff.reconnectAfterMs(++connector.failures);
+    const hasListener = this.emit({ topic: ending.topic, event: "skein:disconnected", payload: ending.payload });
+    if (++connector.failures === worthReporting && !hasListener) {
+      this.report(new Error(`follow: the stream keeps failing: ${ending.payload.reason}; the client keeps trying`, { cause: ending.payload }));
+    }
+    return backoff.reconnectAfterMs(connector.failures);
   }
 
   /** @type {(token: string) => boolean} judges the token of a stream whose edge has not named its user */

@@ -30,7 +30,7 @@ const warnings = new Set();
  * @type {(caller: string, options: unknown) => void}
  */
 export function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null) return;
+  if (typeof options !== "object" || options === null || "preventDefault" in options) return; // as in onclick = room.leave
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;

@@ -15,7 +15,7 @@ import { currentParams } from "./websocket.js";
  * @property {object} options as the application has passed them
  * @property {(event: string) => MessageListener[]} [listenersOf]
  * @property {() => boolean} [listens]
- * @property {(resort: () => void) => void} [onList] gets the function that follows a new option sort
+ * @property {(refresh: () => void) => void} [onList] gets a function that shows the effect of new options at once
  * @property {boolean} stock it has a Socket of phoenix.js: messages never wait, and onRestore gets only stored ones
  * @property {{ login?: import("./login.js").Login }} component keeps its state while it is hidden, and remembers whose that is
  * @property {api.Store} [store]

@@ -1,4 +1,5 @@
 import { Cursor } from "./cursor.js";
+import { worthReporting } from "./patience.js";
 import { PresenceList } from "./presence.js";
 
 /** @import { Screen } from "./screen.js" */
@@ -67,8 +68,9 @@ export class SharedTopic {
 
   /** @returns {void} tells the application why the messages of a topic without a screen wait */
   reportRejection() {
-    const { connection, error, outbox, wire } = this.channel;
-    if (!error || error.reason === this.rejection || error.retry_after_ms !== undefined || outbox.queue.size === 0) return;
+    const { connection, error, failures, outbox, wire } = this.channel;
+    if (!error || error.reason === this.rejection || outbox.queue.size === 0) return;
+    if (error.retry_after_ms !== undefined && failures < worthReporting) return;
     this.rejection = error.reason;
     if (!this.channel.ended) connection.report(new Error(`join "${wire.topic}": ${error.reason}`, { cause: error }));
   }
