@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SkeinClient, authenticate, follow, persist, resume, send } from "../../clients/js/index.js";
+import { blocks, evaluate } from "./blocks.mjs";
 import { versions } from "./client.mjs";
 import { App, Storage } from "./scripted-app.mjs";
 import { Edge, settle } from "./scripted-edge.mjs";
@@ -71,6 +72,18 @@ test("the third failure of a message is reported once, and cancel lets the next 
   cancel();
   await assert.rejects(first, { name: "AbortError" });
   assert.deepEqual(await app.reply(), { n: 2 });
+});
+
+test("the README's onError offers to give a message up", async (t) => {
+  const showWarning = t.mock.fn();
+  const app = new App(t, evaluate(blocks("clients/js/README.md", "js").find((code) => code.includes("RetryError")), { showWarning }, "onError"));
+  const sent = app.client.join("room:1").send("m", {});
+  await app.accept();
+  await fail(app, 3);
+  const [text, { onGiveUp }] = showWarning.mock.calls[0].arguments;
+  assert.equal(text, "Not sent yet: timeout");
+  onGiveUp();
+  await assert.rejects(sent, { name: "AbortError" });
 });
 
 test("a lost connection is a failure of the oldest message, and a disconnect is none", async (t) => {

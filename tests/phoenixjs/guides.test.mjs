@@ -97,16 +97,16 @@ for (const [version, phoenix] of Object.entries(versions)) {
 
   test(`resuming with the package: ${version}`, async (t) => {
     const ids = [];
-    const fetch = t.mock.fn(async () => Response.json([]));
-    const document = { getElementById: () => null, createElement: () => ({}), querySelector: () => ({ append: ({ id }) => ids.push(id) }) };
-    const { room } = run("clients/js/README.md", "onLoad", { Socket: sockets(t), backoff, resume, fetch, document }, "room");
-    await resumes(room, fetch, () => ids);
+    const loadMessages = t.mock.fn();
+    const { room } = run("clients/js/README.md", "onLoad", { Socket: sockets(t), backoff, resume, loadMessages, show: ({ id }) => ids.push(id) }, "room");
+    await resumes(room, loadMessages, () => ids);
   });
 
   test(`a token from the backend: ${version}`, async (t) => {
     const socket = new phoenix.Socket(fleet.edges[0].socket, { transport: WebSocket, reconnectAfterMs: () => 10 });
     t.after(() => socket.disconnect());
-    run("clients/js/README.md", "authenticate(", { socket, authenticate, fetch: async () => Response.json({ token: sign({ sub: "bob" }) }) });
+    t.mock.method(globalThis, "fetch", async () => Response.json({ token: sign({ sub: "bob" }) }));
+    run("clients/js/README.md", "authenticate(", { socket, authenticate });
     const channel = socket.channel("agents");
     channel.join();
     await offline(channel);
