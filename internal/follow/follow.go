@@ -25,6 +25,7 @@ type Entry[M any] struct {
 	Bytes        int // of the message
 
 	beforeRead bool // the entry arrived before the latest read began, so that read can disprove it
+	live       bool // the entry is no result of the latest read
 }
 
 // Sink receives the results of a follower. It must not call the follower.
@@ -106,6 +107,9 @@ func (f *Follower[M]) BeginRead() (after channel.Position, ok bool) {
 // EndRead handles the result of a read: consecutive messages, and the latest position of the
 // log. The messages may begin earlier than requested, and end before head.
 func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
+	for i := range f.waiting {
+		f.waiting[i].live = true
+	}
 	entries := slices.Concat(f.waiting, page, []Entry[M]{{At: head, Announcement: true}})
 	slices.SortStableFunc(entries, func(a, b Entry[M]) int { return cmp.Compare(a.At.Offset, b.At.Offset) })
 	f.reading, f.waiting, f.bytes = false, nil, 0
@@ -122,16 +126,22 @@ func (f *Follower[M]) EndRead(page []Entry[M], head channel.Position) {
 		first = page[0].At
 	}
 	if !Recovered(proven, first, head) {
-		f.restart(entries, head)
+		missed := f.restart(entries, head)
+		if !missed && !Recovered(f.last, first, head) {
+			// The read has overtaken a burst whose beginning the new log has already removed. The rest is still
+			// on its way. If some of it is lost, a later entry or an interruption reveals that, as in any log.
+			entries = slices.DeleteFunc(entries, func(e Entry[M]) bool { return !e.live })
+		}
 	}
 	for _, e := range entries {
 		f.resolve(e, head)
 	}
 }
 
-// restart continues with the earliest entry of the log that has the position head.
-func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) {
-	missed := f.repairing || head.Epoch == f.last.Epoch
+// restart continues with the earliest entry of the log that has the position head. It returns what it has
+// reported to the sink.
+func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) (missed bool) {
+	missed = f.repairing || head.Epoch == f.last.Epoch
 	start := head
 	for _, e := range entries {
 		missed = missed || e.At.Epoch == f.last.Epoch
@@ -144,7 +154,9 @@ func (f *Follower[M]) restart(entries []Entry[M], head channel.Position) {
 		seen = f.last.Offset
 	}
 	f.last = channel.Position{Epoch: head.Epoch, Offset: max(start.Offset, seen)}
-	f.sink.Lost(missed || start.Offset > seen)
+	missed = missed || start.Offset > seen
+	f.sink.Lost(missed)
+	return missed
 }
 
 // resolve handles an entry that is left after a read. An entry that the read has disproved
