@@ -1,6 +1,7 @@
 // Connects Node backends to Skein, through any of several routers.
 
 import "./bundled.js"; // before gRPC
+import { checkOptions } from "./options.js";
 import { pause } from "./pause.js";
 import { handlerService, Routers, SkeinError, statusError } from "./routers.js";
 import { stream, subscribe } from "./subscribe.js";
@@ -23,7 +24,9 @@ export class Client {
   #timeout;
   #allowDuplicates;
 
-  constructor(addresses, { tls, apiKey, insecure = false, timeout, allowDuplicates = false } = {}) {
+  constructor(addresses, options = {}) {
+    checkOptions("Client", options);
+    const { tls, apiKey, insecure = false, timeout, allowDuplicates = false } = options;
     this.#routers = new Routers(addresses, { tls, apiKey, insecure });
     this.#timeout = timeout;
     this.#allowDuplicates = allowDuplicates;
@@ -34,6 +37,7 @@ export class Client {
   }
 
   async publish(topic, event, payload, options = {}) {
+    checkOptions("publish", options);
     const message = encode({ ...options, topic, event, payload });
     const limits = { deadline: this.#deadline([message]), ...this.#retries([message]), waits: true };
     try {
@@ -44,6 +48,7 @@ export class Client {
   }
 
   async publishBatch(messages) {
+    messages.forEach((message) => checkOptions("publishBatch", message));
     const encoded = messages.map(encode);
     const deadline = this.#deadline(encoded);
     const results = [];
@@ -119,6 +124,7 @@ export class Client {
   }
 
   async *subscribe(options) {
+    checkOptions("subscribe", options);
     for await (const message of subscribe(this.#routers, options)) yield decode(message);
   }
 
@@ -142,6 +148,7 @@ export class Client {
   }
 
   async *watchPresences(topic, options = {}) {
+    checkOptions("watchPresences", options);
     const pending = []; // a long state arrives in parts
     const request = () => {
       pending.length = 0;
@@ -153,17 +160,21 @@ export class Client {
     }
   }
 
-  async history(topic, { since = "", limit = 0 } = {}) {
+  async history(topic, options = {}) {
+    checkOptions("history", options);
+    const { since = "", limit = 0 } = options;
     if (!Number.isInteger(limit) || limit < 0) throw new TypeError(`history of "${topic}": the limit must be a positive integer, got ${limit}`);
     const { messages, recovered, cursor, more } = await this.#call(`history of "${topic}"`, "history", { topic, since, pageSize: limit });
     return { messages: messages.map(decode), recovered, cursor, more };
   }
 
   async disconnect(target) {
+    checkOptions("disconnect", target);
     return this.#call("disconnect", "disconnect", only(target, ["user", "connectionId"]));
   }
 
   async closeChannels(topic, target) {
+    checkOptions("closeChannels", target);
     const operation = `close channels of "${topic}"`;
     const { channels, edges, prefix } = await this.#call(operation, "closeChannels", { topic, ...only(target, ["user", "connectionId", "allUsers"]) });
     if (topic.endsWith("*") && !prefix) {

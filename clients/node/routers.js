@@ -6,6 +6,7 @@ import grpc from "@grpc/grpc-js";
 import { fromJSON } from "@grpc/proto-loader";
 import { CONNECT_TIMEOUT, Connection } from "./connection.js";
 import descriptors from "./dist/descriptors.js";
+import { limitHandshakes } from "./handshake.js";
 import { Hedging } from "./hedging.js";
 import { pause } from "./pause.js";
 import { bearer, secureContext } from "./secrets.js";
@@ -112,7 +113,7 @@ export class Routers {
     const metadata = new grpc.Metadata();
     if (apiKey) metadata.set("authorization", bearer(apiKey));
     const { servername, ...context } = tls ?? {};
-    const credentials = tls ? grpc.credentials.createFromSecureContext(secureContext(context)) : grpc.credentials.createInsecure();
+    const credentials = limitHandshakes(tls ? grpc.credentials.createFromSecureContext(secureContext(context)) : grpc.credentials.createInsecure());
     const options = { ...channelOptions, ...(servername && { "grpc.ssl_target_name_override": servername }) };
     this.#routers = addresses.map((address) => {
       const proxy = proxyVariable(address);
