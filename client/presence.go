@@ -85,10 +85,14 @@ type PresenceChange struct {
 }
 
 // WatchPresences returns the online users of a topic, and then each change. After an
-// interruption it continues with the complete list. It ends like [Client.Subscribe].
+// interruption it continues with the complete list. It ends like [Client.Subscribe], and
+// logs a warning with the default logger of package slog if it keeps failing.
 func (c *Client) WatchPresences(ctx context.Context, topic string) iter.Seq2[PresenceChange, error] {
 	return func(yield func(PresenceChange, error) bool) {
-		err := c.follow(ctx, nil, func(r router) (bool, error) { return watch(ctx, r, topic, yield) })
+		interrupted := func(err error, failures int) {
+			c.warnOnce(ctx, failures, fmt.Errorf("watch the online users of %q: %w", topic, err))
+		}
+		err := c.follow(ctx, interrupted, func(r router) (bool, error) { return watch(ctx, r, topic, yield) })
 		if err != nil {
 			yield(PresenceChange{}, fmt.Errorf("watch the online users of %q %w", topic, err))
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -31,7 +32,8 @@ type Subscription struct {
 	// OnGap, if set, is called when messages of such a topic are lost, because its history
 	// does not have them any more. All later messages are delivered, so reload the state
 	// of the topic in this function. All functions run on the goroutine that ranges over
-	// the messages.
+	// the messages. Without OnInterrupted, a subscription that keeps failing logs a warning
+	// with the default logger of package slog.
 	OnSubscribed  func(router string)
 	OnInterrupted func(err error)
 	OnGap         func(topic string)
@@ -56,9 +58,12 @@ func (c *Client) Subscribe(ctx context.Context, s Subscription) iter.Seq2[Messag
 	return func(yield func(Message, error) bool) {
 		h := handler{s, yield}
 		l := subscription.New(s.topics(), movePatience, h)
-		interrupted := func(err error) {
+		interrupted := func(err error, failures int) {
 			for _, err := range l.Failed(err) {
 				h.report(err)
+			}
+			if s.OnInterrupted == nil {
+				c.warnOnce(ctx, failures, err)
 			}
 		}
 		err := c.follow(ctx, interrupted, func(r router) (bool, error) { return l.Listen(ctx, r.open) })
@@ -76,9 +81,12 @@ func (r router) open(ctx context.Context, request *routerv1.SubscribeRequest) (s
 // follow keeps a stream open, at one router after the other. listen runs the stream until
 // it fails, and reports whether it was active. follow returns an error if further attempts
 // would fail as well, and nil when ctx ends or the caller left the range loop.
-func (c *Client) follow(ctx context.Context, interrupted func(error), listen func(router) (active bool, err error)) error {
-	for failures := 0; ; {
-		current := c.current.Load()
+// interrupted receives each error, and the number of attempts that have failed in a row.
+func (c *Client) follow(
+	ctx context.Context, interrupted func(err error, failures int), listen func(router) (active bool, err error),
+) error {
+	for failures, brief := 0, 0; ; {
+		current, began := c.current.Load(), time.Now()
 		active, err := listen(c.router(current))
 		switch {
 		case errors.Is(err, errStopped) || ctx.Err() != nil:
@@ -86,19 +94,36 @@ func (c *Client) follow(ctx context.Context, interrupted func(error), listen fun
 		case final(err):
 			return fmt.Errorf("through %s: %w", c.router(current).address, err)
 		}
-		if interrupted != nil {
-			interrupted(err)
-		}
-		if !active || !subscription.Lost(err) {
-			c.failover(current)
+		// A router can confirm each attempt and then fail, as when it cannot read the history of one topic.
+		if subscription.Lost(err) || time.Since(began) >= steadyTime {
+			brief = 0
 		}
 		failures++
 		if active {
-			failures = 0
+			failures, brief = brief, brief+1
+		}
+		interrupted(err, failures)
+		if !active || !subscription.Lost(err) {
+			c.failover(current)
 		}
 		if (active || failures >= len(c.routers)) && !pause(ctx, failures/len(c.routers)) {
 			return nil
 		}
+	}
+}
+
+const (
+	// steadyTime is how long a confirmed stream must last to end the backoff of such streams.
+	steadyTime = time.Second
+	// quietRounds is how often all routers may fail before a warning. That takes a few seconds.
+	quietRounds = 6
+)
+
+// warnOnce logs one warning for a series of failures about which no callback tells the application.
+func (c *Client) warnOnce(ctx context.Context, failures int, err error) {
+	if failures == quietRounds*len(c.routers) {
+		//nolint:sloglint // a library has no other logger
+		slog.WarnContext(ctx, "stream from skein keeps failing, retrying", "error", err)
 	}
 }
 

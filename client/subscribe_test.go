@@ -3,8 +3,10 @@ package client_test
 import (
 	"context"
 	"encoding/json"
+	"log"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -189,7 +191,7 @@ func TestLeavingTheLoopEndsTheSubscription(t *testing.T) {
 	})
 }
 
-// The client pauses between attempts if a router ends every subscription immediately.
+// The client backs off if a router ends every subscription immediately.
 func TestSubscriptionThatIsInterruptedRepeatedly(t *testing.T) {
 	calls := 0
 	a := &fake{subscribe: func(stream routerv1.RouterService_SubscribeServer) error {
@@ -199,15 +201,40 @@ func TestSubscriptionThatIsInterruptedRepeatedly(t *testing.T) {
 	withFakes(t, map[string]*fake{"a": a}, func(t *testing.T, n *network) {
 		c := n.client(t, client.Options{}, "a")
 		defer c.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		got := listen(ctx, t, c, client.Subscription{Topics: []string{"*"}})
 		<-got.ended
 		synctest.Wait()
-		if calls < 2 || calls > 41 {
-			t.Errorf("subscribed %d times in a second", calls)
+		if calls < 15 || calls > 41 {
+			t.Errorf("subscribed %d times in 30 s", calls)
 		}
 	})
+}
+
+func TestStreamsWithoutACallbackWarnOnce(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged)
+	withFakes(t, nil, func(t *testing.T, n *network) {
+		c := n.client(t, client.Options{}, "a", "b")
+		defer c.Close()
+		minute := func() context.Context {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Minute, cancel)
+			return ctx
+		}
+		<-listen(minute(), t, c, client.Subscription{Topics: []string{"*"}}).ended
+		for _, err := range c.Subscribe(minute(), client.Subscription{Topics: []string{"*"}}) {
+			t.Error(err)
+		}
+		for _, err := range c.WatchPresences(minute(), "room:1") {
+			t.Error(err)
+		}
+	})
+	if text := logged.String(); strings.Count(text, "connection refused") != 2 || !strings.Contains(text, "room:1") {
+		t.Errorf("got %q, want a warning for the last two streams", text)
+	}
 }
 
 // Behind a proxy, pings succeed although the router is frozen.

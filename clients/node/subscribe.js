@@ -1,5 +1,7 @@
 // Streams that continue at another router. They follow the same rules as in the Go client (client/subscribe.go).
 
+import console from "node:console";
+import { performance } from "node:perf_hooks";
 import { pause } from "./pause.js";
 
 /**
@@ -33,6 +35,10 @@ const MOVE_PATIENCE = 10_000;
 // doubles until a message arrives, because a large one may need longer.
 const SILENCE = 15;
 const MAX_SILENCE = 240;
+// A confirmed stream must last this many milliseconds to end the backoff of such streams.
+const STEADY_TIME = 1000;
+// After all routers have failed this often, which takes a few seconds, a stream without onInterrupted prints a warning.
+const QUIET_ROUNDS = 6;
 
 /**
  * watched returns routers whose streams end when they fall silent.
@@ -146,7 +152,7 @@ export async function* subscribe(routers, { topics = [], since = {}, signal, onS
   /** @type {Subscription} */
   const options = {
     signal,
-    onInterrupted: (error) => (confirmed ? interruptions.failed(error) : onInterrupted?.(error)),
+    onInterrupted: onInterrupted && ((error) => (confirmed ? interruptions.failed(error) : onInterrupted(error))),
   };
   for await (const response of stream(watched(routers), "subscribe", request, options)) {
     const { subscribed, resumed, message, moving } = response;
@@ -182,8 +188,9 @@ export async function* subscribe(routers, { topics = [], since = {}, signal, onS
  */
 export async function* stream(routers, method, request, { signal, onInterrupted }) {
   const stop = AbortSignal.any([routers.closing, ...(signal ? [signal] : [])]);
-  for (let failures = 0; !stop.aborted; ) {
+  for (let failures = 0, brief = 0; !stop.aborted; ) {
     const router = routers.current();
+    const began = performance.now();
     let active = false;
     let last;
     for await (const response of routers.receive(router, method, request(), stop)) {
@@ -194,9 +201,14 @@ export async function* stream(routers, method, request, { signal, onInterrupted 
     }
     const error = /** @type {Failure} */ (last?.error);
     if (finalCodes.has(error.code)) throw error.during(`${method} through ${router.address}`);
-    await onInterrupted?.(error);
+    // A router can confirm each attempt and then fail, as when it cannot read the history of one topic.
+    if (lossCodes.has(error.code) || performance.now() - began >= STEADY_TIME) brief = 0;
+    failures = active ? brief++ : failures + 1;
+    if (onInterrupted) await onInterrupted(error);
+    else if (failures === QUIET_ROUNDS * routers.count) {
+      console.warn(`@skein-mesh/server: ${method} through ${router.address} keeps failing, retrying: ${error.message}`);
+    }
     if (!active || !lossCodes.has(error.code)) router.failover();
-    failures = active ? 0 : failures + 1;
     if (active || failures >= routers.count) await pause(Math.floor(failures / routers.count), Infinity, stop);
   }
 }

@@ -66,6 +66,28 @@ test("a stream without heartbeats ends after 15 s", async (t) => {
   assert.equal(await played, "on UNAVAILABLE on");
 });
 
+test("streams that fail right after their confirmation back off, and warn once without onInterrupted", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  t.mock.method(performance, "now", () => 0); // however slow the machine is
+  const starts = [];
+  const routers = {
+    count: 1,
+    closing: new AbortController().signal,
+    current: () => ({ address: "r:1", failover() {} }),
+    async *receive() {
+      yield subscribed(false);
+      yield starts.push(Date.now()) <= 8 ? gone : last;
+    },
+  };
+  const messages = subscribe(routers, { topics: ["a"] });
+  await messages.next();
+  await messages.return();
+  assert.ok(starts[8] - starts[7] >= 900, `the last pause took ${starts[8] - starts[7]} ms`);
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [
+    ["@skein-mesh/server: subscribe through r:1 keeps failing, retrying: UNAVAILABLE"],
+  ]);
+});
+
 // The Go client runs the same scripts.
 const scripts = readFileSync(new URL("../../internal/subscription/testdata/scripts.json", import.meta.url));
 const steps = {

@@ -96,7 +96,8 @@ export interface Subscription {
   /**
    * Called when the subscription is interrupted, and when a further attempt fails. Messages until
    * the next `onSubscribed` may be lost, except those of topics in `since`. A planned stop of a
-   * router is no interruption if another router takes over.
+   * router is no interruption if another router takes over. Without this function, a subscription
+   * that keeps failing prints a warning.
    */
   onInterrupted?: (error: SkeinError) => void | Promise<void>;
   /**

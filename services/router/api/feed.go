@@ -1,6 +1,8 @@
 package api
 
 import (
+	"context"
+
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -108,11 +110,20 @@ func (f *feed) announced(e entry) {
 	}
 }
 
+// readFeed names the topic in its error, because one unreadable history ends the subscription of all topics.
+func (s *Server) readFeed(ctx context.Context, f *feed, after channel.Position) (page, error) {
+	p, err := s.read(ctx, f.topic, after, 0)
+	if failure, ok := status.FromError(err); ok && err != nil {
+		err = status.Errorf(failure.Code(), "topic %q: %s", f.topic, failure.Message())
+	}
+	return p, err
+}
+
 // resume reports whether f continues after its cursor, and sends what the backend has missed.
 func (s *Server) resume(stream handover.Stream, f *feed) error {
 	after, recovered := f.follower.Last(), true
 	if !f.placed {
-		page, err := s.read(stream.Context(), f.topic, f.cursor, 0)
+		page, err := s.readFeed(stream.Context(), f, f.cursor)
 		if err != nil {
 			return err
 		}
@@ -151,7 +162,7 @@ func (s *Server) flush(stream handover.Stream, f *feed) error {
 		if !missing {
 			return nil
 		}
-		page, err := s.read(stream.Context(), f.topic, after, 0)
+		page, err := s.readFeed(stream.Context(), f, after)
 		if status.Code(err) == codes.FailedPrecondition { // a new owner keeps no history
 			return errInterrupted
 		} else if err != nil {

@@ -31,7 +31,7 @@ func (*scripted) Context() context.Context { return context.Background() }
 
 func (s *scripted) Read(_ context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
 	if s.down {
-		return nil, context.DeadlineExceeded
+		return nil, status.FromContextError(context.DeadlineExceeded).Err()
 	}
 	return s.log.Page(req), nil
 }
@@ -62,6 +62,17 @@ func (s *scripted) play(sub *subscriber, step string, stored map[string]*meshv1.
 			sub.Deliver(stored[step])
 		}
 	}
+}
+
+func TestUnreadableHistoryIsNamed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		stream := &scripted{down: true}
+		topic := &routerv1.TopicSubscription{Pattern: "t", Since: new(channel.Position{Epoch: 1}.String())}
+		err := openSource(t, alone(stream, meshv1.State_STATE_READY, nil), topic, false).Run(stream, nil)
+		if got := status.Convert(err).Message(); !strings.HasPrefix(got, `topic "t": `) {
+			t.Errorf("got %q, want the topic", got)
+		}
+	})
 }
 
 func TestBackendsGetEachMessageOnceOrAnError(t *testing.T) {

@@ -78,7 +78,7 @@ func (s *source) readHeads(required, optional context.Context, unread <-chan *fe
 }
 
 func (s *source) readHead(ctx context.Context, f *feed) error {
-	page, err := s.server.read(ctx, f.topic, channel.Position{}, 0)
+	page, err := s.server.readFeed(ctx, f, channel.Position{})
 	if err != nil {
 		return err
 	}
