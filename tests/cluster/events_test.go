@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/wsframe"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -39,6 +40,8 @@ type office struct {
 	users    map[int]*users
 	want     map[string]string // events of each user and topic: + for the first client, - for none
 	down     atomic.Bool
+	slow     atomic.Bool  // the events of the user u0 need a minute
+	attempts atomic.Int64 // for these
 
 	received sync.Mutex // guards the fields below
 	got      map[string]string
@@ -71,9 +74,16 @@ func inOffice(t *testing.T, s size, n int, f func(*office)) {
 	})
 }
 
-func (o *office) HandleEvents(_ context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
+func (o *office) HandleEvents(ctx context.Context, req *handlerv1.HandleEventsRequest) (*handlerv1.HandleEventsResponse, error) {
 	if o.down.Load() {
 		return nil, errors.New("the database is down")
+	}
+	ofU0 := func(e *handlerv1.OccupancyEvent) bool { return e.GetUser() == "u0" }
+	if o.slow.Load() && slices.ContainsFunc(req.GetEvents(), ofU0) {
+		o.attempts.Add(1)
+		if !wait.Sleep(ctx, time.Minute) {
+			return nil, ctx.Err()
+		}
 	}
 	o.received.Lock()
 	defer o.received.Unlock()
@@ -265,6 +275,41 @@ func TestEventsWaitForTheBackendInOrder(t *testing.T) {
 		}
 		o.down.Store(false)
 		o.checkAfter(6*time.Second, "the return of the backend")
+	})
+}
+
+func TestSlowEventIsReportedAndArrives(t *testing.T) {
+	inOffice(t, size{edges: 1, routers: 2, presence: 1}, 2, func(o *office) {
+		o.slow.Store(true)
+		o.leave(0)
+		time.Sleep(45 * time.Second) // virtual time
+		conn, _ := o.network.dialer(balancerHost)(o.presence[0].grpc)
+		defer conn.Close()
+		node, err := adminv1.NewAdminServiceClient(conn).GetNode(o.t.Context(), &adminv1.GetNodeRequest{})
+		if !strings.Contains(node.String(), "user.offline of") {
+			t.Errorf("no finding names the event: %v %v", node, err)
+		}
+		o.checkAfter(45*time.Second, "an event that needs a minute")
+		if got := o.attempts.Load(); got > 3 { // the first request also has the event of its topic
+			t.Errorf("got %d attempts, want at most 3", got)
+		}
+	})
+}
+
+func TestSlowEventDoesNotDelayTheStopOfRouters(t *testing.T) {
+	inOffice(t, size{edges: 1, routers: 2, presence: 1}, 2, func(o *office) {
+		o.slow.Store(true)
+		o.leave(0)
+		time.Sleep(30 * time.Second) // virtual time
+		for range 2 {
+			began := time.Now()
+			o.restart(o.routers[0])
+			o.converged(2)
+			if took := time.Since(began); took > 20*time.Second {
+				t.Errorf("a restart took %s", took)
+			}
+		}
+		o.checkAfter(90*time.Second, "restarts during an event that needs a minute")
 	})
 }
 

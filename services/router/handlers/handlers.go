@@ -157,7 +157,7 @@ func (p *Proxy) Serve(ctx context.Context, c *callstream.Call, extend func()) (e
 	case *handlerv1.CheckOriginRequest:
 		c.Response, err = to(routes.connect(callstream.CheckOrigin)).checkOrigin(ctx, req)
 	case *handlerv1.HandleEventsRequest:
-		c.Response, err = forward(ctx, to(routes.events()), req, client.HandleEvents, response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+		c.Response, err = to(routes.events()).events(ctx, req)
 	default:
 		err = status.Errorf(codes.Unimplemented, "%s is no call of a handler", c.Method)
 	}

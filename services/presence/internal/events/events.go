@@ -31,7 +31,8 @@ const (
 	tickInterval  = 200 * time.Millisecond
 	storeTime     = 100 * time.Millisecond
 	listTimeout   = time.Second
-	sendTimeout   = 12 * time.Second // longer than the timeout of the router, whose error says more
+	sendTimeout   = 12 * time.Second          // longer than the timeout of the router, whose error says more
+	patientTime   = sendTimeout + time.Minute // routers before 0.10.0 keep their own timeout
 	lingerTime    = time.Second
 	flushTime     = 5 * time.Second
 	flushInterval = 20 * time.Millisecond
@@ -140,7 +141,7 @@ func (s *Sender) decide(ctx context.Context) error {
 
 // send begins the requests that are due after each tick and each response.
 func (s *Sender) send(ctx context.Context) error {
-	router := &caller{deps: s.deps, timeout: sendTimeout}
+	router := &caller{deps: s.deps, timeout: patientTime}
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
 	for wait.For(ctx, s.ticked) {
@@ -149,6 +150,7 @@ func (s *Sender) send(ctx context.Context) error {
 		if s.stats().Failed == 0 {
 			s.sending.record(ctx, s.deps.Log, nil)
 		}
+		s.sending.age(ctx, s.deps.Log)
 		for _, r := range requests {
 			inFlight.Go(func() { s.deliver(ctx, router, r) })
 		}
@@ -159,7 +161,13 @@ func (s *Sender) send(ctx context.Context) error {
 // deliver makes one request.
 func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) {
 	wait.Sleep(ctx, untilStored(r.Events))
-	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(ctx, request(r.Events))
+	timeout := sendTimeout
+	if r.Patient() {
+		timeout = patientTime
+	}
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	_, err := handlerv1.NewEventServiceClient(router).HandleEvents(limited, request(r.Events))
 	s.Do(func(c *census.Census, now time.Time) { c.Sent(r, resultOf(err), now) })
 	if err != nil {
 		e := r.Events[0]
@@ -174,6 +182,7 @@ func (s *Sender) deliver(ctx context.Context, router *caller, r census.Request) 
 func resultOf(err error) census.Result {
 	s := status.Convert(err)
 	result := census.Result{Acknowledged: err == nil, Unavailable: s.Code() != codes.Internal && s.Code() != codes.DeadlineExceeded}
+	result.TimedOut = s.Code() == codes.DeadlineExceeded
 	for _, detail := range s.Details() {
 		if info, ok := detail.(*errdetails.RetryInfo); ok {
 			result.RetryAfter = info.GetRetryDelay().AsDuration()

@@ -23,23 +23,30 @@ const usualDelay = 10 * time.Second
 type delay struct {
 	mu      sync.Mutex // guards the fields below
 	since   time.Time  // of the first error in a row
+	latest  error      // of these
 	problem error      // the latest error, after they have lasted for usualDelay
 }
 
 func (d *delay) record(ctx context.Context, log *slog.Logger, err error) {
 	d.mu.Lock()
-	before := d.problem
-	switch {
-	case err == nil:
-		d.since, d.problem = time.Time{}, nil
-	case d.since.IsZero():
+	if d.latest == nil {
 		d.since = time.Now()
-	case time.Since(d.since) >= usualDelay:
-		d.problem = err
 	}
-	began := before == nil && d.problem != nil
+	d.latest = err
 	d.mu.Unlock()
-	if began {
+	d.age(ctx, log)
+}
+
+// age reports an error that has lasted. It does not wait for the next one, because a patient request takes a minute.
+func (d *delay) age(ctx context.Context, log *slog.Logger) {
+	d.mu.Lock()
+	before, err := d.problem, d.latest
+	if time.Since(d.since) < usualDelay {
+		err = nil
+	}
+	d.problem = err
+	d.mu.Unlock()
+	if before == nil && err != nil {
 		log.WarnContext(ctx, "events are delayed", "error", err)
 	}
 }
@@ -60,7 +67,7 @@ func (s *Sender) Findings() []*adminv1.Finding {
 		Subject: s.deps.Self.ID,
 		Text:    fmt.Sprintf("presence instance %s cannot deliver some events, %d are queued: %v", s.deps.Self.ID, s.stats().Queued, err),
 		Meaning: "The backend learns later which users are online and which topics are occupied. Clients are not affected.",
-		Advice:  "Check the option events-handler, and that the backend responds to every event with success.",
+		Advice:  "Check the option events-handler, and that the backend responds to every event with success within 10 s.",
 	})
 }
 

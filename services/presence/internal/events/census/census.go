@@ -291,7 +291,7 @@ func (c *Census) Sent(r Request, result Result, now time.Time) {
 		switch k := c.keys[event.Key]; {
 		case k == nil || len(k.pending) == 0 || k.pending[0] != event: // an event of another owner has replaced it
 		case !result.Acknowledged:
-			c.queue.reject(k, r, now)
+			c.queue.reject(k, r, result, now)
 		case c.queue.acknowledge(k):
 			k.last.Delivered = true
 			k.distribute(c.fleet.keepers)

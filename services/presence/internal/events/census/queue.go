@@ -30,6 +30,7 @@ const (
 	maxRetryAfter = 5 * time.Minute
 	quickFailures = 16 // in a row without a pause, which is enough to find a few failing events
 	quickOutages  = 4  // the same if the backend seems to be down
+	hangTimeouts  = 2  // of new events in a row, which show that the whole backend hangs
 	hopefulTries  = 5  // failures of a single event during which it precedes those that failed more often
 )
 
@@ -48,10 +49,14 @@ type Request struct {
 	began time.Time
 }
 
+// Patient reports whether the request should wait much longer than usual, because its event has timed out before.
+func (r Request) Patient() bool { return r.stage == overdue }
+
 // Result is the response to a request.
 type Result struct {
 	Acknowledged bool
 	Unavailable  bool          // the failure is typical for a backend that is down or overloaded
+	TimedOut     bool          // the backend may still be working on the request
 	RetryAfter   time.Duration // the pause that the backend has requested
 }
 
@@ -60,6 +65,7 @@ const (
 	fresh   = iota // the event has not failed
 	suspect        // it was in a request that failed
 	failing        // it has failed in a request of its own
+	overdue        // such a request has timed out
 	stages
 )
 
@@ -75,16 +81,25 @@ type stage struct {
 // event caused it. So its keys move to the next stage, whose requests shrink until they have found
 // that event. Each stage has its own requests and pauses, so an event that the backend cannot process
 // blocks only its own key. A key is in one request at a time, which keeps its events in order.
+//
+// A backend finishes the requests that have timed out, so retries after the same time would pile up there, and never
+// succeed. The last stage therefore has one patient request at a time.
 type queue struct {
 	stages  [stages]stage
 	sending map[occupancy.Key]struct{}
 	events  int
-	streak  int  // failures since the last acknowledgement, outside the last stage
+	streak  int  // failures since the last acknowledgement, in the first two stages
 	slow    bool // the last acknowledgement was slow, so concurrent requests would only add load
+
+	timeouts  int       // in the first stage since the last acknowledgement
+	recovered time.Time // when the backend last returned from a hang
 }
 
 func newQueue() queue {
-	return queue{stages: [stages]stage{fresh: {batch: maxBatch}, suspect: {batch: 1}, failing: {batch: 1}}, sending: map[occupancy.Key]struct{}{}}
+	return queue{
+		stages:  [stages]stage{fresh: {batch: maxBatch}, suspect: {batch: 1}, failing: {batch: 1}, overdue: {batch: 1}},
+		sending: map[occupancy.Key]struct{}{},
+	}
 }
 
 // add queues the last event of a key.
@@ -117,14 +132,17 @@ func (q *queue) remove(k *entry) {
 }
 
 // failed returns the number of keys whose oldest event has failed.
-func (q *queue) failed() int { return q.stages[suspect].keys.Len() + q.stages[failing].keys.Len() }
+func (q *queue) failed() int {
+	return q.stages[suspect].keys.Len() + q.stages[failing].keys.Len() + q.stages[overdue].keys.Len()
+}
 
 // next begins a request for each stage that is due.
 func (q *queue) next(owned func(occupancy.Key) bool, now time.Time) (requests []Request) {
 	for i := range q.stages {
 		s := &q.stages[i]
 		n := len(s.requests)
-		if now.Before(s.resumes) || n > 0 && (q.slow || n >= maxRequests || now.Sub(s.requests[n-1]) < slowTime) {
+		serial := q.slow || i == overdue
+		if now.Before(s.resumes) || n > 0 && (serial || n >= maxRequests || now.Sub(s.requests[n-1]) < slowTime) {
 			continue
 		}
 		if events := q.take(s, owned, now); len(events) > 0 {
@@ -159,8 +177,15 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 		delete(q.sending, event.Key)
 	}
 	if result.Acknowledged {
-		s.batch, q.streak, q.slow = min(2*s.batch, maxBatch), 0, now.Sub(r.began) >= slowTime
+		q.endHang(now)
+		q.streak = 0
+		if r.stage != overdue { // its duration says nothing about other events
+			s.batch, q.slow = min(2*s.batch, maxBatch), now.Sub(r.began) >= slowTime
+		}
 		return
+	}
+	if result.TimedOut && r.stage == fresh {
+		q.timeouts++
 	}
 	s.batch = max(len(r.Events)/4, 1)
 	if r.stage == fresh {
@@ -169,18 +194,34 @@ func (q *queue) finish(r Request, result Result, now time.Time) {
 	if next := &q.stages[suspect]; next.keys.Len() == 0 {
 		next.batch = max(len(r.Events)/4, 1)
 	}
-	if r.stage != failing {
+	if r.stage < failing {
 		q.streak++
 	}
 	switch {
-	case result.Unavailable && (r.stage == failing || q.streak > quickOutages):
+	case result.Unavailable && (r.stage >= failing || q.streak > quickOutages):
 		s.pause(now.Add(outagePause))
-	case r.stage == failing || q.streak > quickFailures:
+	case r.stage >= failing || q.streak > quickFailures:
 		s.pause(now.Add(shortPause))
 	}
+	// A backend that accepts other events asks for a pause only because of this one.
+	own := r.stage >= failing && q.streak == 0
 	for i := range q.stages {
-		q.stages[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
+		if !own || i == r.stage {
+			q.stages[i].pause(now.Add(min(result.RetryAfter, maxRetryAfter)))
+		}
 	}
+}
+
+// endHang follows each acknowledgement. Events that timed out while the whole backend hung need no patient request, and
+// must not wait for one that may never get its response.
+func (q *queue) endHang(now time.Time) {
+	if q.timeouts >= hangTimeouts {
+		q.recovered = now
+		for keys := &q.stages[overdue].keys; keys.Len() > 0; {
+			q.move(entryOf(keys.Front()), failing)
+		}
+	}
+	q.timeouts = 0
 }
 
 func (s *stage) pause(until time.Time) {
@@ -190,21 +231,32 @@ func (s *stage) pause(until time.Time) {
 }
 
 // reject moves a key after a request with its event has failed.
-func (q *queue) reject(k *entry, r Request, now time.Time) {
+func (q *queue) reject(k *entry, r Request, result Result, now time.Time) {
 	k.limit = 0
 	if len(r.Events) > 1 && now.Sub(r.began) >= slowTime { // each round costs a timeout, so there must be few
 		k.limit = int16(max(len(r.Events)/16, 1)) //nolint:gosec // less than maxBatch
 	}
 	switch {
 	case len(r.Events) == 1:
-		q.move(k, failing)
+		q.move(k, q.stageAfter(r, result))
 		k.due = now.Add(min(shortPause<<k.failures, maxKeyPause)).UnixMilli()
-		if k.failures = min(k.failures+1, hopefulTries); k.failures < hopefulTries {
-			q.stages[failing].keys.MoveToFront(k.queued)
+		k.failures = min(k.failures+1, hopefulTries)
+		if k.failures < hopefulTries && r.stage != overdue {
+			q.stages[k.stage].keys.MoveToFront(k.queued)
 		}
 	case k.stage == fresh:
 		q.move(k, suspect)
 	}
+}
+
+// stageAfter returns the stage of an event that has failed in a request of its own. A first timeout may be a lost
+// response, which is no reason to wait behind slow events.
+func (q *queue) stageAfter(r Request, result Result) uint8 {
+	waits := r.stage < failing && q.stages[overdue].keys.Len() > 0
+	if !result.TimedOut || waits || r.began.Before(q.recovered) {
+		return failing
+	}
+	return overdue
 }
 
 // acknowledge removes the oldest event of a key, and reports whether it was the last one.

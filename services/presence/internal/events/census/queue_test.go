@@ -17,6 +17,7 @@ type backend struct {
 	flying   []flight
 	arrived  map[string]string // + and - for the acknowledged events of each user
 	requests int
+	working  []time.Time // when the backend finishes the requests that have timed out
 }
 
 type flight struct {
@@ -65,6 +66,14 @@ func (b *backend) begin(r Request) {
 		}
 	}
 	result, takes := b.respond(r.Events)
+	timeout := 10 * time.Second
+	if r.Patient() {
+		timeout += time.Minute
+	}
+	if takes > timeout {
+		b.working = append(b.working, b.now.Add(takes))
+		result, takes = Result{TimedOut: true}, timeout
+	}
 	b.flying = append(b.flying, flight{r, result, b.now.Add(takes)})
 	b.requests++
 }
@@ -110,6 +119,103 @@ func TestFailingEventsDelayNoOthers(t *testing.T) {
 			b.respond = acknowledge
 			b.expectAfter(maxKeyPause+c.takes+time.Second, 150+2*c.bad)
 		})
+	}
+}
+
+// slowFor returns a backend that needs some time for requests with a bad event.
+func slowFor(takes time.Duration) func([]Event) (Result, time.Duration) {
+	return func(events []Event) (Result, time.Duration) {
+		if slices.ContainsFunc(events, func(e Event) bool { return strings.HasPrefix(e.Key.Name, "bad") }) {
+			return Result{Acknowledged: true}, takes
+		}
+		return acknowledge(events)
+	}
+}
+
+// busiest runs the backend, and returns the most requests on which it has worked at once.
+func (b *backend) busiest(d time.Duration) (peak int) {
+	for range d / time.Second {
+		b.run(time.Second)
+		b.working = slices.DeleteFunc(b.working, b.now.After)
+		n := len(b.working)
+		for _, f := range b.flying {
+			if !f.result.TimedOut {
+				n++
+			}
+		}
+		peak = max(peak, n)
+	}
+	return peak
+}
+
+func TestSlowEventArrivesAndOccupiesTwoWorkers(t *testing.T) {
+	b := newBackend(t, slowFor(time.Minute))
+	b.connect("bad", 1)
+	b.run(15 * time.Second)
+	b.connect("good", 50)
+	b.expectAfter(100*time.Millisecond, 50)
+	if peak := b.busiest(time.Minute); peak != 2 || b.arrived["bad0"] != "+" {
+		t.Errorf("got %d workers and the events %q, want 2 and +", peak, b.arrived["bad0"])
+	}
+}
+
+func TestEventsThatNeverFinishInTimeDoNotPileUp(t *testing.T) {
+	b := newBackend(t, slowFor(2*time.Minute))
+	b.connect("bad", 10)
+	b.run(3 * time.Minute)
+	for i := range 10 {
+		b.connect(fmt.Sprint(i, "/"), 1)
+		b.expectAfter(100*time.Millisecond, i+1)
+		if peak := b.busiest(time.Minute); peak > 2 {
+			t.Fatalf("got %d workers in minute %d, want at most 2", peak, i)
+		}
+	}
+}
+
+func TestLostResponseDoesNotWaitBehindASlowEvent(t *testing.T) {
+	b := newBackend(t, slowFor(time.Hour))
+	b.connect("bad", 1)
+	b.run(15 * time.Second)
+	b.connect("good", 1)
+	b.expectAfter(time.Second, 1)
+	b.respond = func([]Event) (Result, time.Duration) { return Result{}, time.Hour }
+	b.connect("lost", 1)
+	b.run(time.Second)
+	b.respond = slowFor(time.Hour)
+	b.expectAfter(10*time.Second, 2)
+}
+
+// The backend never responds to the requests from the time of its hang.
+func TestEventsOfAHangDoNotWaitForAPatientRequest(t *testing.T) {
+	for seconds := 30; seconds < 200; seconds += 17 {
+		b := newBackend(t, func([]Event) (Result, time.Duration) { return Result{}, time.Hour })
+		for i := range seconds {
+			b.connect(fmt.Sprint(i, "/"), 1)
+			b.run(time.Second)
+		}
+		b.respond = acknowledge
+		b.run(10*time.Second + maxKeyPause)
+		if len(b.arrived) < seconds-1 {
+			t.Errorf("after a hang of %d s, got %d events, want all but the patient one", seconds, len(b.arrived))
+		}
+		b.expectAfter(time.Minute, seconds)
+	}
+}
+
+func TestRetryAfterForOneEventDelaysNoOthers(t *testing.T) {
+	b := newBackend(t, func(events []Event) (Result, time.Duration) {
+		if events[0].Key.Name == "bad0" {
+			return Result{Unavailable: true, RetryAfter: 30 * time.Second}, 0
+		}
+		return acknowledge(events)
+	})
+	b.connect("bad", 1)
+	b.run(time.Second)
+	b.connect("first", 1)
+	b.expectAfter(time.Minute+time.Second, 1)
+	for i := range 60 {
+		b.connect(fmt.Sprint(i, "/"), 1)
+		b.expectAfter(time.Second, i+2)
 	}
 }
 

@@ -1,0 +1,36 @@
+package handlers
+
+import (
+	"context"
+	"time"
+
+	"github.com/skein-mesh/skein/internal/wait"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+const (
+	// maxEventsTimeout is the longest time that a presence instance can ask for.
+	maxEventsTimeout = eventsTimeout + time.Minute
+	// eventsMargin is how much longer that instance waits, so that it gets the router's error.
+	eventsMargin = 2 * time.Second
+)
+
+// events forwards a batch of events. A presence instance gives an event that has timed out a later deadline, so that
+// it can succeed, and its copies do not pile up in the backend. A router that stops waits only for the usual timeout.
+func (r call) events(
+	ctx context.Context, req *handlerv1.HandleEventsRequest,
+) (*handlerv1.HandleEventsResponse, error) {
+	if asked := r.edge.Timeout - eventsMargin; asked > r.timeout {
+		limited, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go func() {
+			defer cancel()
+			if wait.Sleep(limited, eventsTimeout) {
+				wait.For(limited, r.calls.stopping)
+			}
+		}()
+		ctx, r.timeout = limited, min(asked, maxEventsTimeout)
+	}
+	return forward(ctx, r, req, client.HandleEvents,
+		response[handlerv1.HandleEventsRequest, handlerv1.HandleEventsResponse]{})
+}
