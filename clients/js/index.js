@@ -518,7 +518,8 @@ class Authenticator {
       owner.admission.loginEnded(report);
     };
     this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(this.source, (text) => guarded(report, () => owner.admission.obtained(text)));
+    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
+    this.unconfirmed = false; // the login may have ended since the latest token
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
@@ -532,8 +533,26 @@ class Authenticator {
     this.wake();
   }
 
-  lostConnection() {
-    if (this.source.url) this.token.doubt();
+  renewed(text) {
+    const { owner, unconfirmed } = this;
+    this.unconfirmed = false;
+    owner.admission.obtained(text);
+    if (unconfirmed && owner.isOpen) owner.admission.doubtToken(); // another login may have replaced that of the connection
+  }
+
+  doubtLogin() {
+    if (!this.source.url) return;
+    this.unconfirmed = true;
+    this.token.doubt();
+  }
+
+  confirmLogin() {
+    if (this.source.url) void this.obtain(false);
+  }
+
+  opened() {
+    this.token.trust();
+    if (this.unconfirmed) this.confirmLogin();
   }
 
   dialed() {
@@ -2624,7 +2643,8 @@ class Echo {
 
   heard({ topic, event, ref }, size) {
     this.size += size;
-    if (topic !== "phoenix" || event !== "phx_reply" || !(Number(ref) > this.replied)) return;
+    const isAwaited = Number(ref) > this.replied && Number(ref) <= this.sent; // ping of phoenix.js sends heartbeats too
+    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
     const mayContinue = this.rounds > 0 && this.size >= longReplay;
     [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
     if (mayContinue) {
@@ -2752,6 +2772,7 @@ const closeSessionGone = 3410; // long-poll, which does not say whether a backen
 const closeKicked = 1001;
 const closePolicy = 1008;
 const closeTooLarge = 1009;
+const closeRestart = 1012; // the edge moves the client
 const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
@@ -2779,6 +2800,10 @@ class Connection {
 
   get isOpen() {
     return this.connector.state === "open";
+  }
+
+  get hasSlept() {
+    return now() > this.beatDue + patience;
   }
 
   connect() {
@@ -2848,7 +2873,7 @@ class Connection {
     this.echo.opened();
     this.planHeartbeat();
     this.sizes.reset();
-    this.authenticator?.token.trust();
+    this.authenticator?.opened();
     this.opens++;
     this.onOpen();
     announce?.();
@@ -2894,7 +2919,7 @@ class Connection {
   }
 
   probe() {
-    if (this.isOpen && now() > this.beatDue + patience) this.echo.doubt(); // the device has slept
+    if (this.isOpen && this.hasSlept) this.echo.doubt();
     this.authenticator?.wake();
     this.authenticator?.source.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
@@ -2905,6 +2930,7 @@ class Connection {
     // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
     const { current } = this.logins;
     if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
+    this.authenticator?.doubtLogin();
     this.wire.hangUp();
   }
 
@@ -2919,7 +2945,8 @@ class Connection {
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
-    if (this.isOpen && (code === undefined || brokenCodes.includes(code))) this.authenticator?.lostConnection();
+    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    if (this.isOpen && !isPlanned) this.authenticator?.doubtLogin();
     if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
     if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));
@@ -3293,7 +3320,7 @@ class LiveList {
     const { load } = this.options;
     const number = ++this.loads;
     const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load((signal)) : requestFresh(url, { signal }, "a JSON array", arrayIn));
+    const items = await (typeof load === "function" ? load((signal)) : this.request(url, signal));
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
@@ -3301,6 +3328,13 @@ class LiveList {
     this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
     [this.hasLoaded, this.badMessage] = [true, null];
     this.notifyLater();
+  }
+
+  request(url, signal) {
+    return requestFresh(url, { signal }, "a JSON array", arrayIn).catch((error) => {
+      if (error.status === 401) this.connection.authenticator?.confirmLogin();
+      throw error;
+    });
   }
 
   receive(payload) {

@@ -141,7 +141,7 @@ for (const [status, cause] of [[401, (app) => app.conns[0].onclose({ code: 1006 
   });
 }
 
-test("a valid token is used while its URL fails", async (t) => {
+test("a valid token is used while its URL fails, until that reveals a logout", async (t) => {
   const { app, server, token } = await clientOf(t, [200, "first"]);
   app.conns[0].onopen();
   server.response = [503, ""];
@@ -149,6 +149,43 @@ test("a valid token is used while its URL fails", async (t) => {
   await app.pass(1000);
   await until(() => app.conns.length === 2);
   assert.deepEqual([token(), app.client.refusal], ["first", null]);
+  app.conns[1].onopen();
+  await until(() => app.errors.length === 2);
+  server.response = [401, ""];
+  await app.pass(1000);
+  await until(() => app.client.refusal === "logged out");
+  assert.equal(app.client.state, "waiting");
+});
+
+test("a late token of another login ends the connection that the old one has opened", async (t) => {
+  const { app, server, token } = await clientOf(t, [200, "ada"]);
+  app.conns[0].onopen();
+  server.response = [503, ""];
+  app.conns[0].onclose({ code: 1006 });
+  await app.pass(1000);
+  await until(() => app.conns.length === 2);
+  server.response = [200, "bob"];
+  await app.drain("ada");
+  await until(() => app.client.state === "waiting");
+  await app.pass(1000);
+  await until(() => token() === "bob");
+});
+
+test("a planned move needs no new token", async (t) => {
+  const { app, server } = await clientOf(t, [200, "first"]);
+  app.conns[0].onopen();
+  app.conns[0].onclose({ code: 1012 });
+  await app.pass(1000);
+  assert.deepEqual([app.conns.length, server.requests.length], [2, 1]);
+});
+
+test("a load with the status 401 reveals a logout", async (t) => {
+  const { app, server } = await clientOf(t, [200, "first"]);
+  server.response = [401, ""];
+  const list = app.client.list("room:1", { event: "item", load: `${server.url}/items` });
+  await app.accept();
+  await until(() => list.error?.reason === "logged out");
+  assert.equal(list.channel.state, "waiting");
 });
 
 test("follow gets its token from a URL, and stops at the end of the login", async (t) => {

@@ -20,7 +20,8 @@ export class Authenticator {
       owner.admission.loginEnded(report);
     };
     this.source = new TokenSource(getToken, { caller, report, onLoggedOut, usual: () => owner.wire.timing.timeout });
-    this.token = new Token(this.source, (text) => guarded(report, () => owner.admission.obtained(text)));
+    this.token = new Token(this.source, (text) => guarded(report, () => this.renewed(text)));
+    this.unconfirmed = false; // the login may have ended since the latest token
     this.inherited = ""; // the token of the connection, which a join without a token uses
     this.validAtDial = false; // if the clock of the device is far ahead, even a new token seems expired
     this.obtained = -Infinity; // when a channel last caused a new token
@@ -35,9 +36,30 @@ export class Authenticator {
     this.wake();
   }
 
-  /** @returns {void} A disconnect by the backend may have been lost with it, and the URL tells whether the login has ended. */
-  lostConnection() {
-    if (this.source.url) this.token.doubt();
+  /** @type {(text: string) => void} */
+  renewed(text) {
+    const { owner, unconfirmed } = this;
+    this.unconfirmed = false;
+    owner.admission.obtained(text);
+    if (unconfirmed && owner.isOpen) owner.admission.doubtToken(); // another login may have replaced that of the connection
+  }
+
+  /** @returns {void} A client without a connection misses the disconnect of a logout. Only a URL can tell it later. */
+  doubtLogin() {
+    if (!this.source.url) return;
+    this.unconfirmed = true;
+    this.token.doubt();
+  }
+
+  /** @returns {void} asks the URL until it responds, while the connection continues */
+  confirmLogin() {
+    if (this.source.url) void this.obtain(false);
+  }
+
+  /** @returns {void} */
+  opened() {
+    this.token.trust();
+    if (this.unconfirmed) this.confirmLogin();
   }
 
   /** @returns {void} */

@@ -22,6 +22,7 @@ export const closeSessionGone = 3410; // long-poll, which does not say whether a
 const closeKicked = 1001;
 const closePolicy = 1008;
 const closeTooLarge = 1009;
+const closeRestart = 1012; // the edge moves the client
 export const closeForbidden = 4403; // the reason is JSON that says why
 const closeRefused = 4429; // the reason is JSON with the time to wait
 const brokenCodes = [1002, 1006, 1011, 1013, closeSessionGone]; // a time limit of the edge can cause these
@@ -52,6 +53,11 @@ export class Connection {
   /** @returns {boolean} */
   get isOpen() {
     return this.connector.state === "open";
+  }
+
+  /** @returns {boolean} whether the timer of the heartbeat is long overdue */
+  get hasSlept() {
+    return now() > this.beatDue + patience;
   }
 
   /** @returns {Promise<void>} */
@@ -130,7 +136,7 @@ export class Connection {
     this.echo.opened();
     this.planHeartbeat();
     this.sizes.reset();
-    this.authenticator?.token.trust();
+    this.authenticator?.opened();
     this.opens++;
     this.onOpen();
     announce?.();
@@ -182,7 +188,7 @@ export class Connection {
 
   /** @returns {void} */
   probe() {
-    if (this.isOpen && now() > this.beatDue + patience) this.echo.doubt(); // the device has slept
+    if (this.isOpen && this.hasSlept) this.echo.doubt();
     this.authenticator?.wake();
     this.authenticator?.source.patience.hurry();
     if (this.isOpen) this.heartbeat(patience);
@@ -194,6 +200,7 @@ export class Connection {
     // The user may log out on another page. If nobody is named, only the old token is sure to be the same user's.
     const { current } = this.logins;
     if (current.known || labelOf(current) !== undefined) this.authenticator?.forget();
+    this.authenticator?.doubtLogin();
     this.wire.hangUp();
   }
 
@@ -210,7 +217,8 @@ export class Connection {
     if (code === closeTooLarge) this.sizes.refused();
     if (code === closeRefused) this.refused(parseRefusal(reason));
     if (this.isOpen && brokenCodes.includes(Number(code))) this.silence.broken();
-    if (this.isOpen && (code === undefined || brokenCodes.includes(code))) this.authenticator?.lostConnection();
+    const isPlanned = code === closeRefused || (code === closeRestart && !this.hasSlept);
+    if (this.isOpen && !isPlanned) this.authenticator?.doubtLogin();
     if (this.connector.busy) this.admission.refusal = null;
     this.connector.fail();
     if (code === closeForbidden) this.admission.refused(String(parseRefusal(reason)?.reason ?? "rejected"));

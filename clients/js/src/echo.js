@@ -41,7 +41,8 @@ export class Echo {
   /** @type {(frame: import("./wire.js").Frame, size: number) => void} */
   heard({ topic, event, ref }, size) {
     this.size += size;
-    if (topic !== "phoenix" || event !== "phx_reply" || !(Number(ref) > this.replied)) return;
+    const isAwaited = Number(ref) > this.replied && Number(ref) <= this.sent; // ping of phoenix.js sends heartbeats too
+    if (topic !== "phoenix" || event !== "phx_reply" || !isAwaited) return;
     const mayContinue = this.rounds > 0 && this.size >= longReplay;
     [this.size, this.rounds] = [0, mayContinue ? this.rounds - 1 : 0];
     if (mayContinue) {

@@ -67,7 +67,7 @@ export class LiveList {
     const { load } = this.options;
     const number = ++this.loads;
     const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load(/** @type {AbortSignal} */ (signal)) : requestFresh(url, { signal }, "a JSON array", arrayIn));
+    const items = await (typeof load === "function" ? load(/** @type {AbortSignal} */ (signal)) : this.request(url, signal));
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
@@ -75,6 +75,14 @@ export class LiveList {
     this.rows.replace(Array.from(items, (item) => rowOf(item, source)));
     [this.hasLoaded, this.badMessage] = [true, null];
     this.notifyLater();
+  }
+
+  /** @type {(url: string, signal?: AbortSignal) => Promise<unknown[]>} */
+  request(url, signal) {
+    return requestFresh(url, { signal }, "a JSON array", arrayIn).catch((error) => {
+      if (error.status === 401) this.connection.authenticator?.confirmLogin();
+      throw error;
+    });
   }
 
   /** @type {(payload: unknown) => void} */
