@@ -11,6 +11,6 @@ export 'src/exceptions.dart';
 export 'src/inbox.dart' show Message;
 export 'src/outgoing.dart' show Outgoing;
 export 'src/presence.dart' show PresenceList;
-export 'src/screen.dart' show Discarding, SkeinChannel;
+export 'src/screen.dart' show Discarding, SkeinChannel, SkeinChannelLoading;
 export 'src/states.dart';
 export 'src/store.dart' show Store;

@@ -8,6 +8,7 @@ import 'pages.dart';
 import 'patience.dart';
 import 'scene.dart';
 import 'screens.dart';
+import 'status.dart';
 import 'store.dart';
 import 'tabs.dart';
 import 'users.dart';
@@ -17,6 +18,7 @@ Future<void> main() => run({
   ...patienceTests,
   ...channelTests,
   ...screenTests,
+  ...statusTests,
   ...storeTests,
   ...tabTests,
   ...userTests,

@@ -7,8 +7,14 @@ import 'package:skein_client/skein_client.dart';
 
 import 'src/lines.dart';
 
-void main() =>
-    serve(['store', 'presence', 'app', 'screens', 'users'], _Driver.new);
+void main() => serve([
+  'store',
+  'presence',
+  'app',
+  'screens',
+  'users',
+  'status',
+], _Driver.new);
 
 final class _Driver extends App implements Store {
   _Driver(Fields command)
@@ -25,12 +31,7 @@ final class _Driver extends App implements Store {
       store: _stored == null ? null : this,
       heartbeatInterval: Duration(milliseconds: command['heartbeat_ms'] as int),
       sharedChannels: command['shared'] == true,
-      onError: (error, _) => _callback('error', {
-        'text': '$error',
-        if (error is GapException) 'gap': error.topic,
-        if (error is RefusedException) 'refusal': error.reason,
-        if (error is UncheckedUserException) 'unchecked': true,
-      }),
+      onError: (error, _) => _showError(error),
     );
   }
 
@@ -38,6 +39,7 @@ final class _Driver extends App implements Store {
   final bool _asksStore;
   final bool _throws;
   final _channels = <(Object?, Object?), SkeinChannel>{};
+  final _stuck = <Object?, RetryException>{};
   late final SkeinClient _client;
 
   @override
@@ -70,6 +72,8 @@ final class _Driver extends App implements Store {
         _channels[name]!.leaveAndDiscard();
       case {'do': 'leave'}:
         _channels[name]!.leave();
+      case {'do': 'cancel'}:
+        _stuck[command['id']]!.cancel();
       case {'do': 'send', 'payload': final Fields payload}:
         _follow(payload, Future.sync(() => _send(_channels[name]!, payload)));
     }
@@ -102,6 +106,13 @@ final class _Driver extends App implements Store {
 
     show(channel.state);
     channel.states.listen(show);
+    channel.loadChanges.listen(
+      (loaded) => report('loaded', {
+        ...source,
+        'loaded': loaded,
+        'cause': channel.loadError?.toString(),
+      }),
+    );
     channel.presences.listen(
       (list) => report('presence', {
         ...source,
@@ -131,6 +142,22 @@ final class _Driver extends App implements Store {
       report('error', {'text': '$error'});
       await _loop(messages);
     }
+  }
+
+  void _showError(Object error) {
+    if (error is RetryException) _stuck[error.payload['id']] = error;
+    _callback('error', {
+      'text': '$error',
+      if (error is GapException) 'gap': error.topic,
+      if (error is RefusedException) 'refusal': error.reason,
+      if (error is UncheckedUserException) 'unchecked': true,
+      if (error case RetryException(
+        :final topic,
+        :final reason,
+        :final payload,
+      ))
+        'stuck': {'id': payload['id'], 'topic': topic, 'reason': reason},
+    });
   }
 
   void _callback(String event, Fields fields) {

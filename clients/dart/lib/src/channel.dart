@@ -27,6 +27,10 @@ final class Channel {
         _archive.saveMessages();
         if (_screens.isEmpty) scheduleMicrotask(_leaveIfIdle);
       },
+      onStuck: (message, reason) => _client.report(
+        RetryException(topic, reason, message),
+        StackTrace.empty,
+      ),
     );
     _archive = Archive(
       _client.store,
@@ -172,7 +176,12 @@ final class Channel {
     final ref = _joinRef = _client.connection.nextRef();
     _client.connection.write(ref, ref, topic, 'phx_join', jsonEncode(params));
     _enter(const ChannelJoining());
+    final limit = _patience.limit;
     _patience.start(() {
+      _client.report(
+        TimeoutException('The join of "$topic" has no reply', limit),
+        StackTrace.empty,
+      );
       _write('phx_leave', '{}');
       _joinRef = null; // The phx_close of this leave must not end the channel.
       _pause();
@@ -222,7 +231,9 @@ final class Channel {
       case 'phx_close':
         _close(frame.payload.member<String>('reason'));
       case 'phx_error':
-        _renewal.channelFailed(frame.payload.member<String>('reason'));
+        final reason = frame.payload.member<String>('reason');
+        outbox.joinFailed(reason ?? 'channel failed');
+        _renewal.channelFailed(reason);
         if (_state is! ChannelWaiting) _pause(frame.payload);
       case 'phx_reply' when _state is ChannelJoining && frame.ref == _joinRef:
         _joinReplied(Reply(frame.payload));
@@ -272,7 +283,8 @@ final class Channel {
     for (final message in messages) {
       // An app that only shows the message need not wait for its result.
       message.response.onError<Object>((error, stackTrace) {
-        if (!message.isAnnounced) _client.report(error, stackTrace);
+        final isKnown = message.isAnnounced || error is CanceledException;
+        if (!isKnown) _client.report(error, stackTrace);
         return null;
       }).ignore();
       if (_discardsStored) outbox.fail(message, const ChannelClosedException());

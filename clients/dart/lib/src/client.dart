@@ -43,8 +43,9 @@ abstract interface class SkeinClient {
   ///
   /// A connection is replaced if nothing arrives for one [heartbeatInterval]
   /// after a heartbeat. [onError] receives the errors that the client recovers
-  /// from: those of connections, of the store, and of the app's callbacks. By
-  /// default, they go to the [log] of `dart:developer`.
+  /// from: those of connections, of the store, and of the app's callbacks, and
+  /// a [RetryException] for a message that keeps failing. By default, they go
+  /// to the [log] of `dart:developer`.
   factory SkeinClient(
     Uri url, {
     String? expectedUser,
@@ -174,6 +175,11 @@ final class Client implements SkeinClient {
       onRefused: (reason) => users.current.guess.refused(reason),
       onState: _stateChanged,
       onFrame: (frame) => channels[frame.topic]?.receive(frame),
+      onLost: () {
+        for (final channel in channels.values) {
+          channel.outbox.joinFailed('connection lost');
+        }
+      },
       onTooLarge: (source) {
         if (source is QueuedMessage) sizeGuard.blame(source);
       },

@@ -21,6 +21,7 @@ final class Connection {
     required this.onRefused,
     required this.onState,
     required this.onFrame,
+    required this.onLost,
     required this.onTooLarge,
     required this.onError,
   });
@@ -47,6 +48,9 @@ final class Connection {
   final void Function(String reason) onRefused;
   final void Function(ClientState state) onState;
   final void Function(Frame frame) onFrame;
+
+  /// Precedes an end that is neither planned nor due to the size of a frame.
+  final void Function() onLost;
 
   /// Receives the source of the largest frame, if a frame was too large.
   final void Function(Object? source) onTooLarge;
@@ -143,10 +147,10 @@ final class Connection {
     _isTokenReused = tokens != null;
     if (tokens case final tokens? when _wantsNewToken || !tokens.isValid) {
       _isTokenReused = false;
-      final isNew = await tokens.renew();
+      final hasToken = await tokens.prepare();
       if (attempt != _attempts) return;
       // Without a valid token, the edge might admit the client without a user.
-      if (!isNew && !tokens.isValid) return _retry();
+      if (!hasToken) return _retry();
     }
     _wantsNewToken = false;
     final token = _dialed = tokens?.current;
@@ -270,6 +274,7 @@ final class Connection {
         closeCode == _policy;
     // The backend may have ended the login, and the old token would undo that.
     if (closeCode == _kicked) tokens?.forget();
+    if (closeCode != _moved && closeCode != _tooLarge) onLost();
     final largest = _largest.source;
     _retry(refusal: closeCode == _postponed ? details : null);
     if (closeCode == _tooLarge) onTooLarge(largest);

@@ -1,3 +1,5 @@
+import 'outgoing.dart';
+
 /// The reason why a message was given up.
 sealed class SendException implements Exception {
   const SendException(this.reason);
@@ -59,6 +61,45 @@ final class MessageTooLargeException extends SendException {
 final class CanceledException extends SendException {
   /// Creates the exception.
   const CanceledException() : super('canceled');
+}
+
+/// A message has failed three times in a row.
+///
+/// The client keeps trying, and later messages of the topic wait for it. This
+/// is no [SendException], because the message can still arrive.
+final class RetryException implements Exception {
+  /// Creates the exception for a message.
+  const RetryException(this.topic, this.reason, this._message);
+
+  /// The topic of the message.
+  final String topic;
+
+  /// The cause of the third failure, such as `timeout` or `connection lost`.
+  final String reason;
+
+  final Outgoing _message;
+
+  /// The event of the message.
+  String get event => _message.event;
+
+  /// A copy of the payload.
+  Map<String, Object?> get payload => _message.payload;
+
+  /// The key of the message.
+  String get key => _message.key;
+
+  /// Gives up the message, so that the next one goes out.
+  ///
+  /// A caller that waits for the message gets a [CanceledException]. The
+  /// message may still arrive.
+  void cancel() {
+    _message.response.ignore(); // Perhaps nobody waits for it.
+    _message.cancel();
+  }
+
+  @override
+  String toString() =>
+      'RetryException: "$event" to "$topic" keeps failing: $reason; the client keeps trying';
 }
 
 /// The store has not taken a message. An open client still sends it.

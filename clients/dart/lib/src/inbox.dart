@@ -35,19 +35,20 @@ final class Inbox {
     required this.mayDeliver,
     required this.onRoom,
     required this.onChange,
+    required this.onLoadChange,
     required this.onError,
   }) {
     _loader = Loader(
       onLoad,
       repeatsSlowCalls: isShared,
       mayLoad: mayLoad,
-      onEnd: wake,
+      onChange: wake,
       onError: onError,
     );
     _listener = Listener(
       awaitsCallbacks: isShared,
       onReady: wake,
-      onFailure: _loader.retry,
+      onFailure: _loader.fail,
       onError: onError,
     );
   }
@@ -64,6 +65,9 @@ final class Inbox {
 
   /// Follows a change of [cursor].
   final void Function() onChange;
+
+  /// Follows a change of [isLoaded] or [loadError].
+  final void Function() onLoadChange;
   final void Function(Object error, StackTrace stackTrace) onError;
   late final Loader _loader;
   late final Listener<Message> _listener;
@@ -72,6 +76,8 @@ final class Inbox {
   int _backlog = 0;
   bool _hasOverflowed = false;
   bool _hasBegun = false;
+  bool _hasJoined = false;
+  (bool, Object?) _announced = (false, null);
   bool _isAwake = false;
   bool _isClosed = false;
   String? _received;
@@ -81,6 +87,10 @@ final class Inbox {
   String? cursor;
 
   bool get canLoad => _loader.canLoad;
+
+  bool get isLoaded => _hasJoined && !_loader.isDue;
+
+  Object? get loadError => _loader.error;
 
   Stream<Message> get messages => _listener.stream;
 
@@ -101,7 +111,7 @@ final class Inbox {
       _hasOverflowed = false;
       _loader.start();
     }
-    _hasBegun = true;
+    _hasBegun = _hasJoined = true;
     add(position);
   }
 
@@ -147,6 +157,10 @@ final class Inbox {
 
   void _deliver() {
     _isAwake = false;
+    if (!_isClosed && _announced != (isLoaded, loadError)) {
+      _announced = (isLoaded, loadError);
+      onLoadChange();
+    }
     _commit();
     while (_entries.isNotEmpty && _listener.isReady && !_isHeld) {
       final entries = _entries;

@@ -20,7 +20,7 @@ final class Listener<T> {
   final void Function() onReady;
 
   /// Follows an exception of the callback of `listen`.
-  final void Function() onFailure;
+  final void Function(Object error) onFailure;
   final void Function(Object error, StackTrace stackTrace) onError;
 
   late final Stream<T> stream = _WatchedStream(this, _subscribe);
@@ -76,7 +76,7 @@ final class Listener<T> {
       _isAwaiting = true;
       await result;
     } on Object catch (error, stackTrace) {
-      onFailure();
+      onFailure(error);
       onError(error, stackTrace);
     }
     _isAwaiting = false;
@@ -140,8 +140,8 @@ final class _WatchedStream<T> extends Stream<T> {
   S Function(T value) _watched<S>(S Function(T value) step) => (value) {
     try {
       return step(value);
-    } on Object {
-      _listener.onFailure();
+    } on Object catch (error) {
+      _listener.onFailure(error);
       rethrow;
     }
   };

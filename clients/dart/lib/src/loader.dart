@@ -9,7 +9,7 @@ final class Loader {
     this._onLoad, {
     required this.repeatsSlowCalls,
     required this.mayLoad,
-    required this.onEnd,
+    required this.onChange,
     required this.onError,
   });
 
@@ -18,7 +18,9 @@ final class Loader {
 
   /// Returns false while a call would carry the credentials of another user.
   final bool Function() mayLoad;
-  final void Function() onEnd;
+
+  /// Announces a change of [isDue], [isRunning] or [error]. Read them later.
+  final void Function() onChange;
   final void Function(Object error, StackTrace stackTrace) onError;
   final _backoff = Backoff();
   final _patience = Patience(); // A screen keeps the time that it has needed.
@@ -28,6 +30,9 @@ final class Loader {
   /// Whether the app lacks something, so that its cursor has to stay.
   bool isDue = false;
 
+  /// Why the latest call or a listener has failed, until a call succeeds.
+  Object? error;
+
   bool get canLoad => _onLoad != null;
 
   bool get isRunning => _call != null;
@@ -36,16 +41,14 @@ final class Loader {
   void start() {
     stop();
     _backoff.reset();
-    isDue = canLoad;
-    if (canLoad) unawaited(_load());
+    canLoad ? unawaited(_load()) : _succeeded();
   }
 
-  /// Loads after a pause, because a call has to wait or something has failed.
-  void retry() {
-    if (_backoff.isWaiting) return;
-    stop();
-    if (canLoad) _backoff.wait(() => unawaited(_load()));
-    onEnd();
+  /// Loads after a pause, because a call or a listener has failed.
+  void fail(Object cause) {
+    error = cause;
+    onChange();
+    _retry();
   }
 
   /// Makes no further call, and lets the cursor stay.
@@ -54,6 +57,7 @@ final class Loader {
     _backoff.cancel();
     _call?.cancel();
     _call = null;
+    onChange();
   }
 
   void close() {
@@ -61,32 +65,45 @@ final class Loader {
     if (isDue) stop();
   }
 
+  void _retry() {
+    if (_backoff.isWaiting) return;
+    stop();
+    if (canLoad) _backoff.wait(() => unawaited(_load()));
+  }
+
+  void _succeeded() {
+    stop();
+    _backoff.reset();
+    isDue = false;
+    error = null;
+  }
+
   Future<void> _load() async {
-    if (!mayLoad()) return retry();
+    if (!mayLoad()) return _retry();
     final call = _call = Timer(_patience.limit, _timedOut);
     try {
       await Future.microtask(() => call == _call ? _onLoad!() : null);
     } on Object catch (error, stackTrace) {
-      if (call == _call) retry();
+      if (call == _call) fail(error);
       return onError(error, stackTrace);
     }
     if (call == _call) {
-      stop();
-      _backoff.reset();
-      isDue = false;
-      onEnd();
+      _succeeded();
     } else if (!isDue) {
       start(); // This outdated call may have overwritten newer state.
     }
   }
 
   void _timedOut() {
-    onError(
-      TimeoutException('onLoad has not returned', _patience.limit),
-      StackTrace.empty,
+    final timeout = TimeoutException(
+      'onLoad has not returned',
+      _patience.limit,
     );
+    error = timeout;
+    onChange();
+    onError(timeout, StackTrace.empty);
     if (!repeatsSlowCalls) return;
     _patience.timedOut();
-    retry();
+    _retry();
   }
 }

@@ -9,7 +9,12 @@ import 'outgoing.dart';
 /// with a temporary error or with its join. A push has no timeout, because the
 /// edge replies to each one, and a copy would only wait behind the original.
 final class Outbox {
-  Outbox(this._guard, {required this.transmit, required this.onChange}) {
+  Outbox(
+    this._guard, {
+    required this.transmit,
+    required this.onChange,
+    required this.onStuck,
+  }) {
     _guard._outboxes.add(this);
   }
 
@@ -17,6 +22,7 @@ final class Outbox {
   static const _maxQueuedSize = 16 * 1024 * 1024;
   static const _maxInFlight = 32;
   static const _maxInFlightSize = 64 * 1024;
+  static const _failuresToReport = 3;
 
   final SizeGuard _guard;
 
@@ -24,11 +30,15 @@ final class Outbox {
   final String Function(QueuedMessage message, String suffix) transmit;
   final void Function() onChange;
 
+  /// Receives a message that keeps failing, once.
+  final void Function(QueuedMessage message, String reason) onStuck;
+
   final _backoff = Backoff.rounds();
   final _round = <QueuedMessage>{};
   final _backlog = <QueuedMessage>{};
   final _attempts = <String, QueuedMessage>{}; // Those of all rounds, by ref.
   var _queue = <QueuedMessage>{};
+  QueuedMessage? _postponed; // Its failure has begun the latest pause.
   int _size = 0;
   bool _isJoined = false;
 
@@ -69,6 +79,13 @@ final class Outbox {
     _flush();
   }
 
+  /// Precedes the end of a join that has failed.
+  ///
+  /// The oldest message in transit may be the cause, and would then be again.
+  void joinFailed(String reason) {
+    if (_round.firstOrNull case final message?) _countFailure(message, reason);
+  }
+
   /// Ends the round with its join. A pause continues, as the backend is busy.
   void interrupt() {
     _isJoined = false;
@@ -105,9 +122,17 @@ final class Outbox {
     } else if (_round.contains(message) && message.ref == ref) {
       // The edge refuses the later pushes of the round too.
       _round.clear();
+      _postponed = message;
       _backoff.wait(_flush, refusal: reply.response);
+      if (reply.reason != 'earlier push failed') {
+        _countFailure(message, reply.reason);
+      }
     }
     _passed(message);
+  }
+
+  void _countFailure(QueuedMessage message, String reason) {
+    if (++message.failures == _failuresToReport) onStuck(message, reason);
   }
 
   bool _remove(QueuedMessage message) {
@@ -115,7 +140,10 @@ final class Outbox {
     _round.remove(message);
     _backlog.remove(message);
     _size -= message.size;
-    if (_queue.isEmpty) _backoff.cancel();
+    if (message == _postponed) {
+      _postponed = null;
+      _backoff.cancel(); // The next message has not earned the pause.
+    }
     onChange();
     return true;
   }

@@ -74,6 +74,9 @@ final class QueuedMessage implements Outgoing {
   /// The ref of the latest attempt.
   String? ref;
 
+  /// The number of attempts that have failed.
+  int failures = 0;
+
   /// Whether an `onRestore` has received the message.
   bool isAnnounced = false;
 

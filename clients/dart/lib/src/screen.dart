@@ -90,6 +90,33 @@ extension Discarding on SkeinChannel {
   }
 }
 
+/// The way to tell whether the app has the state of a topic.
+// These are no members, so that classes which implement the interface stay complete.
+extension SkeinChannelLoading on SkeinChannel {
+  /// Whether the app has the state of the topic.
+  ///
+  /// It is false until `onLoad` has succeeded, and again from a gap or an
+  /// exception of the listener until the next success. A join that needs no
+  /// load sets it too, as at a stored cursor. An outage does not clear it, so
+  /// also show [state].
+  bool get loaded => switch (this) {
+    Screen(:final inbox) => inbox.isLoaded,
+    _ => state is ChannelJoined,
+  };
+
+  /// Why `onLoad` or the listener has last failed, until a load succeeds.
+  Object? get loadError => switch (this) {
+    Screen(:final inbox) => inbox.loadError,
+    _ => null,
+  };
+
+  /// A broadcast stream with [loaded], after each change of it or [loadError].
+  Stream<bool> get loadChanges => switch (this) {
+    Screen(:final _loadChanges) => _loadChanges.stream,
+    _ => states.map((_) => loaded),
+  };
+}
+
 /// What one call of `join` has of a [Channel].
 final class Screen implements SkeinChannel {
   Screen(
@@ -107,6 +134,7 @@ final class Screen implements SkeinChannel {
       mayDeliver: () => _channel.mayDeliver,
       onRoom: (position) => _channel.catchUp(this, position),
       onChange: _channel.saveCursor,
+      onLoadChange: () => _loadChanges.add(loaded),
       onError: _client.report,
     );
   }
@@ -119,6 +147,7 @@ final class Screen implements SkeinChannel {
   final Channel _channel;
   final _states = StreamController<ChannelState>.broadcast();
   final _presences = StreamController<PresenceList>.broadcast();
+  final _loadChanges = StreamController<bool>.broadcast();
   List<QueuedMessage> _unannounced;
   ChannelState _state = const ChannelWaiting();
 
@@ -190,6 +219,7 @@ final class Screen implements SkeinChannel {
     inbox.close();
     _states.close().ignore();
     _presences.close().ignore();
+    _loadChanges.close().ignore();
   }
 
   void presenceChanged() => _presences.add(presence);

@@ -86,6 +86,16 @@ final class Tokens {
     return request.future;
   }
 
+  /// Renews the token for a connection, and returns whether that can begin.
+  ///
+  /// A token that may still work does not wait for the extra time of the
+  /// request, which continues.
+  Future<bool> prepare() async {
+    final request = renew();
+    if (isValid) await request.timeout(patience, onTimeout: () => false);
+    return isValid || await request;
+  }
+
   /// Ends the pause after a failed request.
   void skipPause() => _backoff.skip();
 
