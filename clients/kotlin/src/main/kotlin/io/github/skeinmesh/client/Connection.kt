@@ -72,6 +72,9 @@ internal class Ending(val error: ConnectionException? = null, val retryTime: Dur
     val needsToken get() = refusal != null || error?.code in needToken
     val revokesToken get() = error?.code == DISCONNECTED
     val tooLarge get() = error?.code == TOO_LARGE
+
+    /** Messages in transit count this against them. One that is too large is found in another way. */
+    val isFailure get() = error != null && !tooLarge
 }
 
 /** One WebSocket with its heartbeats. It uses the current token of [tokens]. */

@@ -102,6 +102,7 @@ internal class Connector(private val core: Core, private val endpoint: Endpoint,
                     val isInDoubt = frame.isAboutUser && tokens?.current?.fingerprint != connection.token?.fingerprint
                     if (isInDoubt) core.detach() else core.receive(frame)
                 }
+                if (connection.ending.isFailure) core.eachChannel { it.outbox.joinFailed("connection lost") }
             }
         } finally {
             if (core.connection === connection) core.detach() else connection.close()

@@ -14,7 +14,7 @@ internal class Loader(
     private val topic: String,
     private val inbox: Inbox,
     private val onLoad: suspend () -> Unit,
-    private val onLoaded: () -> Unit,
+    private val onChange: () -> Unit,
 ) {
     private val host = core.host
     private var job: Job? = null
@@ -24,14 +24,20 @@ internal class Loader(
     var isDue = false
         private set
 
+    /** Why the latest call has failed, until one succeeds. */
+    var error: LoadException? = null
+        private set
+
     /** Replaces a load that is under way. */
     fun start() {
         stop()
         inbox.isHeld = core.sharesChannels
+        onChange()
         job = host.scope.launch {
             loadUntilSuccess()
             isDue = false
-            onLoaded()
+            error = null
+            onChange()
         }
     }
 
@@ -49,10 +55,17 @@ internal class Loader(
             core.isForeign.first { !it } // The call would carry the credentials of that user.
             val result = if (core.sharesChannels) callAlone(patience.limit) else callBesideMessages()
             if (result?.isSuccess == true) return
-            host.report(LoadException(topic, result?.exceptionOrNull() ?: silence(patience.limit)))
+            fail(result?.exceptionOrNull() ?: silence(patience.limit))
             if (result == null) patience.timedOut()
             delay(backoff.next())
         }
+    }
+
+    private fun fail(cause: Throwable) {
+        val failure = LoadException(topic, cause)
+        error = failure
+        onChange()
+        host.report(failure)
     }
 
     /** Messages wait for this call, so it has a limit. Returns null after that. */
@@ -66,7 +79,7 @@ internal class Loader(
     private suspend fun callBesideMessages(): Result<Unit> = coroutineScope {
         val alarm = launch {
             delay(timeout)
-            host.report(LoadException(topic, silence()))
+            fail(silence())
         }
         call().also { alarm.cancel() }
     }

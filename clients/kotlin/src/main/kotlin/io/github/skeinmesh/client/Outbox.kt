@@ -8,13 +8,16 @@ private const val MAX_QUEUED = 5000
 private const val MAX_QUEUED_SIZE = 16 shl 20
 private const val MAX_IN_FLIGHT = 32
 private const val MAX_IN_FLIGHT_SIZE = 64 shl 10
+private const val FAILURES_TO_REPORT = 3
+private const val EARLIER_FAILED = "earlier push failed"
 
-internal val temporaryReasons = setOf("unavailable", "overloaded", "timeout", "earlier push failed", "unmatched topic", TOKEN_EXPIRED)
+internal val temporaryReasons = setOf("unavailable", "overloaded", "timeout", EARLIER_FAILED, "unmatched topic", TOKEN_EXPIRED)
 
 /** A message in the queue of an [Outbox]. */
 internal class Unsent(val message: Outgoing, var login: Login) {
     var ref: String? = null // of its latest push
     var isSuspect = false // It may be too large for the edge.
+    var failures = 0
     var page = 0 // of the archive
 }
 
@@ -31,6 +34,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     private var size = 0
     private var probing = false // After a temporary error, one message finds out whether the next attempt succeeds.
     private var pause: Job? = null
+    private var postponed: Unsent? = null // Its failure has begun the pause.
     private var archives = emptyList<Archive>() // while the queue is the truth about the store; new messages go to the last
     private var discardsStored = false
     private var readError: Throwable? = null
@@ -95,12 +99,19 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         } else if (entry in round && entry.ref == reply.ref) {
             round.clear()
             probing = true
+            postponed = entry
             pause = core.host.after(maxOf(backoff.next(), retryTimeIn(reply.response))) {
-                pause = null
+                endPause()
                 core.flush()
             }
+            if (reply.reason != EARLIER_FAILED) countFailure(entry, reply.reason)
         }
         core.flush()
+    }
+
+    /** Precedes the end of a join that has failed. The oldest message in transit may be the cause, and would then be again. */
+    fun joinFailed(reason: String) {
+        queue.firstOrNull()?.takeIf { it in round }?.let { countFailure(it, reason) }
     }
 
     fun joined() {
@@ -138,9 +149,19 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
     }
 
     fun close() {
-        pause?.cancel()
         discard()
         archives.forEach { it.close() }
+    }
+
+    private fun countFailure(entry: Unsent, reason: String) {
+        if (++entry.failures != FAILURES_TO_REPORT || entry.message.result.isCompleted) return
+        core.host.report(RetryException(channel.topic, reason, entry.message))
+    }
+
+    private fun endPause() {
+        pause?.cancel()
+        pause = null
+        postponed = null
     }
 
     private fun isFull(inFlight: Int) = probing || round.size >= MAX_IN_FLIGHT || inFlight > MAX_IN_FLIGHT_SIZE
@@ -169,6 +190,7 @@ internal class Outbox(private val core: Core, private val channel: Subscription)
         if (!queue.remove(entry)) return false
         round -= entry
         backlog -= entry
+        if (entry === postponed) endPause() // The next message has not earned it.
         size -= entry.message.size
         archives.forEach { it.remove(entry) }
         if (queue.isEmpty()) core.host.post(channel::closeIfUnused)

@@ -7,6 +7,7 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.buildJsonObject
 import kotlinx.serialization.json.put
+import java.io.IOException
 import kotlin.time.Duration.Companion.seconds
 
 internal const val TOKEN_EXPIRED = "token expired"
@@ -51,6 +52,7 @@ internal class Renewal(private val core: Core, private val channel: Subscription
     /** Sees the reply to each push of the channel. */
     fun replied(reply: Frame) {
         val isOk = reply.status == "ok"
+        if (!isOk && reply.ref == offerRef) core.host.report(TokenException(IOException("${channel.topic} refuses it: ${reply.reason}")))
         when {
             reply.ref != offerRef -> if (!isOk && (reply.reason == TOKEN_EXPIRED || reply.reason == UNAUTHORIZED)) need(reply.reason)
 

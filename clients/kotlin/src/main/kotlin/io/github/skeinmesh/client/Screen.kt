@@ -14,8 +14,10 @@ internal class Screen(
 ) {
     val state = MutableStateFlow<ChannelState>(ChannelState.Waiting())
     val presence = MutableStateFlow<PresenceList>(emptyMap())
+    val loaded = MutableStateFlow(false)
+    val loadError = MutableStateFlow<LoadException?>(null)
     val inbox: Inbox = Inbox(core, topic, onProgress = ::saveCursor, onRoom = ::catchUp)
-    private val loader: Loader? = onLoad?.let { Loader(core, topic, inbox, it, onLoaded = ::saveCursor) }
+    private val loader: Loader? = onLoad?.let { Loader(core, topic, inbox, it, onChange = ::loadChanged) }
     private var unannounced = emptyList<Unsent>()
     private var hasDropped = false // what belonged to an earlier user, since the last join
 
@@ -45,6 +47,7 @@ internal class Screen(
         }
         hasBegun = true
         hasDropped = false
+        showLoad()
     }
 
     /** Passes messages from before this screen to `onRestore`, as soon as they are known to be those of the current user. */
@@ -61,6 +64,7 @@ internal class Screen(
             inbox.clear()
             loader?.stop()
             hasDropped = true
+            loaded.value = false
         }
         inbox.wake()
         announce()
@@ -90,6 +94,16 @@ internal class Screen(
         if (loader == null || channel == null) return core.host.report(GapException(topic))
         inbox.clear() // These messages are older than the state that the app will load, and must not overwrite it.
         loader.start()
+    }
+
+    private fun loadChanged() {
+        showLoad()
+        if (!isLoading) saveCursor()
+    }
+
+    private fun showLoad() {
+        loadError.value = loader?.error
+        loaded.value = !isLoading
     }
 
     private fun saveCursor() {

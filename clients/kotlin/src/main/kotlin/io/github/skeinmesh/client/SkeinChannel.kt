@@ -41,6 +41,16 @@ public class SkeinChannel internal constructor(private val core: Core, private v
     public val state: StateFlow<ChannelState> = screen.state.asStateFlow()
 
     /**
+     * Whether the app has the state of the topic. It is false until `onLoad` has succeeded, and again from a gap until the next success.
+     *
+     * A join that needs no load sets it too, as at a stored cursor. An outage does not clear it, so also show [state].
+     */
+    public val loaded: StateFlow<Boolean> = screen.loaded.asStateFlow()
+
+    /** Why the latest call of `onLoad` has failed or timed out, until one succeeds. */
+    public val loadError: StateFlow<LoadException?> = screen.loadError.asStateFlow()
+
+    /**
      * The messages of the topic, once and in order. The flow completes after the last message of a closed channel.
      *
      * It has one collector at a time, and throws [IllegalStateException] for a second one. Messages wait for a collector that is slow or

@@ -1,6 +1,7 @@
 package io.github.skeinmesh.client
 
 import kotlinx.serialization.json.JsonElement
+import kotlinx.serialization.json.JsonObject
 
 /** An error of a [SkeinClient]. Its message includes that of its cause. */
 public sealed class SkeinException(message: String, cause: Throwable? = null) :
@@ -49,7 +50,7 @@ public class JoinException(public val topic: String, public val reason: String, 
     SkeinException("cannot join $topic: $reason")
 
 /**
- * A connection has failed or ended. The client opens another one.
+ * A connection has failed or ended, and the client opens another one. Subclasses name other obstacles between client and server.
  *
  * @property code the HTTP status of a refused handshake, or the close code of the WebSocket, if there was one.
  */
@@ -68,7 +69,29 @@ public class RefusedException(public val reason: String, code: Int? = null) : Co
 /** The server is older than 0.6.0, so the client can judge only its tokens. */
 public class UncheckedUserException : ConnectionException("the server cannot check expectedUser; upgrade it to 0.6.0")
 
-/** `getToken` has failed. The client calls it again. */
+/**
+ * A message has failed three times in a row. The client keeps trying, and later messages of [topic] wait for it.
+ *
+ * This is no [SendException], because the message can still arrive. Do not send it again.
+ *
+ * @property reason of the third failure, such as `unavailable`, `timeout` or `connection lost`.
+ */
+public class RetryException internal constructor(public val topic: String, public val reason: String, private val outgoing: Outgoing) :
+    ConnectionException("\"${outgoing.event}\" to $topic keeps failing: $reason; the client keeps trying") {
+    /** The event of the message. */
+    public val event: String get() = outgoing.event
+
+    /** The JSON of the message. */
+    public val payload: JsonObject get() = outgoing.payload
+
+    /** The key of the message. */
+    public val key: String get() = outgoing.key
+
+    /** Withdraws the message as [Outgoing.cancel] does, so that the next one goes out. */
+    public fun cancel(): Unit = outgoing.cancel()
+}
+
+/** `getToken` has failed, or a joined channel has refused its token. The client calls it again while it needs a token. */
 public class TokenException(cause: Throwable) : SkeinException("cannot get a token", cause)
 
 /** The app's state of [topic] is not up to date. Unless this is a subclass, `onLoad` is slow, or has failed and is called again. */

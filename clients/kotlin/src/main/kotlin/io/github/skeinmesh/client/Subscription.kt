@@ -131,8 +131,10 @@ internal class Subscription(private val core: Core, val topic: String) {
             state is ChannelState.Waiting -> Unit
 
             frame.event == "phx_error" -> {
+                val reason = frame.payload["reason"].text
+                outbox.joinFailed(reason ?: "channel failed")
                 pause()
-                renewal.channelFailed(frame.payload["reason"].text)
+                renewal.channelFailed(reason)
             }
 
             frame.event == USER_EVENT && frame.isAboutUser -> {
@@ -185,8 +187,8 @@ internal class Subscription(private val core: Core, val topic: String) {
         patience.succeeded()
         outbox.joined()
         presence.expectState()
+        cursor.joined(reply.response["_skein"]) // An app that sees the new state must see a gap too.
         enter(ChannelState.Joined(JsonObject((reply.response as? JsonObject).orEmpty() - "_skein")))
-        cursor.joined(reply.response["_skein"])
     }
 
     private fun receiveJoined(frame: Frame) {

@@ -7,6 +7,7 @@ import kotlinx.coroutines.async
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.launch
+import kotlinx.coroutines.withTimeoutOrNull
 import kotlinx.serialization.json.Json
 import kotlinx.serialization.json.JsonObject
 import kotlinx.serialization.json.jsonObject
@@ -62,13 +63,20 @@ internal class Tokens(
     private var request: Deferred<Boolean>? = null
     private var renewal: Job? = null
     private var freshness: Job? = null
+    private val isValid get() = current?.isExpired == false
 
     /** Returns whether [current] can open a connection. A new token always can, because the clock of the device may be ahead. */
-    suspend fun prepare(): Boolean = current?.let { !it.isExpired && !it.refused } == true || request() || current?.isExpired == false
+    suspend fun prepare(): Boolean {
+        if (isValid && current?.refused == false) return true
+        val running = request()
+        // A token that may still work does not wait for the extra time of the request, which continues.
+        if (isValid) withTimeoutOrNull(timeout) { running.join() }
+        return isValid || running.await()
+    }
 
     /** Waits until there is a better token than [used]. Channels share the requests, and a token that is less than a second old. */
     suspend fun replace(used: Token?) {
-        val isBetter = current?.isExpired == false && (current !== used || freshness?.isActive == true)
+        val isBetter = isValid && (current !== used || freshness?.isActive == true)
         if (!isBetter) renew()
     }
 
@@ -103,14 +111,14 @@ internal class Tokens(
             scope.ensureActive()
             val running = renewal?.takeIf { it.isActive } ?: scope.launch {
                 val backoff = Backoff()
-                while (current === old && !request()) delay(backoff.next())
+                while (current === old && !request().await()) delay(backoff.next())
             }
             renewal = running
             running.join()
         }
     }
 
-    private suspend fun request(): Boolean {
+    private fun request(): Deferred<Boolean> {
         val running = request?.takeIf { it.isActive } ?: scope.async {
             attempt { ask() }
                 .onSuccess { accept(Token(it)) }
@@ -118,7 +126,7 @@ internal class Tokens(
                 .isSuccess
         }
         request = running
-        return running.await()
+        return running
     }
 
     private suspend fun ask(): String {
