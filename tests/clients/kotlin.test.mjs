@@ -86,6 +86,7 @@ test("the courier sends positions, and delivers a job that came while there was 
   await fleet.publish("courier:van-7", "job", { id: 1 });
   network.restore();
   await until("the reply to the report", () => lines.includes("delivered 1"));
-  assert.deepEqual(lines, ["loaded", "saved 1", "delivered 1"]);
+  assert.deepEqual(lines.filter((line) => !line.startsWith("error: ")), ["loaded", "saved 1", "delivered 1"]);
+  assert.ok(lines.includes("error: the database is locked"), "the app must show the failed save");
   assert.equal(new Set(pushes.filter(({ event }) => event === "delivered").map(({ key }) => key)).size, 1);
 });

@@ -112,7 +112,7 @@ function app({ driver }, user, url, positions = listPositions) {
     if (event.request) tell("answer", { request: event.request, value: await answers[event.event]() });
   });
   tell("create", { url });
-  return { tell, all: (kind) => events.filter(({ event }) => event === kind) };
+  return { tell, events, all: (kind) => events.filter(({ event }) => event === kind) };
 }
 
 test("the pages show the examples as they are", () => {
@@ -181,9 +181,21 @@ test("Dart: a new map shows couriers who stand still, and its load does not over
   assert.deepEqual(shown(), { a: 1, b: 1, c: 2 });
 });
 
+test("Dart: a courier who has left during an outage disappears from the map", async (t) => {
+  const [platform, link] = [await native(t), await network(t)];
+  const positions = [{ courier: "stays" }, { courier: "leaves" }];
+  const map = app(platform, "dispatcher", `${link.url}/socket`, () => positions);
+  const shown = () => map.events.slice(map.events.findLastIndex(({ event }) => event === "clear") + 1).flatMap(({ courier }) => courier ?? []).join();
+  map.tell("watch");
+  await until("both couriers", () => shown() === "stays,leaves");
+  positions.pop();
+  link.cut();
+  await until("one courier", () => shown() === "stays");
+});
+
 test("React Native: the code needs no global of a browser, and reconnects when told", async (t) => {
   const [link, items, listeners] = [await network(t), new Map(), []];
-  const jobs = { fetchToken: async () => tokenOf("van-7"), loadAll: t.mock.fn(), save: t.mock.fn() };
+  const jobs = { fetchToken: async () => tokenOf("van-7"), loadAll: t.mock.fn(), save: t.mock.fn(), showError: t.mock.fn() };
   // A new context has only the globals of the language: no crypto, btoa, TextEncoder, document or location.
   // Its timers of more than 0 ms never fire, so only the app's report can reconnect.
   const timers = { setTimeout: (call, ms) => (ms > 0 ? 0 : setTimeout(call)), clearTimeout, setInterval() {}, clearInterval() {} };

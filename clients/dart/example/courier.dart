@@ -1,10 +1,10 @@
 import 'package:skein_client/skein_client.dart';
 
-/// Your own code, which calls your backend and your database.
 abstract interface class Jobs {
   Future<String> fetchToken();
   Future<void> loadAll();
   Future<void> save(Object? job);
+  void showError(Object error);
 }
 
 class Courier {
@@ -15,25 +15,26 @@ class Courier {
         getToken: _jobs.fetchToken,
         store: store,
         sharedChannels: true,
+        onError: (error, _) => _jobs.showError(error),
       ) {
     client.connect();
-    _own = client.join('courier:$id', onLoad: _jobs.loadAll);
+    own = client.join('courier:$id', onLoad: _jobs.loadAll);
     _fleet = client.join('fleet', onLoad: () {}); // It has no state.
   }
 
   final SkeinClient client;
   final Jobs _jobs;
-  late final SkeinChannel _own;
+  late final SkeinChannel own;
   late final SkeinChannel _fleet;
 
-  /// Saves each new job, until the client is closed.
-  void receiveJobs() => _own.messages.listen((message) async {
+  /// Saves each job, until the client is closed.
+  void receiveJobs() => own.messages.listen((message) async {
     if (message.event == 'job') await _jobs.save(message.payload);
   });
 
   /// Completes when the backend has the report, however long that takes.
   Future<void> delivered(int job, {required void Function() onSaved}) async {
-    final report = _own.enqueue('delivered', {'job': job});
+    final report = own.enqueue('delivered', {'job': job});
     await report.stored;
     onSaved(); // The report now survives the end of the app.
     await report.response;

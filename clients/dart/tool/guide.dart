@@ -27,6 +27,9 @@ final class _Guide extends App implements Jobs {
   Future<void> save(Object? job) async => report('job', {'job': job});
 
   @override
+  void showError(Object error) => report('error', {'text': '$error'});
+
+  @override
   void perform(Fields command) {
     switch (command) {
       case {'do': 'work', 'id': final String id, 'store': final String store}:
@@ -45,6 +48,7 @@ final class _Guide extends App implements Jobs {
           SkeinClient(_url, getToken: fetchToken, sharedChannels: true)
             ..connect(),
           fetchPositions: () async => await ask('positions') as List<Object?>,
+          clear: () => report('clear'),
           draw: (position) => report('draw', position! as Fields),
         );
     }

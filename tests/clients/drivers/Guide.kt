@@ -27,6 +27,8 @@ fun main(args: Array<String>): Unit = runBlocking {
             check(++saves > 1) { "the database is locked" }
             open.send(job.jsonObject.getValue("id").jsonPrimitive.int)
         }
+
+        override fun showError(error: Throwable) = println("error: ${error.message}")
     }
     val courier = Courier(url, "van-7", FileStore(File("store")), this, jobs)
     launch { courier.receiveJobs() }
