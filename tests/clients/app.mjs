@@ -21,6 +21,8 @@ export class App {
   token = () => issue(this.user);
   load = () => null;
   write = () => null; // only with ask_store
+  /** stuck receives the id of each message that the client reports to keep failing. */
+  stuck = () => {};
 
   /**
    * With named, the app gives the name of its user to connect, and with expects to create. With cookies, it has
@@ -45,6 +47,7 @@ export class App {
     if (event.event === "sent" || event.event === "failed") this.outcomes.set(event.id, event);
     else if (event.request !== undefined) this.#answer(event);
     else if (event.event === "store") this.#keep(event);
+    else if (event.stuck) this.stuck(event.stuck.id);
   }
 
   #keep({ key, value }) {

@@ -24,7 +24,7 @@ const faults = {
     scenario: "a failed request is repeated", complaint: /must repeat a failed request/,
   },
   "the client connects and joins although its token has expired": {
-    replace: ["(await this.renew()) || !this.expired;", "(await this.renew()) || Boolean((this.expires = Infinity));"],
+    replace: ["(await renewed) || !this.expired;", "(await renewed) || Boolean((this.expires = Infinity));"],
     scenario: "does not connect with an expired token", complaint: /handler must receive the user/,
   },
   "a connection whose token has expired in the handshake is used": {
@@ -102,6 +102,26 @@ const faults = {
   "the exception of a listener reaches phoenix.js": {
     replace: ["return (...args) => guarded(report, () => listener(...args));", "return listener;"],
     scenario: "callbacks that throw", complaint: /the driver .* has ended/,
+  },
+  "a message is repeated in silence": {
+    replace: ["if (++message.failures !== worthReporting) return;", "return;"],
+    scenario: "third failure is reported once", complaint: /onError must hear of the message/,
+  },
+  "each further failure of a message is reported": {
+    replace: ["++message.failures !== worthReporting", "++message.failures < worthReporting"],
+    scenario: "third failure is reported once", complaint: /must hear once of "often"/,
+  },
+  "the pause of a cancelled message holds up the next one": {
+    replace: [" || message === this.postponed", ""],
+    scenario: "can be cancelled", complaint: /"next" must settle/,
+  },
+  "a screen counts as loaded during its load": {
+    replace: [" && !this.loaders.some(({ call, unfinished }) => call || unfinished)", ""],
+    scenario: "loaded after its first success", complaint: /must be unloaded/,
+  },
+  "a valid token waits for all the time of a request": {
+    replace: ["const renewed = this.expired ? renewal :", "const renewed = true ? renewal :"],
+    scenario: "a valid token connects", complaint: /must connect before request/,
   },
   "each attempt has a new key": {
     replace: [";key=${key}`", ";key=${key}${number}`"],

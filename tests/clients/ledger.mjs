@@ -9,6 +9,8 @@
 export class Ledger {
   /** @type {string[]} */
   ids = [];
+  /** @type {Set<string>} the messages for which the handler always fails */
+  failing = new Set();
   /** @type {Map<import("./screen.mjs").Screen, View>} */
   #views = new Map();
   #saved = new Set(); // by any screen, as in the database of an app
@@ -17,7 +19,7 @@ export class Ledger {
   /** @param {import("./stage.mjs").Stage} stage @param {string} topic */
   constructor(stage, topic) {
     Object.assign(this, { stage, topic });
-    stage.handlers.set(topic, ({ payload }) => this.add(payload.id).then(() => ({ reply: { response: {} } })));
+    stage.handlers.set(topic, ({ payload: { id } }) => (this.failing.has(id) ? [503, {}] : this.add(id).then(() => ({ reply: { response: {} } }))));
   }
 
   /** @param {string} id of a message to save and publish, unless it is a repetition */

@@ -25,6 +25,8 @@ export class Network {
   lostCloses = 0;
   /** The next handshake is refused with this retry time, as a busy edge does it. */
   refusal = 0;
+  /** Handshakes get the status 403, as from a proxy that has lost its configuration. */
+  forbids = false;
   /** The handshakes of WebSockets reach the edge after this promise. */
   delay = null;
   /** cookie returns the user whose session the device has now, if it has one. */
@@ -115,6 +117,7 @@ export class Network {
   async #upgrade(request, near) {
     const handshake = this.#handshake(request);
     if (this.offline) return void near.destroy();
+    if (this.forbids) return void near.end("HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n");
     if (this.refusal > 0) return this.#refuse(request, near, handshake);
     await this.delay;
     if (near.destroyed) return;

@@ -10,7 +10,7 @@ import { gate, needs } from "./scene.mjs";
 
 // Each phase has its number of steps, and the weights of its actions. A load makes up for lost messages, so the last phase has no gaps that cause one.
 const phases = [
-  [80, { send: 10, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1, switchSession: 3 }],
+  [80, { send: 10, sendPoison: 1, publish: 10, open: 4, close: 5, trouble: 6, disturb: 2, repair: 6, logIn: 2, restart: 1, switchSession: 3 }],
   [20, { publish: 2, open: 1, trouble: 3 }],
 ];
 
@@ -41,7 +41,7 @@ class Run {
   apps = [];
   /** @type {import("./screen.mjs").Screen[]} those that are open */
   screens = [];
-  /** @type {{ id: string, topic: string, user: string, app: object, mayFail?: boolean, mayStrand?: boolean }[]} */
+  /** @type {{ id: string, topic: string, user: string, app: object, mayFail?: boolean, mayStrand?: boolean, isDoomed?: boolean }[]} */
   sent = [];
   /** @type {{ user: string, app: object, from: number, to?: number }[]} the events that certainly went to one user */
   logins = [];
@@ -87,6 +87,7 @@ class Run {
     app.token = () => this.work("token").then(() => issue(this.intruder ?? app.user));
     if (cookies) app.network.cookie = () => this.intruder ?? app.user;
     app.write = (write) => this.work("store").then(() => void (write.succeeded = true));
+    app.stuck = (id) => this.unblock(app, id);
     app.inherited = JSON.stringify(store);
     this.apps.push(app);
     this.logins.push({ app, user, from: 0 });
@@ -142,6 +143,22 @@ class Run {
     screen.send(id);
   }
 
+  /** sendPoison sends a message that blocks its topic until the client reports it. A doomed one fails for ever. */
+  sendPoison() {
+    this.send();
+    if (!this.scene.driver.features.includes("status")) return;
+    const message = this.sent.at(-1);
+    message.isDoomed = this.random(2) === 0;
+    this.ledgers.get(message.topic).failing.add(message.id);
+  }
+
+  /** @param {import("./app.mjs").App} app @param {string} id of a message that keeps failing */
+  unblock(app, id) {
+    const { topic, isDoomed } = this.sent.find((message) => message.id === id);
+    if (isDoomed) app.do("cancel", { id });
+    else this.ledgers.get(topic).failing.delete(id);
+  }
+
   publish(ledger = this.pick(this.ledgers.values())) {
     return ledger.add(`published-${this.published++}.`);
   }
@@ -169,6 +186,7 @@ class Run {
   pending() {
     return {
       lost: this.screens.flatMap((screen) => this.ledgers.get(screen.topic).missingIn(screen).map((id) => `${id} in ${screen.name}`)),
+      unloaded: this.screens.filter((screen) => this.scene.driver.features.includes("status") && !screen.all("loaded").at(-1)?.loaded).map(({ name }) => name),
       stranded: this.expects ? this.stranded() : [],
       unsettled: this.sent.filter(({ app, id }) => app === this.app && !app.outcomes.has(id)).map(({ id }) => id),
     };
@@ -178,7 +196,7 @@ class Run {
   stranded() {
     const { app } = this;
     const arrived = [...this.ledgers.values()].flatMap(({ ids }) => ids);
-    const stored = this.sent.filter(({ id, mayStrand }) => app.inherited.includes(id) && !mayStrand);
+    const stored = this.sent.filter(({ id, mayStrand, isDoomed }) => app.inherited.includes(id) && !mayStrand && !isDoomed);
     return stored.filter(({ id, user }) => user === app.user && !arrived.includes(id)).map(({ id }) => id);
   }
 
@@ -190,7 +208,7 @@ class Run {
     const where = (condition) => this.sent.filter(condition).map(({ id }) => id);
     const keys = (id) => new Set(this.apps.flatMap(({ network }) => network.pushes(id)).map(({ ref }) => ref.split(";key=")[1]));
     const confirmed = where((message) => result(message)?.event === "sent");
-    const isExcused = (message) => message.app !== this.app || (message.mayFail && result(message).reason === "user changed");
+    const isExcused = (message) => message.app !== this.app || message.isDoomed || (message.mayFail && result(message).reason === "user changed");
     return {
       failed: where((message) => result(message)?.event === "failed" && !isExcused(message)),
       dropped: confirmed.filter((id) => !ledgers.some(({ ids }) => ids.includes(id))),
@@ -249,7 +267,8 @@ class Run {
     if (error) found.unshift(error.message);
     if (found.length > 0) throw new Error(found.join("\n"));
     const count = (kind) => this.apps.flatMap((app) => app.all(kind)).length;
-    return JSON.stringify({ sent: this.sent.length, received: count("message"), loads: count("load"), restored: count("restored"), logins: this.logins.length, switches: this.switches });
+    const stuck = this.apps.flatMap((app) => app.all("error")).filter((event) => event.stuck).length;
+    return JSON.stringify({ sent: this.sent.length, received: count("message"), loads: count("load"), restored: count("restored"), stuck, logins: this.logins.length, switches: this.switches });
   }
 }
 

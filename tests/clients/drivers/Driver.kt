@@ -4,6 +4,7 @@ import io.github.skeinmesh.client.ChannelState
 import io.github.skeinmesh.client.GapException
 import io.github.skeinmesh.client.Outgoing
 import io.github.skeinmesh.client.RefusedException
+import io.github.skeinmesh.client.RetryException
 import io.github.skeinmesh.client.SendException
 import io.github.skeinmesh.client.SkeinChannel
 import io.github.skeinmesh.client.SkeinClient
@@ -12,6 +13,7 @@ import io.github.skeinmesh.client.UncheckedUserException
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.flow.combine
 import kotlinx.coroutines.flow.filter
 import kotlinx.coroutines.flow.launchIn
 import kotlinx.coroutines.flow.map
@@ -31,6 +33,7 @@ import kotlinx.serialization.json.int
 import kotlinx.serialization.json.jsonObject
 import kotlinx.serialization.json.jsonPrimitive
 import kotlinx.serialization.json.put
+import kotlinx.serialization.json.putJsonObject
 import okhttp3.Dispatcher
 import okhttp3.OkHttpClient
 import java.io.IOException
@@ -65,6 +68,7 @@ private fun JsonObject.screen(): Fields = filterKeys { it == "topic" || it == "s
 private class App(private val options: JsonObject) {
     private val name = options.string("client")
     private val channels = HashMap<Fields, SkeinChannel>()
+    private val stuck = ConcurrentHashMap<String, RetryException>()
     private val client = SkeinClient(
         url = options.string("url"),
         scope = scope,
@@ -75,6 +79,7 @@ private class App(private val options: JsonObject) {
         sharedChannels = options.flag("shared") == true,
         expectedUser = options["expected_user"]?.jsonPrimitive?.contentOrNull,
         onError = {
+            if (it is RetryException) stuck[it.payload.string("id")] = it
             printError(it)
             throwIfAsked()
         },
@@ -91,6 +96,7 @@ private class App(private val options: JsonObject) {
             "join" -> join(command)
             "leave" -> if (command.flag("discard") == true) channel.leave(discard = true) else channel.leave()
             "send" -> send(channel, command.getValue("payload").jsonObject)
+            "cancel" -> stuck.getValue(command.string("id")).cancel()
             "answer" -> answer(command)
         }
     }
@@ -118,6 +124,12 @@ private class App(private val options: JsonObject) {
         scope.launch {
             channel.presence.collect { list -> print("presence", screen) { put("keys", JsonArray(list.keys.map(::JsonPrimitive))) } }
         }
+        combine(channel.loaded, channel.loadError) { loaded, error ->
+            print("loaded", screen) {
+                put("loaded", loaded)
+                put("cause", error?.message)
+            }
+        }.launchIn(scope)
         channel.messages
             .filter { it.event == "message" }
             .map { screen + ("payload" to it.payload) }
@@ -147,6 +159,13 @@ private class App(private val options: JsonObject) {
         if (error is GapException) put("gap", error.topic)
         if (error is RefusedException) put("refusal", error.reason)
         if (error is UncheckedUserException) put("unchecked", true)
+        if (error is RetryException) {
+            putJsonObject("stuck") {
+                put("id", error.payload.string("id"))
+                put("topic", error.topic)
+                put("reason", error.reason)
+            }
+        }
     }
 
     private fun report(message: Outgoing) {
@@ -210,7 +229,7 @@ private class App(private val options: JsonObject) {
 fun main() {
     LogManager.getLogManager().reset() // The client logs each exception of onError, and the suite causes them.
     val apps = HashMap<String, App>()
-    output.println("""{"event": "ready", "features": ["store", "presence", "app", "screens", "users"]}""")
+    output.println("""{"event": "ready", "features": ["store", "presence", "app", "screens", "users", "status"]}""")
     System.`in`.bufferedReader().forEachLine { line ->
         val command = Json.parseToJsonElement(line).jsonObject
         val name = command.string("client")

@@ -45,6 +45,8 @@ const deviceStates = {
 class App {
   screens = SkeinClient ? reactive(new Map()) : new Map(); // channels work behind a Proxy since 0.5.0
 
+  stuck = new Map();
+
   constructor({ client, transport, heartbeat_ms, store, ask_store, throwing, tokens = true }) {
     this.print = (event, fields) => print({ event, client, ...fields });
     this.wire = { transport: transport === "longpoll" ? LongPoll : require("ws"), heartbeatIntervalMs: heartbeat_ms };
@@ -54,6 +56,10 @@ class App {
     };
     this.onError = (error) => {
       const kinds = { GapError: { gap: error?.topic }, RefusedError: { refusal: error?.reason }, UncheckedError: { unchecked: true } };
+      if (error?.name === "RetryError") {
+        this.stuck.set(error.payload.id, error);
+        kinds.RetryError = { stuck: { id: error.payload.id, topic: error.topic, reason: error.reason } };
+      }
       this.print("error", { text: String(error?.message), ...kinds[error?.name] });
       this.misbehave();
     };
@@ -78,6 +84,10 @@ class App {
     requests.delete(request);
     if (error) reject(new Error(error));
     else resolve(value);
+  }
+
+  cancel({ id }) {
+    this.stuck.get(id).cancel();
   }
 
   device({ state }) {
@@ -140,10 +150,11 @@ class ClientApp extends App {
     const channel = this.client.join(where.topic, options);
     let shown = {};
     channel.onChange(() => {
-      const { state, presence } = channel;
+      const { state, presence, loaded, loadError } = channel;
       if (state !== shown.state && ["joined", "closed"].includes(state)) this.print(state, where);
       if (presence !== shown.presence) this.print("presence", { ...where, keys: presence.map(({ key }) => key) });
-      shown = { state, presence };
+      if (loaded !== shown.loaded || loadError !== shown.loadError) this.print("loaded", { ...where, loaded, cause: loadError?.message });
+      shown = { state, presence, loaded, loadError };
       this.misbehave();
     });
     return channel;
@@ -208,7 +219,7 @@ class PhoenixApp extends App {
 }
 
 const apps = new Map();
-const ofClient = SkeinClient ? ["app", "screens", "users"] : []; // the package of 0.4.0 has only the functions
+const ofClient = SkeinClient ? ["app", "screens", "users", "status"] : []; // the package of 0.4.0 has only the functions
 print({ event: "ready", features: ["store", "presence", "longpoll", ...ofClient] });
 for await (const line of createInterface(process.stdin)) {
   const command = JSON.parse(line);

@@ -5,11 +5,12 @@ import receiving from "./receiving.mjs";
 import screens from "./screens.mjs";
 import sending from "./sending.mjs";
 import slow from "./slow.mjs";
+import status from "./status.mjs";
 import store from "./store.mjs";
 import tokens from "./tokens.mjs";
 import users from "./users.mjs";
 import waiting from "./waiting.mjs";
 
 /** scenarios has all scenarios by their full name. They run at the same time, and break no process. */
-export const scenarios = new Map(Object.entries({ receiving, sending, waiting, slow, tokens, store, users, expected, screens, callbacks, devices })
+export const scenarios = new Map(Object.entries({ receiving, sending, waiting, slow, tokens, store, users, expected, screens, callbacks, status, devices })
   .flatMap(([group, all]) => Object.entries(all).map(([name, scenario]) => [`${group}: ${name}`, scenario])));

@@ -3,7 +3,9 @@
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { needs } from "../scene.mjs";
+import { issue } from "../app.mjs";
+import { gate, needs } from "../scene.mjs";
+import { broadcast } from "../stage.mjs";
 
 /** @import { App } from "../app.mjs" */
 
@@ -43,6 +45,24 @@ export default {
     app.token = () => sleep(tooLong, token());
     app.connect();
     await app.join(scene.topic("room"));
+  },
+
+  async "a valid token connects while the request for a better one continues"(scene) {
+    const [room, issued] = [scene.topic("room"), gate()];
+    const app = await scene.start(room);
+    const [{ network }, late] = [app, issue(app.user)];
+    let requests = 0;
+    app.token = () => (++requests < 3 ? gate() : issued); // the third request has 40 s
+    network.forbids = true;
+    network.cut();
+    await scene.until("the client must repeat a request that hangs", () => requests >= 3);
+    await app.rejoins(room, () => (network.forbids = false));
+    const before = requests;
+    app.token = gate;
+    issued.open(late);
+    await app.receives(room, []);
+    await app.rejoins(room, () => network.cut());
+    assert.ok(network.handshakes.at(-1).token === late, `the client must connect before request ${before} has timed out, and keep its result`);
   },
 
   async "a join with a large reply gets more time"(scene) {
@@ -91,6 +111,22 @@ export default {
     app.send(room, "request");
     await app.succeeds("request");
     await isAlertAgain(app, room);
+  },
+
+  async "a push that the edge holds for 70 s causes no copy, no reconnect and no error"(scene) {
+    const chat = scene.topic("chat");
+    const app = await scene.start(chat);
+    const counts = () => [app.network.handshakes.length, app.all("joined").length, app.all("error").length];
+    const before = counts();
+    const held = gate();
+    scene.stage.handlers.set(chat, (call) => held.then(() => broadcast(call)));
+    app.send(chat, "slow");
+    await scene.until("the client must push", () => app.network.pushes("slow").length > 0);
+    held.open(await sleep(70_000));
+    await app.succeeds("slow");
+    const errors = [...app.all("error").map(({ text }) => text), ...app.network.received.flatMap(({ payload }) => payload.response?.reason ?? [])];
+    assert.equal(app.network.pushes("slow").length, 1, `the client must push once, but it repeated the push after [${errors}]`);
+    assert.deepEqual(counts(), before, "the client must neither connect, nor join, nor report an error meanwhile");
   },
 
   "a poll gets more time": needs("longpoll", async (scene) => {
