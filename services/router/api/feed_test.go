@@ -30,7 +30,7 @@ func (*scripted) Has(string) bool          { return true }
 func (*scripted) Context() context.Context { return context.Background() }
 
 func (s *scripted) Read(_ context.Context, req *meshv1.ReadHistoryRequest) (*meshv1.ReadHistoryResponse, error) {
-	if s.down {
+	if s.down || req.GetTopic() == "unreadable" {
 		return nil, status.FromContextError(context.DeadlineExceeded).Err()
 	}
 	return s.log.Page(req), nil
@@ -64,13 +64,20 @@ func (s *scripted) play(sub *subscriber, step string, stored map[string]*meshv1.
 	}
 }
 
-func TestUnreadableHistoryIsNamed(t *testing.T) {
+func TestUnreadableHistoryIsNamedAndOthersResume(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		stream := &scripted{down: true}
-		topic := &routerv1.TopicSubscription{Pattern: "t", Since: new(channel.Position{Epoch: 1}.String())}
-		err := openSource(t, alone(stream, meshv1.State_STATE_READY, nil), topic, false).Run(stream, nil)
-		if got := status.Convert(err).Message(); !strings.HasPrefix(got, `topic "t": `) {
-			t.Errorf("got %q, want the topic", got)
+		stream, stored := &scripted{}, map[string]*meshv1.Broadcast{}
+		for _, step := range []string{"epoch", "-a", "-b"} {
+			stream.play(nil, step, stored)
+		}
+		topic := &routerv1.TopicSubscription{Pattern: "t", Since: new(positionOf(stored["a"]).String())}
+		src := openSource(t, alone(stream, meshv1.State_STATE_READY, nil), topic, false)
+		bad := newFeed("unreadable")
+		bad.resumes, bad.cursor = true, channel.Position{Epoch: 1}
+		src.named = append([]*feed{bad}, src.named...)
+		problem := status.Convert(src.Run(stream, nil)).Message()
+		if got := strings.Join(stream.got, " "); got != "b" || !strings.HasPrefix(problem, `topic "unreadable": `) {
+			t.Errorf("got %q and the error %q, want b and the topic", got, problem)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -83,12 +84,31 @@ func (s *source) Run(out handover.Stream, last <-chan struct{}) error {
 			others = append(others, f)
 		}
 	}
-	for _, f := range append(empty, others...) {
-		if err := s.server.resume(out, f); err != nil {
-			return err
-		}
+	if err := s.resumeAll(out, append(empty, others...)); err != nil {
+		return err
 	}
 	return s.server.run(s.subscriber, out, last)
+}
+
+// maxUnreadable is the number of failed topics from which the whole store seems to be down.
+const maxUnreadable = 8
+
+// resumeAll returns the first error. It continues after a few quick ones, so that the next attempts of a backend
+// still bring it the other topics if one history stays unreadable.
+func (s *source) resumeAll(out handover.Stream, feeds []*feed) (first error) {
+	failures := 0
+	for _, f := range feeds {
+		began := time.Now()
+		err := s.server.resume(out, f)
+		if err == nil {
+			continue
+		}
+		first, failures = cmp.Or(first, err), failures+1
+		if failures == maxUnreadable || time.Since(began) >= optionalTime/2 {
+			break
+		}
+	}
+	return first
 }
 
 // Positions implements [handover.Source]. A read of a history can lead past the cut, so the next source
