@@ -7,6 +7,9 @@ import (
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 )
 
+const raiseTimeout = "Raise timeout in the namespace above the handler's usual time, or respond at once and move the " +
+	"work to a job that publishes its result."
+
 // adviceForTimeout returns what to do about a handler that is reachable, but slow. uses are those of [Config.uses].
 func adviceForTimeout(problem string, uses []string) string {
 	if strings.Contains(problem, "returned status") {
@@ -15,8 +18,7 @@ func adviceForTimeout(problem string, uses []string) string {
 	}
 	advice := "It is reachable, but slow."
 	if slices.ContainsFunc(uses, func(use string) bool { return use != usedForSockets && use != usedForEvents }) {
-		advice += " Raise timeout in the namespace above the handler's usual time, or respond at once and move the " +
-			"work to a job that publishes its result."
+		advice += " " + raiseTimeout
 	}
 	if slices.Contains(uses, usedForSockets) {
 		advice += " For new sockets, the option is connect_timeout."

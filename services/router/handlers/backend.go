@@ -149,6 +149,7 @@ type backend struct {
 
 	outage      outage
 	leaves      missingRoute
+	slow        slowPushes
 	unreachable atomic.Bool // the latest attempt found no connection
 
 	mu     sync.Mutex // guards the fields below

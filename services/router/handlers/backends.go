@@ -145,6 +145,7 @@ func (bs *backends) findings() (all []*adminv1.Finding) {
 		if s, limits := b.queue.state(); s.Workers > 0 && s.Workers < limits.Calls/2 { // the estimate is rough
 			all = append(all, queued(target, s.Workers))
 		}
+		all = append(all, b.slow.findings(b.target)...)
 		all = append(all, b.doubts()...)
 	}
 	return all

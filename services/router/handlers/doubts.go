@@ -40,6 +40,11 @@ var (
 		"The sender received ok, so it takes its message for accepted.",
 		"To reject a push, " + howToReject + `. If the response is meant as data, set the status of the reply to "ok".`,
 	}
+	numberAsStatus = &doubt{
+		"the status of its reply is a number, like a status of HTTP",
+		`Clients wait for "ok" or "error", so phoenix.js calls neither receiver, and does not time out.`,
+		`Set the status to "ok" or "error".`,
+	}
 	refusedEvents = &doubt{
 		`its status is 2xx, but its body reads like a failure, such as {"error": "..."} or {"ok": false}`,
 		"The status has acknowledged the events, so Skein does not send them again.",

@@ -42,7 +42,7 @@ func (r call) push(ctx context.Context, req *handlerv1.PushRequest) (resp *handl
 }
 
 func (r call) callPush(ctx context.Context, req *handlerv1.PushRequest) (*handlerv1.PushResponse, error) {
-	resp, err := forward(ctx, r, req, client.Push, response[handlerv1.PushRequest, handlerv1.PushResponse]{
+	resp, err := forward(ctx, r, req, r.timedPush, response[handlerv1.PushRequest, handlerv1.PushResponse]{
 		check:  checkPush,
 		reject: func(r *handlerv1.Rejection) *handlerv1.PushResponse { return &handlerv1.PushResponse{Rejection: r} },
 	})

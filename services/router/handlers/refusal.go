@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 
@@ -40,10 +41,10 @@ func onlyRefuses(text []byte) (refuses bool) {
 	return refuses
 }
 
-// hasRefusal reports whether any member of a JSON object says no.
+// hasRefusal reports whether any member of a JSON object says no, or that the call has failed.
 func hasRefusal(object []byte) bool {
 	for name, value := range phx.Each(object) {
-		if no, _ := saysNo(name, value); no {
+		if no, _ := saysNo(name, value); no || string(name) == "status" && bytes.HasPrefix(value, []byte(`"fail`)) {
 			return true
 		}
 	}

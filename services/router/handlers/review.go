@@ -19,6 +19,10 @@ func doubtAbout(resp proto.Message) *doubt {
 		return unknownFields
 	}
 	switch resp := resp.(type) {
+	case *handlerv1.ConnectResponse:
+		if strings.HasPrefix(resp.GetUser(), "\n") { // the reply of a JoinResponse has the same number, and begins so
+			return unknownFields
+		}
 	case *handlerv1.JoinResponse:
 		switch reply := jsonIn(resp.GetReply()); {
 		case resp.GetRejection() != nil:
@@ -28,8 +32,14 @@ func doubtAbout(resp proto.Message) *doubt {
 			return refusalInJoinReply
 		}
 	case *handlerv1.PushResponse:
-		if reply := resp.GetReply(); reply.GetStatus() == "" && onlyRefuses(jsonIn(reply.GetResponse())) {
+		switch reply := resp.GetReply(); {
+		case reply == nil:
+		case len(reply.ProtoReflect().GetUnknown()) > 0: // a rejection has the same number in the other responses
+			return unknownFields
+		case reply.GetStatus() == "" && onlyRefuses(jsonIn(reply.GetResponse())):
 			return refusalInPushReply
+		case len(reply.GetStatus()) == 3 && strings.Trim(reply.GetStatus(), "0123456789") == "":
+			return numberAsStatus
 		}
 	}
 	return nil

@@ -78,6 +78,9 @@ func TestNoRefusalPassesInSilence(t *testing.T) {
 		{"join", `{"reply":false}`}:                                          "noted",
 		{"join", `{"reply":"Forbidden"}`}:                                    "noted",
 		{"join", `{"rejection":{},"reply":{"status":"error","response":1}}`}: "rejected",
+		{"push", `{"reply":{"status":403}}`}:                                 "noted",
+		{"events", `{"status":"failed"}`}:                                    "noted",
+		{"join", `{"reply":{"status":"failed"}}`}:                            "passes",
 		{"events", `{"rejection":{"reason":"no"}}`}:                          "noted",
 		{"events", `{"ok":false,"received":3}`}:                              "noted",
 
@@ -94,6 +97,7 @@ func TestNoRefusalPassesInSilence(t *testing.T) {
 		{"join", `{"reply":{"status":"ok","response":{}}}`}:            "passes",
 		{"join", `{"reply":{"ok":true,"error":null}}`}:                 "passes",
 		{"join", `{"reply":{"message":"Welcome"}}`}:                    "passes",
+		{"push", `{"reply":{"status":"new"}}`}:                         "passes",
 		{"join", `{"reply":["error"]}`}:                                "passes",
 		{"push", `{"reply":{"status":"ok","response":{"ok":false}}}`}:  "passes",
 		{"events", `{"ok":true,"errors":[],"status":200}`}:             "passes",
@@ -143,6 +147,20 @@ func TestRefusalsOverGRPCAreNotedForAWhile(t *testing.T) {
 				t.Errorf("got %q, want no note", got)
 			}
 		})
+	}
+}
+
+func TestTheResponseOfAnotherMethodIsNoted(t *testing.T) {
+	errorReply := &handlerv1.JoinResponse{Reply: jsonOf(`{"status":"error"}`)}
+	forbidden := &handlerv1.JoinResponse{Rejection: &handlerv1.Rejection{HttpStatus: 403}}
+	for _, c := range [][2]proto.Message{
+		{errorReply, &handlerv1.ConnectResponse{}}, {errorReply, &handlerv1.CheckOriginResponse{}},
+		{forbidden, &handlerv1.PushResponse{}}, {forbidden, &handlerv1.HandleEventsResponse{}},
+	} {
+		data, _ := proto.Marshal(c[0])
+		if err := proto.Unmarshal(data, c[1]); err != nil || doubtAbout(c[1]) != unknownFields {
+			t.Errorf("%v as %T: got %v and %v, want a note", c[0], c[1], err, doubtAbout(c[1]))
+		}
 	}
 }
 

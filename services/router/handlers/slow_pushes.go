@@ -1,0 +1,70 @@
+package handlers
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/loglimit"
+	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+// slowPushes remembers the pushes that a backend has answered after their timeout. They succeed, so they soon
+// vanish from its health. Unlike a timeout alone, they prove that the backend is slow, and not unreachable.
+type slowPushes struct {
+	mu     sync.Mutex // guards the fields below
+	count  int        // without a pause of doubtTime
+	latest time.Time
+	took   time.Duration
+	route  route
+	lines  loglimit.Allowance
+}
+
+// timedPush is the method Push of a client, and notes a late response.
+func (r call) timedPush(
+	c client, ctx context.Context, req *handlerv1.PushRequest, opts ...grpc.CallOption, //nolint:revive // as the method
+) (*handlerv1.PushResponse, error) {
+	sent := time.Now()
+	resp, err := c.Push(ctx, req, opts...)
+	if took := time.Since(sent); err == nil && took > r.timeout {
+		if r.backends.configured(r.target).slow.add(r.route, took) {
+			r.log.WarnContext(ctx, "handler needs longer than the timeout of its namespace; raise timeout",
+				"call", r.source().String(), "took", took, "timeout", r.timeout)
+		}
+	}
+	return resp, err
+}
+
+// add reports whether to log the push.
+func (s *slowPushes) add(r route, took time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if now.Sub(s.latest) >= doubtTime {
+		s.count = 0
+	}
+	s.count++
+	s.latest, s.took, s.route = now, took, r
+	return s.lines.Take(now, doubtTime, 1)
+}
+
+func (s *slowPushes) findings(target string) []*adminv1.Finding {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.latest) >= doubtTime {
+		return nil
+	}
+	return checks.HandlerSlow.Findings(checks.Details{
+		Subject: target,
+		Text: fmt.Sprintf("%s took %s, but the timeout of the namespace is %s",
+			s.route.source(), s.took.Round(time.Millisecond), s.route.timeout),
+		Meaning: fmt.Sprintf("The sender of such a push receives timeout, and send calls the handler a second time. "+
+			"Such pushes: %d, the latest %s ago.", s.count, time.Since(s.latest).Round(time.Second)),
+		Advice: raiseTimeout,
+	})
+}
