@@ -3,8 +3,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 /**
+ * @import { Random } from "./random.mjs"
  * @import { Tab } from "./tab.mjs"
  * @import { World } from "./world.mjs"
+ * @typedef {(world: World, tab: Tab) => unknown} Action
  */
 
 export const users = ["ada", "bob", "cy"];
@@ -53,7 +55,7 @@ async function navigate(world, tab) {
 /** @type {(world: World) => Promise<void>} starts several writes at once */
 async function write(world) {
   const { app, random } = world;
-  const writes = Array.from({ length: random.pick([1, 2, 4]) }, () => [random.pick(app.writes), random.pick(world.tabs), random.next()]);
+  const writes = Array.from({ length: random.pick([0, 1, 3]) }, () => [random.pick(app.writes), random.pick(world.tabs), random.next()]);
   for (const [name, tab, choice] of writes) await app[name](world, tab, choice);
 }
 
@@ -133,21 +135,41 @@ async function stopApp(world) {
   world.fault("the app is down", () => () => world.backend.startApp());
 }
 
-/** @type {[number, (world: World, tab: Tab) => unknown][]} */
-const weighted = [
-  [10, write],
-  [6, navigate],
-  [2, logOut],
-  [2, (world, tab) => logIn(world, tab, world.random.pick(users))],
-  [1, remove],
-  [3, goOffline],
-  [2, (world, tab) => world.random.pick([slow, fail])(world, tab, world.random.pick(["load", "load", "token"]))],
-  [2, delayPublishes],
-  [2, delayHandler],
-  [2, stopSkein],
-  [1, stopApp],
-  [5, (world) => world.heal(world.random.pick([...world.faults.keys()]))],
-  [3, (world) => sleep(world.random.next() * 1500)], // lets timers of the clients fire; no check relies on it
+/** @type {(world: World, tab: Tab) => void} */
+function breakRequests(world, tab) {
+  world.random.pick([slow, fail])(world, tab, world.random.pick(["load", "load", "token"]));
+}
+
+/** @type {Action} */
+const changeUser = (world, tab) => logIn(world, tab, world.random.pick(users));
+/** @type {Action} */
+const healOne = (world) => world.heal(world.random.pick([...world.faults.keys()]));
+/** @type {Action} lets timers of the clients fire; no check relies on it */
+const pause = (world) => sleep(world.random.next() * 1500);
+
+const families = [
+  [navigate, navigate, navigate],
+  [logOut, logOut, changeUser, remove],
+  [goOffline, goOffline],
+  [stopSkein, stopSkein, stopApp],
+  [breakRequests, delayPublishes, delayHandler],
 ];
 
-export const actions = weighted.flatMap(([weight, action]) => Array(weight).fill(action));
+/**
+ * round returns the steps of one round. It leaves out some families of faults, because they hide each other: a page
+ * without a login, for example, shows no wrong list.
+ * @type {(random: Random, length: number) => Action[]}
+ */
+export function round(random, length) {
+  const chosen = random.shuffle(families).slice(0, random.pick([1, 2, 2, 3, 5])).flat();
+  return Array.from({ length }, () => [random.pick(chosen), write, random.pick([healOne, pause, write])]).flat();
+}
+
+/** @type {(world: World, tab: Tab) => Promise<void>} brings most tabs back to the app between two rounds */
+export async function comeBack(world, tab) {
+  const { ledger, random } = world;
+  const { user, ended } = ledger.logins.findLast(({ device }) => device === tab.device);
+  if (random.chance(0.2)) return;
+  if (ended < Infinity || ledger.removals.has(user)) await logIn(world, tab, random.pick(users.filter((name) => !ledger.removals.has(name))));
+  else if (tab.user !== user) await tab.visit(user);
+}

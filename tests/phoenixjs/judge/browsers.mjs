@@ -15,7 +15,8 @@ import { WebDriver } from "../webdriver.mjs";
 export const browsers = {
   // Playwright turns off the cache that keeps whole pages, so Chromium rebuilds each one. Firefox keeps some.
   async chromium() {
-    const { browser } = await new Browser().start();
+    // This build has the same engine and caches, but no window around each tab, which would need most of the CPU time.
+    const { browser } = await new Browser().start({ executablePath: "/usr/bin/chromium-headless-shell" });
     async function session() {
       const context = await browser.newContext({ viewport: { width: 200, height: 100 } });
       context.setDefaultTimeout(timeout);

@@ -51,7 +51,7 @@ export class Guide {
   async prepare() {
     const [, html] = /index.html <<'EOF'\n(.*?)^EOF/ms.exec(this.read("docs/getting-started.md"));
     this.files = {
-      "/index.html": `${html}<img src="/image">`,
+      "/index.html": `${html}<img src="/image"><style>body { display: none }</style>`, // painting only costs time
       "/other.html": "<!doctype html><title>Another page</title>",
       "/chat.js": this.blocks("js").join("").replace('"ws://127.0.0.1:4000/socket"', '"ws://" + location.host + "/socket"'),
       "/skein.js": this.read("clients/js/index.js"),

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { host } from "../fleet.mjs";
 import { timeout } from "../wait.mjs";
-import { actions, logIn, users } from "./actions.mjs";
+import { comeBack, logIn, round, users } from "./actions.mjs";
 import { Backend } from "./backend.mjs";
 import { Ledger } from "./ledger.mjs";
 import { Random } from "./random.mjs";
@@ -16,7 +16,7 @@ import { Tab } from "./tab.mjs";
  */
 
 const patience = Number(process.env.SKEIN_PATIENCE ?? timeout);
-const [rounds, steps] = [3, 14];
+const [rounds, faultsPerRound] = [4, 4];
 const devices = [0, 0, 1, 1]; // of each tab
 
 export class World {
@@ -51,9 +51,11 @@ export class World {
   async run(openPage) {
     try {
       await this.#start(openPage);
-      for (let round = 0; round < rounds; round++) {
-        for (let step = 0; step < steps; step++) {
-          await this.random.pick(actions)(this, this.random.pick(this.tabs));
+      for (let i = 0; i < rounds; i++) {
+        for (const tab of this.tabs) await comeBack(this, tab);
+        await this.#settle();
+        for (const action of round(this.random, faultsPerRound)) {
+          await action(this, this.random.pick(this.tabs));
           await this.#expect((tab) => this.#admitsWhatItLacks(tab));
         }
         await this.#settle();
@@ -75,7 +77,6 @@ export class World {
       await tab.visit();
       await (devices[i - 1] === device ? tab.visit(users[device]) : logIn(this, tab, users[device]));
     }
-    await this.#settle();
   }
 
   /** @type {(text: string) => void} */
@@ -87,7 +88,7 @@ export class World {
   report(kind, tab, details = "") {
     if (this.violations.has(kind)) return;
     const where = tab ? `${tab.name} of ${tab.user}: ` : "";
-    this.violations.set(kind, [`${where}${kind} ${details}`, ...this.trace.slice(-30)].join("\n  "));
+    this.violations.set(kind, [`${where}${kind} ${details}`, ...this.trace.slice(-40)].join("\n  "));
   }
 
   /** @type {(name: string, begin: () => () => unknown, options?: {isHarmless: boolean}) => void} begin returns the cure */
@@ -124,6 +125,7 @@ export class World {
   async #expect(check) {
     const deadline = Date.now() + patience;
     for (const tab of this.tabs.filter(({ user }) => user)) {
+      let pause = 100;
       for (let complaint = await check(tab); complaint; complaint = await check(tab)) {
         const [kind, details] = complaint;
         const key = `${tab.name} ${tab.openedAt} ${kind}`;
@@ -133,7 +135,7 @@ export class World {
           this.report(kind, tab, details);
           break;
         }
-        await sleep(200);
+        await sleep((pause = Math.min(1.5 * pause, 1000)));
       }
     }
   }
@@ -175,7 +177,7 @@ export class World {
     const details = `\n  page:     ${lines.join(" | ")}\n  database: ${rows.join(" | ")}`;
     if (!isComplete) return ["a page stays incomplete", details];
     if (isDeepStrictEqual(lines, rows)) return this.#admitsWhatItLacks(tab);
-    if (rows.some((row) => !lines.includes(row))) return ["a page lacks an item or an edit", details];
-    return [lines.length > rows.length ? "a page shows a deleted item" : "a page has the wrong order", details];
+    if (lines.length > rows.length) return ["a page shows a deleted item", details];
+    return [rows.every((row) => lines.includes(row)) ? "a page has the wrong order" : "a page lacks an item or an edit", details];
   }
 }
