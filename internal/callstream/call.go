@@ -7,6 +7,7 @@
 package callstream
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"time"
@@ -31,6 +32,10 @@ const (
 // ErrStopping is the error of a call that a router has not begun, because it stops.
 var ErrStopping = status.Error(codes.Unavailable, "this router is stopping")
 
+// ErrPending is the error of a repeated push while the handler still works on an earlier call of it. The router
+// keeps the result for the next call.
+var ErrPending = status.Error(codes.DeadlineExceeded, "the handler is still working on this push")
+
 // Call is one call of a router.
 type Call struct {
 	Method  string // full name
@@ -43,6 +48,17 @@ type Call struct {
 
 	Response proto.Message // the edge passes an empty one
 	Receipt  Receipt
+
+	results routerCourier       // nil unless a router has received the call over a stream
+	message *meshv1.HandlerCall // that has brought it
+}
+
+// FailEarly sends the edge a failure although [Handler.Serve] continues. The edge ignores the later result. An
+// edge without the stream relies on its own deadline.
+func (c *Call) FailEarly(ctx context.Context, err error) {
+	if c.results != nil {
+		c.results.sendResult(ctx, c.message, refusal(c.message, err))
+	}
 }
 
 // Terms is what an edge adds to a request. Routers never pass it on, so a backend can neither read

@@ -130,6 +130,9 @@ func (c *Client) over(ctx context.Context, s *clientStream, call *Call) (sent bo
 	}
 	propagation.TraceContext{}.Inject(ctx, carrier{m})
 	r := s.exchange(ctx, m, courier)
+	if r.GetFailure().GetPending() {
+		return true, ErrPending
+	}
 	if f := r.GetFailure(); f != nil {
 		code := cmp.Or(codes.Code(f.GetCode()), codes.Unknown) // a failure must never admit a client
 		return !f.GetUnsent(), WithRetry(status.New(code, f.GetMessage()), time.Duration(f.GetRetryAfterUs())*time.Microsecond)

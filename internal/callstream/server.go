@@ -161,6 +161,7 @@ func failed(err error, unsent bool) *meshv1.HandlerResult {
 	s := status.Convert(err)
 	return &meshv1.HandlerResult{Failure: &meshv1.HandlerFailure{
 		Code: uint32(s.Code()), Message: strings.ToValidUTF8(s.Message(), "\uFFFD"), RetryAfterUs: RetryAfter(err).Microseconds(), Unsent: unsent,
+		Pending: errors.Is(err, ErrPending),
 	}}
 }
 
@@ -175,6 +176,8 @@ func (e *serverStream) serve(
 		Method: kind.Method, Request: kind.request.ProtoReflect().New().Interface(), Timeout: timeoutOf(m),
 		Waited: time.Duration(m.GetWaitedUs()) * time.Microsecond, Behind: int(m.GetBehind()),
 		Terms: Terms{Namespace: Namespace{m.GetNamespace(), string(m.GetHandlerDigest())}, Publish: m.GetPublish(), Key: string(m.GetPushKey())},
+
+		results: courier, message: m,
 	}
 	began := time.Now()
 	ctx = e.instruments.begin(propagation.TraceContext{}.Extract(ctx, carrier{m}), call.Method)

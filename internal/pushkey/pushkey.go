@@ -15,6 +15,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"strings"
 
 	"github.com/skein-mesh/skein/pkg/phx"
@@ -22,6 +23,9 @@ import (
 
 // MaxLen is the maximum size of a key in bytes. A ref in a binary frame has at most 255.
 const MaxLen = 128
+
+// ErrPending accompanies the timeout of a repeated push if its handler is still working on it.
+var ErrPending = errors.New("the handler is still working on the push")
 
 // Parse reads the text of a ref. ok is false if the ref has no key. next is true if the push must
 // not overtake the previous push with a key.

@@ -12,6 +12,28 @@ import (
 // ErrLimit means that the budget has no descriptor for another outgoing connection.
 var ErrLimit = errors.New("the process is at its limit of descriptors, raise it (ulimit -n) or add members")
 
+// Spare returns how many further connections [Limiter.Dial] could open now, roughly. A nil Limiter has no limit.
+func (l *Limiter) Spare() int {
+	if l == nil {
+		return Unlimited().Connections
+	}
+	b := l.budget()
+	room := l.pool(b)
+	if l.clients != nil {
+		room -= int64(l.clients())
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	room -= l.open + b.leaves(l.dialed.open)
+	if l.clients == nil {
+		room = min(room, b.dialed()-l.dialed.open)
+	}
+	return int(max(room, 0))
+}
+
+// dialed returns how many connections a process with members may open.
+func (b Budget) dialed() int64 { return int64(b.Connections - b.Connections/4) }
+
 // Dial opens a connection that counts toward the budget until it is closed. Without [Limiter.Share], such
 // connections get at most three quarters of the budget, so that a slow server cannot keep edges and
 // routers from connecting. A nil Limiter has no limit.

@@ -97,7 +97,7 @@ func (l *Limiter) takeNow(g *group) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	displacesMembers := l.clients == nil && g == &l.dialed && g.open >= int64(b.Connections-b.Connections/4)
+	displacesMembers := l.clients == nil && g == &l.dialed && g.open >= b.dialed()
 	if displacesMembers || room-l.open <= b.leaves(g.open) {
 		return false
 	}

@@ -251,7 +251,7 @@ func (e *Edge) newParts() error {
 	calling.Incarnation = e.incarnation
 	e.callout, err = callout.New(calling, callout.Deps{
 		Routers: e.uplink, FlushUntil: e.uplink.FlushUntil, Dial: e.deps.Dial, Log: tel.Log, Meter: tel.Meter,
-		Telemetry: tel, Limits: e.rejected,
+		Telemetry: tel, Limits: e.rejected, Draining: e.isDraining,
 	})
 	if err != nil {
 		return err
@@ -342,9 +342,8 @@ func (e *Edge) Ready() error {
 	if err := e.deps.Telemetry.Loops.Check(); err != nil {
 		return err
 	}
-	draining, _ := e.drain.Draining()
 	switch {
-	case draining:
+	case e.isDraining():
 		return errDraining
 	case !e.uplink.Ready():
 		return cmp.Or(e.conflict.Unready(), e.noOwners())

@@ -54,3 +54,8 @@ func (e *Edge) work() int {
 	sessions := len(e.finishing())
 	return sessions + e.callout.Pending()
 }
+
+func (e *Edge) isDraining() bool {
+	draining, _ := e.drain.Draining()
+	return draining
+}

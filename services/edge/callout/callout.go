@@ -97,6 +97,8 @@ type Deps struct {
 	Telemetry *telemetry.Telemetry
 	// Limits receives the calls that have waited long, or in vain; may be nil.
 	Limits *steps.Recent
+	// Draining reports whether the edge is moving all its clients away; may be nil.
+	Draining func() bool
 }
 
 // Callout calls handlers. All methods may be called concurrently. Run must be called only
@@ -110,6 +112,7 @@ type Callout struct {
 	log       *slog.Logger
 	tracer    telemetry.Tracer
 	limits    *steps.Recent
+	draining  func() bool // may be nil
 	workers   sync.WaitGroup
 	runCtx    context.Context // for calls without a context of their caller
 	end       context.CancelFunc
@@ -134,7 +137,7 @@ func New(cfg Config, deps Deps) (*Callout, error) {
 		return nil, err
 	}
 	c := &Callout{cfg: live.Fixed(cfg), flush: deps.FlushUntil, metrics: m, log: deps.Log, pools: map[string]*namespacePools{}}
-	c.limits = deps.Limits
+	c.limits, c.draining = deps.Limits, deps.Draining
 	if c.flush == nil && deps.Flush != nil {
 		c.flush = func(routers []string, _ *meshv1.Position, done func()) { deps.Flush(routers, done) }
 	}
@@ -331,7 +334,7 @@ func (c *Callout) send(o callSpec, call *callstream.Call, done func(error)) {
 		case outcome == overloaded:
 			done(refusedByRouter(callstream.RetryAfter(err)))
 		default:
-			done(withCause(outcome.err(), err))
+			done(c.withCause(outcome.err(), err))
 		}
 	}})
 }

@@ -7,7 +7,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/skein-mesh/skein/internal/callstream"
 	"github.com/skein-mesh/skein/internal/limits"
+	"github.com/skein-mesh/skein/internal/pushkey"
 	"github.com/skein-mesh/skein/pkg/channel"
 )
 
@@ -47,10 +49,14 @@ func outcomeOf(err error) outcome {
 	return crashed
 }
 
-// withCause marks the error of an outcome if the router blames the size of the call.
-func withCause(err, ofRouter error) error {
-	if status.Code(ofRouter) == codes.OutOfRange {
+// withCause marks the error of an outcome if the router blames the size of the call, or still awaits the response.
+// An edge that drains conceals the latter, because its sessions would go on waiting for it.
+func (c *Callout) withCause(err, ofRouter error) error {
+	switch {
+	case status.Code(ofRouter) == codes.OutOfRange:
 		return errors.Join(err, limits.ErrHandler)
+	case errors.Is(ofRouter, callstream.ErrPending) && (c.draining == nil || !c.draining()):
+		return errors.Join(err, pushkey.ErrPending)
 	}
 	return err
 }

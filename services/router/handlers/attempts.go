@@ -5,10 +5,28 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/turns"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
+
+// flight is a call from the moment at which the scheduler allows it.
+type flight struct {
+	call
+
+	backend  *backend
+	ticket   *schedule.Call
+	overtime *overtime // nil if the call ends with its timeout
+	counted  *counts
+	sent     time.Time
+	resent   bool
+	open     bool // it has stayed open after its timeout, which is recorded already
+}
 
 // Pauses between the attempts of a call that finds no connection.
 const (
@@ -18,47 +36,83 @@ const (
 
 // send makes the attempts of a call, so that a restart of the backend loses no push. The time without a
 // connection counts as a wait, and each attempt has the whole timeout.
-func (r call) send(ctx context.Context, b *backend, c *schedule.Call, attempt func(context.Context) error) (resent bool, err error) {
+func (f *flight) send(ctx context.Context, attempt func(context.Context) error) error {
 	backoff := wait.Backoff{First: firstResend, Max: maxResend, Shorter: 0.5}
 	for {
-		err = r.timed(ctx, b, c, attempt)
+		err := f.timed(ctx, attempt)
 		unsent := err != nil && errors.As(err, new(webhook.UnsentError))
-		b.unreachable.Store(unsent)
+		f.backend.unreachable.Store(unsent)
 		pause := backoff.Next()
-		if !unsent || !r.kind.Resent || time.Until(c.Latest) < pause || !wait.Sleep(ctx, pause) {
-			return resent, err
+		if !unsent || !f.kind.Resent || f.open || time.Until(f.ticket.Latest) < pause || !wait.Sleep(ctx, pause) {
+			return err
 		}
-		resent = true
-		r.extend()
+		f.resent = true
+		f.extend()
 	}
 }
 
-// maxOverdue limits the time for which a router waits for a response after its timeout.
-const maxOverdue = time.Minute
-
-// timed makes one attempt. A burst can reach a small backend before any response shows its size. Over HTTP,
-// the backend knows no deadline, and stores these messages late. So the router keeps waiting for their
-// broadcasts while the backend catches up, unless their clients repeat them.
-func (r call) timed(ctx context.Context, b *backend, c *schedule.Call, attempt func(context.Context) error) error {
-	if !c.Live || !b.overHTTP {
-		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-		defer cancel()
-		return attempt(ctx)
+// timed makes one attempt. A gRPC backend learns the deadline, so it gets more time only if it has needed that.
+func (f *flight) timed(ctx context.Context, attempt func(context.Context) error) error {
+	if f.overtime != nil && (f.backend.overHTTP || f.overtime.repeated) {
+		return f.withOvertime(ctx, attempt)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timer := time.AfterFunc(c.Timeout, func() {
-		defer cancel(context.DeadlineExceeded)
-		for end := time.Now().Add(maxOverdue); time.Now().Before(end) && b.queue.overdue(c); {
-			select {
-			case <-time.After(c.Timeout):
-			case <-ctx.Done():
-				return
-			case <-r.calls.stopping:
-				return
-			}
-		}
-	})
-	defer timer.Stop()
+	ctx, cancel := context.WithTimeout(ctx, f.ticket.Timeout)
+	defer cancel()
 	return attempt(ctx)
+}
+
+// end records how the call has ended, and returns the error for the edge.
+func (f *flight) end(ctx context.Context, err error) error {
+	if f.open {
+		return f.endLate(ctx, err)
+	}
+	outcome, took := outcomeOf(ctx, err), time.Since(f.sent)
+	load := outcome.load(err)
+	early := outcome == timeout && took < f.ticket.Timeout/2
+	if f.resent || early { // not the time of the work
+		load = schedule.Failed
+	}
+	if outcome == timeout && !early {
+		f.noteLate()
+	}
+	retryAfter := f.backend.queue.done(f.ticket, load)
+	f.metrics.end(ctx, f.counted, outcome, took)
+	return f.judge(ctx, err, retryAfter)
+}
+
+// judge records what a result says about the health of the backend, and returns the error for the edge.
+// retryAfter applies if the backend was busy.
+func (f *flight) judge(ctx context.Context, err error, retryAfter time.Duration) error {
+	b, outcome, class := f.backend, outcomeOf(ctx, err), f.kind.Class
+	if (class == turns.Push || class == turns.Join) && b.foundTooLarge(f.ticket.Bytes-callOverhead, err) {
+		// The client has chosen the size, so the failure says nothing about the health of the backend.
+		return status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
+	}
+	b.outage.called(outcome)
+	b.health.called(ctx, outcome, err)
+	if (outcome == crashed || outcome == invalidResponse) && class != turns.Background {
+		b.health.crashed(err)
+	}
+	if err == nil || outcome == skipped {
+		return nil
+	}
+	if outcome != overloaded {
+		retryAfter = 0
+	}
+	return outcome.explain(b.target, err, max(retryAfter, callstream.RetryAfter(err)))
+}
+
+// load returns what the outcome of a call says about the load of its backend.
+func (o outcome) load(err error) schedule.Outcome {
+	switch {
+	case o == answered:
+		return schedule.Answered
+	case o == timeout:
+		return schedule.TimedOut
+	case o == cancelled:
+		return schedule.Abandoned
+	case o == overloaded, o == unavailable && !errors.As(err, new(webhook.UnsentError)):
+		return schedule.Busy
+	}
+	return schedule.Failed
 }

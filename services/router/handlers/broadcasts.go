@@ -23,6 +23,8 @@ type origin struct {
 	sender    cluster.ConnectionID
 	scopedKey string // empty if the push has no key
 	content   string // distinguishes different pushes with that key
+
+	once *publishedOnce // nil if the push has no key
 }
 
 func originOf(req *handlerv1.PushRequest, sender cluster.ConnectionID, scopedKey string) origin {
@@ -54,6 +56,10 @@ func (p *Proxy) publishAll(ctx context.Context, from origin, all []*handlerv1.Br
 			key = pushkey.Nth(from.scopedKey, earlier[m.GetTopic()]) + from.content
 		}
 		earlier[m.GetTopic()]++
+		if !from.once.admits(m.GetTopic(), key) {
+			outcomes <- published{}
+			continue
+		}
 		keys := callstream.Keys{Idempotency: key, Latest: b.GetLatestKey(), Sender: from.caller.GetConnectionId()}
 		counted := p.count(ctx, from.caller, m.GetTopic())
 		p.publish(ctx, m, keys, func(owner string, err error) {
@@ -125,13 +131,19 @@ func awaitOutcomes(outcomes <-chan published, publishing func()) (r callstream.R
 		select {
 		case o := <-outcomes:
 			r.Failed = cmp.Or(r.Failed, o.err)
-			if o.owner != "" && !slices.Contains(r.Owners, o.owner) {
-				r.Owners = append(r.Owners, o.owner)
-			}
+			r.Owners = withOwner(r.Owners, o.owner)
 		case <-late:
 			r.Failed = cmp.Or(r.Failed, channel.ErrUnavailable)
 			return r
 		}
 	}
 	return r
+}
+
+// withOwner adds an owner to a list, unless it is there already, or empty.
+func withOwner(owners []string, owner string) []string {
+	if owner == "" || slices.Contains(owners, owner) {
+		return owners
+	}
+	return append(owners, owner)
 }

@@ -3,7 +3,6 @@ package handlers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,7 +14,6 @@ import (
 	"github.com/skein-mesh/skein/internal/tracing"
 	"github.com/skein-mesh/skein/internal/turns"
 	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
-	"github.com/skein-mesh/skein/services/router/handlers/internal/webhook"
 	"github.com/skein-mesh/skein/services/router/internal/schedule"
 )
 
@@ -28,27 +26,37 @@ type call struct {
 	extend func() // makes the edge wait longer
 }
 
-// response defines how to handle the response of a method. Both fields may be nil.
+// response defines how to handle the response of a method. All fields may be nil.
 type response[Req, Resp any] struct {
-	check  func(*Req, *Resp) error          // reports why a response is invalid
-	reject func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
+	check    func(*Req, *Resp) error          // reports why a response is invalid
+	reject   func(*handlerv1.Rejection) *Resp // returns the response that means a rejection
+	overtime *overtime                        // awaits it beyond the timeout
 }
 
-// forward calls the backend of a route when the scheduler allows it. The timeout begins then.
+// method is a method of [client].
+type method[Req, Resp any] = func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error)
+
+// forward is [exchange], unless the router stops.
 func forward[Req, Resp any](
-	ctx context.Context, r call, req *Req,
-	invoke func(client, context.Context, *Req, ...grpc.CallOption) (*Resp, error),
-	handle response[Req, Resp],
+	ctx context.Context, r call, req *Req, invoke method[Req, Resp], handle response[Req, Resp],
+) (*Resp, error) {
+	if !r.calls.enter() {
+		return nil, callstream.ErrStopping
+	}
+	defer r.calls.leave()
+	return exchange(ctx, r, req, invoke, handle)
+}
+
+// exchange calls the backend of a route when the scheduler allows it. The timeout begins then. The caller has
+// entered the gate.
+func exchange[Req, Resp any](
+	ctx context.Context, r call, req *Req, invoke method[Req, Resp], handle response[Req, Resp],
 ) (*Resp, error) {
 	if r.target == "" {
 		r.metrics.count(ctx, r.kind.Label, "", unconfigured)
 		return nil, status.Errorf(codes.FailedPrecondition,
 			"this router has no %s; configure the same namespaces for routers and edges", r.missing)
 	}
-	if !r.calls.enter() {
-		return nil, callstream.ErrStopping
-	}
-	defer r.calls.leave()
 	b, release := r.backends.hold(r.target)
 	defer release()
 	conn, err := b.connection()
@@ -64,16 +72,17 @@ func forward[Req, Resp any](
 			ctx = context.WithoutCancel(ctx)
 		}
 		waited := tracing.Wait(ctx, "router await handler")
-		err := r.await(ctx, b, ticket, decided)
+		err := r.await(ctx, b, ticket, decided, handle.overtime.needless())
 		waited(err)
 		if err != nil {
 			return nil, err
 		}
 		r.extend()
 	}
-	counted, sent := r.metrics.begin(r.kind.Label, b.target), time.Now()
+	f := &flight{call: r, backend: b, ticket: ticket, overtime: handle.overtime, sent: time.Now()}
+	f.counted = r.metrics.begin(r.kind.Label, b.target)
 	var resp *Resp
-	resent, err := r.send(ctx, b, ticket, func(ctx context.Context) (err error) {
+	err = f.send(ctx, func(ctx context.Context) (err error) {
 		resp, err = invoke(client{handlerv1.NewChannelHandlerClient(conn), handlerv1.NewEventServiceClient(conn)}, ctx, req)
 		return err
 	})
@@ -83,27 +92,8 @@ func forward[Req, Resp any](
 	if err == nil && handle.check != nil {
 		err = handle.check(req, resp)
 	}
-	outcome, asked, took := outcomeOf(ctx, err), callstream.RetryAfter(err), time.Since(sent)
-	load := outcome.load(err)
-	if resent || outcome == timeout && took < ticket.Timeout/2 { // not the time of the work
-		load = schedule.Failed
-	}
-	retryAfter := max(b.queue.done(ticket, load), asked)
-	r.metrics.end(ctx, counted, outcome, took)
-	if (r.kind.Class == turns.Push || r.kind.Class == turns.Join) && b.foundTooLarge(ticket.Bytes-callOverhead, err) {
-		// The client has chosen the size, so the failure says nothing about the health of the backend.
-		return nil, status.Errorf(codes.OutOfRange, "handler %s: %s", b.target, reasonOf(err))
-	}
-	b.outage.called(outcome)
-	b.health.called(ctx, outcome, err)
-	if (outcome == crashed || outcome == invalidResponse) && r.kind.Class != turns.Background {
-		b.health.crashed(err)
-	}
-	if outcome != overloaded {
-		retryAfter = asked
-	}
-	if err != nil && outcome != skipped {
-		return nil, outcome.explain(b.target, err, retryAfter)
+	if err = f.end(ctx, err); err != nil {
+		return nil, err
 	}
 	return resp, nil
 }
@@ -115,9 +105,12 @@ const (
 	maxEventKind = 64
 )
 
+// edgeTimeout returns the timeout of a call, or less if its edge has less time.
+func (r call) edgeTimeout() time.Duration { return min(cmp.Or(r.edge.Timeout, r.timeout), r.timeout) }
+
 // describe returns what the scheduler knows about a call.
 func (r call) describe(ctx context.Context) *schedule.Call {
-	timeout := min(cmp.Or(r.edge.Timeout, r.timeout), r.timeout)
+	timeout := r.edgeTimeout()
 	c := &schedule.Call{
 		Class: r.kind.Class, Kind: schedule.Kind{Method: r.kind.Label, Topics: r.topics}, Bytes: callOverhead + proto.Size(r.edge.Request),
 		Caller:  callstream.CallerOf(r.edge.Request, r.routes().settings.TenantClaim),
@@ -135,11 +128,18 @@ func (r call) describe(ctx context.Context) *schedule.Call {
 }
 
 // await returns when a call may be sent, or else with the error for the edge. A router that stops
-// returns the calls that would outlive their callers.
-func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided verdict) error {
+// returns the calls that would outlive their callers. needless may be nil.
+func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided verdict, needless <-chan struct{}) error {
 	var stopping <-chan struct{}
 	if r.kind.Outlives {
 		stopping = r.calls.stopping
+	}
+	cancel := func(err error) error {
+		if !b.queue.withdraw(c) && <-decided == 0 {
+			b.queue.done(c, schedule.Failed)
+		}
+		r.metrics.count(ctx, r.kind.Label, b.target, cancelled)
+		return status.FromContextError(err).Err()
 	}
 	retryAfter := time.Second
 	select {
@@ -149,11 +149,9 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided v
 			retryAfter = <-decided
 		}
 	case <-ctx.Done():
-		if !b.queue.withdraw(c) && <-decided == 0 {
-			b.queue.done(c, schedule.Failed)
-		}
-		r.metrics.count(ctx, r.kind.Label, b.target, cancelled)
-		return status.FromContextError(ctx.Err()).Err()
+		return cancel(ctx.Err())
+	case <-needless:
+		return cancel(context.Canceled)
 	}
 	if retryAfter == 0 {
 		return nil
@@ -164,19 +162,4 @@ func (r call) await(ctx context.Context, b *backend, c *schedule.Call, decided v
 	}
 	r.metrics.count(ctx, r.kind.Label, b.target, refused)
 	return callstream.WithRetry(status.Newf(codes.ResourceExhausted, "handler %s has more calls than it can serve; this one was not sent", b.target), retryAfter)
-}
-
-// load returns what the outcome of a call says about the load of its backend.
-func (o outcome) load(err error) schedule.Outcome {
-	switch {
-	case o == answered:
-		return schedule.Answered
-	case o == timeout:
-		return schedule.TimedOut
-	case o == cancelled:
-		return schedule.Abandoned
-	case o == overloaded, o == unavailable && !errors.As(err, new(webhook.UnsentError)):
-		return schedule.Busy
-	}
-	return schedule.Failed
 }

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/callstream"
+	"github.com/skein-mesh/skein/internal/loglimit"
 	"github.com/skein-mesh/skein/pkg/descriptors"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/pkg/tlsfiles"
@@ -93,7 +94,9 @@ type Proxy struct {
 	log          *slog.Logger
 	certificates func() []tlsfiles.Expiry // nil for none
 
-	calls gate
+	calls      gate
+	keyed      keyedPushes
+	unanswered loglimit.Limiter
 }
 
 // New returns a proxy. It connects to a backend at the first call or health check. cfg

@@ -49,10 +49,21 @@ func (q *queue) done(c *schedule.Call, o schedule.Outcome) (retryAfter time.Dura
 	return retryAfter
 }
 
-// overdue is [schedule.Scheduler.Overdue].
-func (q *queue) overdue(c *schedule.Call) (behind bool) {
-	q.step(func(now time.Time) { behind = q.scheduler.Overdue(now, c) })
-	return behind
+// outlast is [schedule.Scheduler.Outlast].
+func (q *queue) outlast(c *schedule.Call, room int) (allowed bool) {
+	q.step(func(time.Time) { allowed = q.scheduler.Outlast(c, room) })
+	return allowed
+}
+
+// ended is [schedule.Scheduler.Ended].
+func (q *queue) ended(c *schedule.Call, answered bool) {
+	q.step(func(now time.Time) { q.scheduler.Ended(now, c, answered) })
+}
+
+// overtaken is [schedule.Scheduler.Overtaken].
+func (q *queue) overtaken(c *schedule.Call) (overtaken bool) {
+	q.step(func(time.Time) { overtaken = q.scheduler.Overtaken(c) })
+	return overtaken
 }
 
 // expectMoves is [schedule.Scheduler.ExpectMoves].

@@ -6,7 +6,8 @@ import (
 )
 
 // Finish rejects further calls with UNAVAILABLE. It returns when the calls in flight have a
-// response or have timed out, and their broadcasts have an outcome. It may be called repeatedly.
+// response or have timed out, and their broadcasts have an outcome. It awaits no late response. It may be
+// called repeatedly.
 func (p *Proxy) Finish() {
 	p.calls.mu.Lock()
 	if !p.calls.refusing {
@@ -17,8 +18,8 @@ func (p *Proxy) Finish() {
 	p.calls.running.Wait()
 }
 
-// Busy reports whether a call is in flight.
-func (p *Proxy) Busy() bool { return p.calls.count.Load() > 0 }
+// Busy reports whether a call is in flight that has not timed out.
+func (p *Proxy) Busy() bool { return p.calls.count.Load() > p.calls.late.Load() }
 
 // Ended returns the number of calls that have ended.
 func (p *Proxy) Ended() uint64 { return p.calls.ended.Load() }
@@ -36,6 +37,7 @@ type gate struct {
 	stopping chan struct{} // is closed when refusing is set
 	running  sync.WaitGroup
 	count    atomic.Int64 // of running
+	late     atomic.Int64 // of these, the ones in overtime
 	ended    atomic.Uint64
 }
 

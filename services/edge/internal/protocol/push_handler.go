@@ -19,6 +19,7 @@ type call struct {
 	span   Span
 	key    string         // in histories; empty for none
 	change presenceChange // if the handler replies ok
+	again  Effect         // repeats the call; nil unless the push has a key
 
 	// From the response, until its broadcasts are published.
 	reply      wsframe.Frame // zero for none
@@ -39,7 +40,18 @@ func (p *Push) callHandler(s *step, b channel.Broadcast, a attempt, change prese
 	s.do(pushed)
 	p.call.span.Facts = Facts{Event: b.Event, Key: a.key}
 	s.beginSpan(p.Span(), a)
-	s.do(CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}})
+	var request Effect = CallPush{p, p.c.ns, caller, b.Event, plain(p.ref), Payload{bytes.Clone(b.Payload), b.Binary}}
+	if p.keyed {
+		p.call.again = request
+	}
+	s.do(request)
+}
+
+// waitsOn reports whether the edge asks the router again for a push on which the handler still works. The client
+// would do the same after a pause, but would count a failure. Anything else that the channel has to do goes first.
+func (p *Push) waitsOn(s *step, err error) bool {
+	c := p.c
+	return errors.Is(err, pushkey.ErrPending) && p.keyed && c.phase == joined && len(c.waiting()) == 0 && !s.moving
 }
 
 const errTooLarge = rights.Error("message is too large for the handler")
@@ -47,6 +59,8 @@ const errTooLarge = rights.Error("message is too large for the handler")
 func (e PushReplied) apply(s *step) {
 	p := e.Push
 	switch {
+	case p.waitsOn(s, e.Err):
+		s.do(p.call.again)
 	case errors.Is(e.Err, limits.ErrHandler): // the handler has not run, so the channel can go on
 		p.refuse(s, PushFailed, errTooLarge)
 		p.endCall(s, PushFailed, errors.Join(errTooLarge, limits.ErrHandler))

@@ -103,7 +103,7 @@ func (a application) ordinary(w *world, bursts int) (all []*visit) {
 		work := scale(a.work(r, v.kind), 1/a.speed(v.at, class))
 		var attempt func()
 		attempt = func() {
-			to.submit(class, v.kind, who, job{func() time.Duration { return work }, func(ok bool, after time.Duration) {
+			to.submit(class, v.kind, who, job{work: func() time.Duration { return work }, done: func(ok bool, after time.Duration) {
 				if ok {
 					v.took = w.elapsed() - v.at
 					return

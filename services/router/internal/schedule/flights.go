@@ -81,12 +81,6 @@ func (fs *flights) vacate(f *flight) {
 
 func (fs *flights) overtaken(f *flight) bool { return f.sent.Before(fs.reached) }
 
-// behind reports whether the backend still responds, but late, and only to calls from about the time of c.
-func (fs *flights) behind(now time.Time, c *Call) bool {
-	responds := fs.heard.After(c.flight.sent) && fs.silence(now) < c.Timeout
-	return responds && fs.heard.Sub(fs.reached) > c.Timeout/2 && fs.reached.Sub(c.flight.sent) < c.Timeout/2
-}
-
 // answered notes a response, and frees the places of calls that hang.
 func (fs *flights) answered(now time.Time, f *flight, typical time.Duration) {
 	fs.heard, fs.scouts = now, 0

@@ -51,12 +51,13 @@ func (v *verdicts) figure(name string, value float64) {
 }
 
 // TestApplicationsUnderFaults judges the scheduler by the properties of its decision record. Each
-// application has an ordinary day, a day with refusals, a storm and a flood.
+// application has an ordinary day, a day with refusals, a day with bad messages, a storm and a flood.
 func TestApplicationsUnderFaults(t *testing.T) {
 	v := &verdicts{T: t, judged: map[string]int{}, broken: map[string]int{}, figures: map[string][]float64{}}
 	for i := range *seedCount {
 		v.app = newApplication(*firstSeed + uint64(i))
 		cutShort := v.ordinaryDay().cutShort + v.dayWithRefusals().cutShort + v.storm().cutShort + v.flood().cutShort
+		cutShort += v.dayWithBadMessages().cutShort
 		v.promise("2 a push has its time", cutShort == 0, "%d broadcasts were lost", cutShort)
 	}
 	for _, property := range slices.Sorted(maps.Keys(v.judged)) {
@@ -80,6 +81,8 @@ var missed = map[string]float64{
 	"5 a quiet tenant stays fast":            259.0 / 1622,
 	"5 pages stay fast, fast calls":          92.0 / 1449,
 	"5 pages stay fast, slow calls":          72.0 / 551,
+
+	"1 calls beside it stay within the timeout": 4.0 / 169, // in the 200 seeds from 910000
 }
 
 // tolerated returns how many of n applications may miss an aim: the known share, and three standard

@@ -166,12 +166,12 @@ func (l *limit) grow(calls float64) {
 }
 
 // stall follows a timeout. A first one without a sign of a queue counts as an outage.
-func (l *limit) stall(f *flight, queues bool) {
+func (l *limit) stall(f *flight) {
 	if l.state == stalled || f.sent.Before(l.resumed) || l.state == open && f.load == 1 {
 		return
 	}
 	l.after, l.timedOut = limited, true
-	if !queues && !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period() {
+	if !l.waited() && l.state == open && l.now.Sub(l.resumed) > l.period() {
 		l.after = open
 	}
 	l.calls = max(min(l.calls, l.workers), 1)

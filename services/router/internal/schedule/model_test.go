@@ -220,7 +220,11 @@ func (r *router) clock() time.Time { return r.now.Add(r.skew) }
 type job struct {
 	work func() time.Duration
 	done reply
+	late func(answered bool) // of a push that has stayed open after its timeout; may be nil
 }
+
+// overtime is the time for which a push stays open after its timeout.
+const overtime = time.Minute
 
 func (r *router) call(class turns.Class, kind string, who turns.Caller, done reply) {
 	r.submit(class, kind, who, job{done: done})
@@ -287,7 +291,26 @@ func (r *router) forward(c *Call) {
 			return
 		}
 	}
-	r.after(c.Timeout, func() { end(TimedOut, 0) })
+	open := false
+	endLate := func(answered bool) {
+		if !open {
+			return
+		}
+		open = false
+		if !r.fixed {
+			r.Ended(r.clock(), c, answered)
+			r.decide()
+		}
+		if j.late != nil {
+			j.late(answered)
+		}
+	}
+	r.after(c.Timeout, func() {
+		if open = !ended && c.Class == turns.Push && (r.fixed || r.Outlast(c, math.MaxInt)); open {
+			r.after(overtime, func() { endLate(false) })
+		}
+		end(TimedOut, 0)
+	})
 	if c.Kind.Event == "bypass" || r.app.hits > 0 && r.random.Float64() < r.app.hits {
 		r.after(max(r.app.hitTime, ms), func() { end(Answered, 0) })
 	} else if c.Kind.Event != "hangs" {
@@ -299,6 +322,7 @@ func (r *router) forward(c *Call) {
 				r.cutShort++
 			}
 			end(Answered, 0)
+			endLate(true)
 		})
 	}
 }

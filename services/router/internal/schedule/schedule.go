@@ -8,6 +8,7 @@
 //	overload.go   whether the backend cannot serve them, so that live calls are refused
 //	durations.go  how much longer calls take than without a queue
 //	flights.go    which calls the backend probably works on
+//	late.go       which calls stay open after their timeout
 //	rests.go      which places stay empty after the backend has refused a push
 //	pool.go       how many workers the backend seems to have
 //	report.go     what refused callers and operators are told
@@ -74,6 +75,7 @@ type Scheduler struct {
 	queue     turns.Queue[*Call]
 	limit     limit
 	flights   flights
+	overdue   lateCalls
 	refusals  refusals
 	rests     rests
 	callers   turns.Census
@@ -146,17 +148,6 @@ func (s *Scheduler) left(e *turns.Entry[*Call]) *Call {
 	return e.Value
 }
 
-// Overdue reports that a call has had its timeout, and returns whether it may still stand in a queue that
-// the backend works off. Its response is then worth waiting for.
-func (s *Scheduler) Overdue(now time.Time, c *Call) bool {
-	behind := s.flights.behind(now, c)
-	if behind && !s.flights.overtaken(&c.flight) {
-		s.advance(now)
-		s.limit.stall(&c.flight, true)
-	}
-	return behind
-}
-
 // Done reports the end of a call that was sent. After Busy, it returns the time after which the
 // caller should try again.
 func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter time.Duration) {
@@ -178,7 +169,7 @@ func (s *Scheduler) Done(now time.Time, c *Call, outcome Outcome) (retryAfter ti
 		}
 	case TimedOut:
 		if !s.flights.overtaken(f) {
-			s.limit.stall(f, false)
+			s.limit.stall(f)
 		}
 	case Busy:
 		retryAfter = s.retryAfter(now, c)

@@ -395,7 +395,10 @@ type HandlerFailure struct {
 	// RetryAfterUs is the time after which the client should try again, in microseconds; 0 for none.
 	RetryAfterUs int64 `protobuf:"varint,3,opt,name=retry_after_us,json=retryAfterUs,proto3" json:"retry_after_us,omitempty"`
 	// Unsent is set if no handler has received the call, and another router may accept it.
-	Unsent        bool `protobuf:"varint,4,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	Unsent bool `protobuf:"varint,4,opt,name=unsent,proto3" json:"unsent,omitempty"`
+	// Pending is set with DEADLINE_EXCEEDED for a repeated push whose handler still works on it. The
+	// edge may repeat the call at once: it waits for that result, and does not reach the handler.
+	Pending       bool `protobuf:"varint,5,opt,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +461,13 @@ func (x *HandlerFailure) GetUnsent() bool {
 	return false
 }
 
+func (x *HandlerFailure) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
 var File_skein_mesh_v1_calls_proto protoreflect.FileDescriptor
 
 const file_skein_mesh_v1_calls_proto_rawDesc = "" +
@@ -495,12 +505,13 @@ const file_skein_mesh_v1_calls_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x1d.skein.mesh.v1.HandlerFailureR\afailure\x12\x16\n" +
 	"\x06owners\x18\x05 \x03(\tR\x06owners\x123\n" +
 	"\bdelivery\x18\x06 \x01(\v2\x17.skein.mesh.v1.PositionR\bdelivery\x12@\n" +
-	"\rpublish_error\x18\a \x01(\x0e2\x1b.skein.mesh.v1.PublishErrorR\fpublishError\"|\n" +
+	"\rpublish_error\x18\a \x01(\x0e2\x1b.skein.mesh.v1.PublishErrorR\fpublishError\"\x96\x01\n" +
 	"\x0eHandlerFailure\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12$\n" +
 	"\x0eretry_after_us\x18\x03 \x01(\x03R\fretryAfterUs\x12\x16\n" +
-	"\x06unsent\x18\x04 \x01(\bR\x06unsent2q\n" +
+	"\x06unsent\x18\x04 \x01(\bR\x06unsent\x12\x18\n" +
+	"\apending\x18\x05 \x01(\bR\apending2q\n" +
 	"\x12HandlerCallService\x12[\n" +
 	"\fCallHandlers\x12\".skein.mesh.v1.CallHandlersRequest\x1a#.skein.mesh.v1.CallHandlersResponse(\x010\x01B<Z:github.com/skein-mesh/skein/proto/gen/skein/mesh/v1;meshv1b\x06proto3"
 

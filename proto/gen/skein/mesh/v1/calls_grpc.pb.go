@@ -33,7 +33,8 @@ type HandlerCallServiceClient interface {
 	//
 	//	edge <-- an empty batch, which accepts the stream
 	//	edge --> calls, and cancellations of calls
-	//	edge <-- results in any order, one for each call and perhaps a notice before it
+	//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
+	//	         that has timed out can have a second one, which the edge ignores
 	//	edge <-- last, when the router stops and its calls have finished
 	//
 	// Both sides send an empty batch every second. If the stream ends without last, a handler may
@@ -73,7 +74,8 @@ type HandlerCallServiceServer interface {
 	//
 	//	edge <-- an empty batch, which accepts the stream
 	//	edge --> calls, and cancellations of calls
-	//	edge <-- results in any order, one for each call and perhaps a notice before it
+	//	edge <-- results in any order, one for each call and perhaps a notice before it; a push
+	//	         that has timed out can have a second one, which the edge ignores
 	//	edge <-- last, when the router stops and its calls have finished
 	//
 	// Both sides send an empty batch every second. If the stream ends without last, a handler may

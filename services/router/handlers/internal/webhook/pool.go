@@ -58,6 +58,15 @@ func (p *pool) current() *http.Transport {
 	return p.transport
 }
 
+// retire gives later calls another transport than t, whose limit counts all its connections.
+func (p *pool) retire(t *http.Transport) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.transport == t {
+		p.expires = time.Time{}
+	}
+}
+
 // newTransport returns a transport without MaxConnsPerHost, with which closing an
 // [http.ClientConn] panics in Go 1.26.
 func (p *pool) newTransport() *http.Transport {
@@ -85,16 +94,19 @@ func (p *pool) tlsConfig() *tls.Config {
 
 // send sends a request at most once, and passes its response to read. Without a response, it
 // returns an error and whether the backend may have the request.
-func (p *pool) send(ctx context.Context, req *http.Request, read func(*http.Response)) (sent bool, _ error) {
+func (p *pool) send(
+	ctx context.Context, req *http.Request, progress *Progress, read func(*http.Response),
+) (sent bool, _ error) {
 	how := p.reuse.next(time.Now())
 	if how == shared {
-		return p.sendShared(ctx, req, read)
+		return p.sendShared(ctx, req, progress, read)
 	}
 	conn, err := p.newTransport().NewClientConn(ctx, req.URL.Scheme, address(req.URL))
 	if err != nil {
 		p.reuse.closed(how)
 		return false, err
 	}
+	progress.connected.Store(true)
 	req.Close = how == single
 	resp, err := conn.RoundTrip(req.WithContext(ctx))
 	if err != nil {
@@ -108,13 +120,16 @@ func (p *pool) send(ctx context.Context, req *http.Request, read func(*http.Resp
 	return true, nil
 }
 
-func (p *pool) sendShared(ctx context.Context, req *http.Request, read func(*http.Response)) (sent bool, _ error) {
-	var connected, reused atomic.Bool
-	resp, err := p.current().RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) { connected.Store(true); reused.Store(info.Reused) },
+func (p *pool) sendShared(
+	ctx context.Context, req *http.Request, progress *Progress, read func(*http.Response),
+) (sent bool, _ error) {
+	var reused atomic.Bool
+	progress.transport = p.current()
+	resp, err := progress.transport.RoundTrip(req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) { progress.connected.Store(true); reused.Store(info.Reused) },
 	})))
 	if err != nil {
-		sent = connected.Load() && !unprocessed(err)
+		sent = progress.Connected() && !unprocessed(err)
 		if ctx.Err() == nil && !atLimit(err) {
 			p.reuse.failed(sent && reused.Load(), time.Now())
 		}

@@ -173,7 +173,7 @@ func (c *Conn) post(ctx context.Context, at endpoint, header http.Header, body [
 	}
 	span := beginSpan(ctx, at, &req)
 	var result error
-	sent, err := c.pool.send(ctx, &req, func(resp *http.Response) {
+	sent, err := c.pool.send(ctx, &req, progressOf(ctx, at.path, &c.pool), func(resp *http.Response) {
 		span.responded(resp)
 		result = c.receive(ctx, at, resp, into)
 	})

@@ -1,0 +1,66 @@
+package handlers
+
+import "github.com/skein-mesh/skein/internal/callstream"
+
+// publishedOnce keeps the calls of one push from publishing a broadcast twice, which only a topic with a history
+// would prevent. A nil one lets everything pass.
+type publishedOnce struct {
+	turn chan struct{} // has an element while a call publishes
+
+	// Owned by that call.
+	published []broadcastID
+	earlier   map[broadcastID]bool // of other calls; nil for none
+	owners    []string             // of these
+}
+
+// broadcastID identifies a broadcast among those of one push.
+type broadcastID struct{ topic, key string }
+
+// do calls publish while no other call of the push does. Otherwise one could skip a broadcast that then fails.
+func (o *publishedOnce) do(publish func() callstream.Receipt) callstream.Receipt {
+	if o == nil {
+		return publish()
+	}
+	o.turn <- struct{}{}
+	defer func() { <-o.turn }()
+	before := len(o.published)
+	if before > 0 {
+		o.earlier = map[broadcastID]bool{}
+		for _, id := range o.published {
+			o.earlier[id] = true
+		}
+	}
+	receipt := publish()
+	o.earlier = nil
+	if receipt.Failed != nil {
+		o.published = o.published[:before]
+		return receipt
+	}
+	for _, owner := range o.owners { // the reply must also follow the broadcasts that were skipped
+		receipt.Owners = withOwner(receipt.Owners, owner)
+	}
+	o.owners = receipt.Owners
+	return receipt
+}
+
+// admits reports whether no other call has published a broadcast. Only the function of do may call it.
+func (o *publishedOnce) admits(topic, key string) bool {
+	if o == nil {
+		return true
+	}
+	id := broadcastID{topic, key}
+	if o.earlier[id] {
+		return false
+	}
+	o.published = append(o.published, id)
+	return true
+}
+
+// bytes returns the approximate memory while no call publishes.
+func (o *publishedOnce) bytes() (n int) {
+	const overhead = 64
+	for _, id := range o.published {
+		n += overhead + len(id.topic) + len(id.key)
+	}
+	return n
+}

@@ -1,0 +1,314 @@
+package handlers
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	handlerv1 "github.com/skein-mesh/skein/proto/gen/skein/handler/v1"
+)
+
+const second = time.Second
+
+func overBoth(t *testing.T, calls int, behave behaviour, test func(t *testing.T, a *slowApp)) {
+	t.Helper()
+	for _, over := range []string{"http", "grpc"} {
+		t.Run(over, func(t *testing.T) { withSlowApp(t, over, calls, behave, test) })
+	}
+}
+
+func (a *slowApp) expectSeen(want ...string) {
+	a.t.Helper()
+	if got := a.seen(); !slices.Equal(got, want) {
+		a.t.Errorf("published %q, want %q", got, want)
+	}
+}
+
+func TestASlowMessageArrivesOnceWithTwoWorkers(t *testing.T) {
+	for _, work := range []time.Duration{5001 * time.Millisecond, 10 * second, 30 * second, 64 * second} {
+		t.Run(work.String(), func(t *testing.T) {
+			overBoth(t, 2, takes(work), func(t *testing.T, a *slowApp) {
+				stop := a.chatter()
+				for _, message := range []string{"slow 1", "fast", "slow 2"} {
+					d := a.send(as("ann", 1), message, 3*time.Minute)
+					if d.err != nil || d.took > work+6*second || len(d.failures) > 1 {
+						t.Errorf("%s: %+v", message, d)
+					}
+					if runs, workers := a.load(message); runs > 2 || workers > 2 {
+						t.Errorf("%s ran %d times, on up to %d workers", message, runs, workers)
+					}
+				}
+				time.Sleep(2 * time.Minute) // virtual time
+				a.expectSeen("slow 1", "fast", "slow 2")
+				// A message takes a place of handler_calls until its timeout, so two of them can fill both.
+				if slowest := stop(); slowest > 5*second {
+					t.Errorf("another user waited %s", slowest)
+				}
+			})
+		})
+	}
+}
+
+func TestManySlowMessagesArrive(t *testing.T) {
+	for _, others := range []bool{false, true} {
+		t.Run(fmt.Sprint("other traffic ", others), func(t *testing.T) {
+			overBoth(t, DefaultCalls, takes(20*second), func(t *testing.T, a *slowApp) {
+				if others {
+					stop := a.chatter()
+					defer func() {
+						if slowest := stop(); slowest > second {
+							t.Errorf("another user waited %s", slowest)
+						}
+					}()
+				}
+				var senders sync.WaitGroup
+				for i := range 50 {
+					senders.Go(func() {
+						message := fmt.Sprint("slow ", i)
+						d := a.send(as(message, i), message, 10*time.Minute)
+						if runs, _ := a.load(message); d.err != nil || runs > 2 {
+							t.Errorf("%s ran %d times: %+v", message, runs, d)
+						}
+					})
+				}
+				senders.Wait()
+				if took := time.Since(a.began); len(a.seen()) != 50 || took > 2*time.Minute {
+					t.Errorf("%d messages were published after %s", len(a.seen()), took)
+				}
+			})
+		})
+	}
+}
+
+func TestTheRetryAfterALostResponseDoesNotWait(t *testing.T) {
+	lostOnce := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[int]time.Duration{1: never}[n], nil, nil
+	}
+	overBoth(t, 1, lostOnce, func(t *testing.T, a *slowApp) {
+		if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil || d.took != 5100*time.Millisecond {
+			t.Errorf("got %+v", d)
+		}
+		a.expectSeen("m")
+	})
+}
+
+func TestALateResponseAddsOnlyTheBroadcastsThatAreMissing(t *testing.T) {
+	behave := func(message string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		if message == "question" && n == 1 {
+			return 20 * second, broadcasts("question", "answer"), nil
+		}
+		return 0, nil, nil
+	}
+	withSlowApp(t, "http", 8, behave, func(_ *testing.T, a *slowApp) {
+		a.send(as("ann", 1), "question", time.Minute)
+		a.send(as("ann", 1), "next", time.Minute)
+		time.Sleep(time.Minute) // virtual time
+		a.expectSeen("question", "next", "answer")
+	})
+}
+
+func TestLateBroadcastsArePublishedAfterTheSenderHasItsTimeout(t *testing.T) {
+	for _, keyed := range []bool{false, true} {
+		for work, want := range map[time.Duration][]string{64 * second: {"slow"}, 66 * second: nil} {
+			withSlowApp(t, "http", 8, takes(work), func(t *testing.T, a *slowApp) {
+				_, err := a.once(as("ann", 1), "slow", keyed)
+				if took := time.Since(a.began); status.Code(err) != codes.DeadlineExceeded || took != 5*second {
+					t.Errorf("got %v after %s", err, took)
+				}
+				time.Sleep(2 * time.Minute) // virtual time
+				a.expectSeen(want...)
+				if warned := strings.Contains(a.log.String(), "without a late response"); warned != (want == nil) {
+					t.Errorf("after %s, the log has:\n%s", work, a.log.String())
+				}
+			})
+		}
+	}
+}
+
+func TestAPlainPushThatHasQueuedGetsItsTimeoutInTime(t *testing.T) {
+	behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
+		return map[string]time.Duration{"first": second, "slow": 30 * second}[message], nil, nil
+	}
+	withSlowApp(t, "http", 1, behave, func(t *testing.T, a *slowApp) {
+		go a.once(as("bob", 2), "first", false)
+		time.Sleep(time.Millisecond) // virtual time
+		_, err := a.once(as("ann", 1), "slow", false)
+		if took := time.Since(a.began); status.Code(err) != codes.DeadlineExceeded || took != 6*second {
+			t.Errorf("got %v after %s", err, took)
+		}
+	})
+}
+
+func TestAMessageThatNeverSucceedsIsRepeatedRarely(t *testing.T) {
+	for name, c := range map[string]struct {
+		work time.Duration
+		err  error
+		runs int // in 20 minutes
+	}{
+		"it hangs":           {never, nil, 7},
+		"a proxy gives up":   {30 * second, status.Error(codes.Unavailable, "no response"), 16},
+		"it needs 5 minutes": {5 * time.Minute, status.Error(codes.Unavailable, "failed"), 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			behave := func(message string, _ int) (time.Duration, *handlerv1.PushResponse, error) {
+				if message == "bad" {
+					return c.work, nil, c.err
+				}
+				return 0, nil, nil
+			}
+			overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
+				stop := a.chatter()
+				d := a.send(as("ann", 1), "bad", 20*time.Minute)
+				if runs, _ := a.load("bad"); d.err == nil || runs > c.runs {
+					t.Errorf("it ran %d times, and ended with %v", runs, d.err)
+				}
+				if d.failures[2] > 90*second {
+					t.Errorf("the client saw its third failure after %s", d.failures[2])
+				}
+				if slowest := stop(); slowest > 0 {
+					t.Errorf("another user waited %s", slowest)
+				}
+			})
+		})
+	}
+}
+
+func TestMessagesArriveSoonAfterAnOutage(t *testing.T) {
+	unavailable := status.Error(codes.Unavailable, "")
+	for name, during := range map[string]func(left time.Duration) (time.Duration, error){
+		"the app is frozen":      func(d time.Duration) (time.Duration, error) { return d, nil },
+		"it hangs, and restarts": func(d time.Duration) (time.Duration, error) { return d, unavailable },
+		"its database times out": func(d time.Duration) (time.Duration, error) { return min(d, 8*second), unavailable },
+	} {
+		for _, outage := range []time.Duration{12 * second, 40 * second, 200 * second} {
+			t.Run(fmt.Sprint(name, " for ", outage), func(t *testing.T) {
+				var back time.Time
+				behave := func(string, int) (time.Duration, *handlerv1.PushResponse, error) {
+					if left := time.Until(back); left > 0 {
+						d, err := during(left)
+						return d, nil, err
+					}
+					return 10 * time.Millisecond, nil, nil
+				}
+				overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
+					back = time.Time{}
+					a.send(as("ann", 0), "before", time.Minute)
+					back = time.Now().Add(outage)
+					var senders sync.WaitGroup
+					for i := range 12 {
+						senders.Go(func() {
+							message := fmt.Sprint("m", i)
+							// The longest pause of a client is 5 s.
+							if d := a.send(as(message, i), message, time.Hour); d.err != nil || d.took > outage+6*second {
+								t.Errorf("%s: %v after %s", message, d.err, d.took)
+							}
+						})
+					}
+					senders.Wait()
+				})
+			})
+		}
+	}
+}
+
+func TestLostCallsDoNotBlockOtherMessages(t *testing.T) {
+	overBoth(t, 2, takes(never), func(t *testing.T, a *slowApp) {
+		a.send(as("bob", 9), "before", time.Minute)
+		for i := range 6 {
+			go a.send(as("ann", i), fmt.Sprint("slow ", i), 40*second)
+		}
+		time.Sleep(50 * second) // virtual time
+		if d := a.send(as("bob", 9), "fast", time.Minute); d.err != nil || d.took > 5*second || len(d.failures) > 0 {
+			t.Errorf("got %+v", d)
+		}
+	})
+}
+
+func TestAStopAwaitsNoLateResponse(t *testing.T) {
+	overBoth(t, 8, takes(time.Minute), func(t *testing.T, a *slowApp) {
+		a.send(as("ann", 1), "slow", 10*second)
+		began := time.Now()
+		if a.Busy() {
+			t.Error("late calls count as busy")
+		}
+		a.Finish()
+		if took := time.Since(began); took > 0 {
+			t.Errorf("the stop took %s", took)
+		}
+	})
+}
+
+func TestWhoReceivesALateResponse(t *testing.T) {
+	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		resp := broadcasts("m")
+		resp.Reply.Status, resp.Stop = map[int]string{1: "ok"}[n], true
+		return 6 * second, resp, nil
+	}
+	for name, c := range map[string]struct {
+		first, retry *handlerv1.Caller
+		stored, stop bool
+	}{
+		"the same channel":            {as("ann", 1), as("ann", 1), true, true},
+		"its user after a reconnect":  {as("ann", 1), as("ann", 2), true, false},
+		"a guest":                     {as("", 1), as("", 1), true, true},
+		"another guest with this key": {as("", 1), as("", 2), false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSlowApp(t, "http", 8, behave, func(t *testing.T, a *slowApp) {
+				a.once(c.first, "m", true)
+				time.Sleep(30 * second) // virtual time
+				d := a.send(c.retry, "m", time.Minute)
+				stored := d.resp.GetReply().GetStatus() == "ok"
+				if d.err != nil || stored != c.stored || d.resp.GetStop() != c.stop {
+					t.Errorf("got %+v", d)
+				}
+				a.expectSeen("m")
+			})
+		})
+	}
+}
+
+func TestALateFailureIsFinalOnlyOnce(t *testing.T) {
+	behave := func(_ string, n int) (time.Duration, *handlerv1.PushResponse, error) {
+		if n <= 2 {
+			return 12 * second, nil, status.Error(codes.Internal, "bug")
+		}
+		return 0, nil, nil
+	}
+	overBoth(t, 8, behave, func(t *testing.T, a *slowApp) {
+		if d := a.send(as("ann", 1), "m", time.Minute); status.Code(d.err) != codes.Internal {
+			t.Errorf("got %+v", d)
+		}
+		time.Sleep(10 * second) // virtual time: the second call ends too
+		if d := a.send(as("ann", 1), "m", time.Minute); d.err != nil {
+			t.Errorf("the same message again: %+v", d)
+		}
+	})
+}
+
+func TestSlowPushesAreBoundedAndForgotten(t *testing.T) {
+	withSlowApp(t, "http", DefaultCalls, takes(never), func(t *testing.T, a *slowApp) {
+		var most int64
+		for i := range 1500 {
+			go a.once(as("ann", i), fmt.Sprint("slow ", i), true)
+			go a.once(as("bob", i), "fast", false)
+			time.Sleep(20 * time.Millisecond) // virtual time
+			most = max(most, a.calls.late.Load())
+		}
+		if most != 1024 {
+			t.Errorf("up to %d calls were late", most)
+		}
+		time.Sleep(4 * time.Minute) // virtual time
+		a.keyed.mu.Lock()
+		defer a.keyed.mu.Unlock()
+		if len(a.keyed.byKey) > 0 || a.keyed.bytes != 0 || a.calls.count.Load() > 0 {
+			t.Errorf("%d pushes with %d bytes, and %d calls are left", len(a.keyed.byKey), a.keyed.bytes, a.calls.count.Load())
+		}
+	})
+}
