@@ -69,7 +69,13 @@ func (r *room) enter(ctx context.Context, size, buffered int64) error {
 }
 
 func errFull() error {
-	s := status.New(codes.ResourceExhausted, "the requests in progress fill the memory for requests; repeat this one later, or send fewer at a time")
+	const text = "the requests in progress fill the memory for requests; repeat this one later, or send fewer at a time"
+	return NotPublished(codes.ResourceExhausted, text)
+}
+
+// NotPublished returns an error after which a backend can safely repeat its call.
+func NotPublished(code codes.Code, text string) error {
+	s := status.New(code, text)
 	if detailed, err := s.WithDetails(&errdetails.ErrorInfo{Reason: "NOT_PUBLISHED", Domain: "skein"}); err == nil {
 		s = detailed
 	}

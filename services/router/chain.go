@@ -17,7 +17,7 @@ import (
 // what each link demands of a method.
 func (r *Router) newChain(publishes *entrance.PublishStep) (grpccall.Chain, error) {
 	return grpccall.NewChain(slices.Concat(
-		// The HTTP API counts its own publishes, because most of its failures never reach the chain.
+		// The HTTP API counts its own failures, because most of them never reach the chain.
 		[]grpc.ServerOption{grpccall.PortOnly(grpccall.Unary(publishes.Unary))},
 		r.deps.Security.Server(entrance.Access()),
 		[]grpc.ServerOption{
@@ -27,6 +27,7 @@ func (r *Router) newChain(publishes *entrance.PublishStep) (grpccall.Chain, erro
 			grpccall.Unary(r.awaitFleet),
 			grpccall.Unary(r.split.Unary),
 			grpccall.Stream(r.split.Stream),
+			grpccall.Unary(publishes.Results),
 		},
 	)...)
 }

@@ -152,7 +152,10 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		Membership: deps.Membership, Exchange: x, Status: r.status, Steps: r.steps, Topics: r.topics,
 		Stored: deps.store != nil, Unknown: r.unknown.Load, Log: tel.Log,
 	}
-	r.split = entrance.NewSplitGuard(deps.Membership, tel.Log, r.started, sites != nil)
+	r.split = entrance.NewSplitGuard(deps.Membership, tel.Log, r.started)
+	if sites != nil {
+		r.split.Groups.Sites = sites.state
+	}
 	if deps.Solo == nil { // the only router of a single process takes no part
 		edges.ReportTo(r.split.Groups)
 	}
@@ -197,7 +200,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 	meshv1.RegisterMeshServiceServer(public, &meshService{edges: edges, peers: m, inbound: &r.inbound, history: histories})
 	if deps.HTTP != nil {
 		services := httpapi.Services{
-			Router: publishes.Counted(r.backends), Steps: r.steps, Presence: r.presence, Requests: requests,
+			Router: r.backends, Steps: r.steps, Presence: r.presence, Requests: requests,
 			LocalOnly: !cfg.Insecure, Compatibility: new(r.compatibility), Solo: deps.Solo,
 		}
 		if r.http, err = httpapi.New(deps.Security.Listen(deps.HTTP), services, tel, deps.Security, append(chain.Gateway(), workers)...); err != nil {

@@ -105,6 +105,7 @@ type size struct {
 	redis   string        // host of the Redis server that keeps them
 	site    string
 	bridged bool // there is another site
+	http    bool // routers serve the HTTP API on port 5002
 
 	events namespace.BackendEvents
 	more   []namespace.Namespace
@@ -260,6 +261,9 @@ func (c *fleet) addRouter(id string) *routerNode {
 		DialRedis: c.network.from(host.Host()),
 	}
 	deps.Handlers = deps.Dial
+	if c.size.http {
+		deps.HTTP = c.network.listen(host.Host() + ":5002")
+	}
 	if c.store != nil {
 		deps.Histories = c.store
 	}

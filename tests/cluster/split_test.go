@@ -25,6 +25,7 @@ import (
 type split struct {
 	*fleet
 	machines map[string]*clustertest.Transport // by the id of the router
+	starting string                            // the id of the latest router
 	sent     int
 
 	logging sync.Mutex
@@ -67,7 +68,7 @@ func (s *split) machine(id string) *clustertest.Transport {
 }
 
 // play runs steps that commas separate. "e1 r1 r2" starts an edge that lists r1 and r2, "x1 x2" starts a router that
-// joins x2, "stop x1" sends SIGTERM, and "5s" waits.
+// joins x2, "p1 x2" does so for a presence instance, "stop x1" sends SIGTERM, and "5s" waits.
 func (s *split) play(script string) {
 	for step := range strings.SplitSeq(script, ",") {
 		words := strings.Fields(step)
@@ -89,7 +90,12 @@ func (s *split) play(script string) {
 			s.placed = func(string) (*clustertest.Transport, []string) {
 				return s.gossip.Reopen(s.machine(id)), s.addresses(list, ":7946")
 			}
-			s.addRouter(id)
+			s.starting = id
+			if id[0] == 'p' {
+				s.startPresence(id)
+			} else {
+				s.addRouter(id)
+			}
 		}
 	}
 }
@@ -233,13 +239,16 @@ func TestSplitRoutersRefuseOrWarn(t *testing.T) {
 						s.t.Errorf("%s and its edges report %q, want %q", r.id, got, c.subject)
 					}
 				}
-				if !s.logged("do not know each other; check the option join") || !s.logged("leads to two groups") {
+				if !s.logged("two groups of routers do not know each other") || !s.logged("leads to two groups") {
 					s.t.Error("a router and an edge must log the split")
 				}
-				if got := s.outcomes(); c.outcomes != "" && got != c.outcomes { // otherwise either group may win
+				got := s.outcomes()
+				if c.outcomes != "" && got != c.outcomes { // otherwise edges may have found either group first
 					s.t.Errorf("got %q, want %q", got, c.outcomes)
 				}
-				s.deliversAll()
+				if strings.Count(got, "warns") < len(s.routers) {
+					s.deliversAll()
+				}
 			})
 		})
 	}
@@ -374,7 +383,7 @@ func TestSplitEndsWhenTheGossipPortOpens(t *testing.T) {
 		}
 		s.play(withSpare + "0s")
 		block(true)
-		s.play("x1 r1 r2, e3 x1 r1, 15s")
+		s.play("x1 r1 r2, 5s, e3 x1 r1, 15s")
 		if got := s.outcomes(); got != "x1 refuses" {
 			s.t.Errorf("got %q, want x1 to refuse", got)
 		}

@@ -34,8 +34,8 @@ type manager struct {
 }
 
 // reconcile starts missing links and stops those that are not needed. Attached streams
-// are not stopped; their router closes them. invitations are further addresses for bootstrap links.
-func (m *manager) reconcile(ctx context.Context, invitations []string) {
+// are not stopped; their router closes them.
+func (m *manager) reconcile(ctx context.Context) {
 	c := m.uplink.core
 	wanted := map[target]bool{}
 	for _, r := range c.members(cluster.RoleRouter) {
@@ -44,9 +44,6 @@ func (m *manager) reconcile(ctx context.Context, invitations []string) {
 	for _, address := range m.uplink.deps.Seeds.Addresses() {
 		t := target{"", address}
 		wanted[t] = c.seedNeeded(m.links[t].current())
-	}
-	for _, address := range invitations {
-		wanted[target{"", address}] = true
 	}
 	if c.alone() {
 		m.uplink.deps.Seeds.Refresh()

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -28,49 +27,46 @@ const (
 	// probeInterval applies to vacant addresses and to other groups. A router that starts alone must get a probe
 	// within the 1.5 s before it serves.
 	probeInterval = 750 * time.Millisecond
-	// aliasInterval applies to a name or a load balancer that has led to the edge's own routers.
+	// aliasInterval applies to an address that has led to the edge's own routers, or to a connected site.
 	aliasInterval = 3 * time.Second
+	// leadTime is how long the edge probes a router to which an address has led. A load balancer rarely picks
+	// the same router again, and never after it was corrected.
+	leadTime = time.Minute
 	// maxProbePause limits the backoff at a server that rejects probes, and may log each attempt.
 	maxProbePause = 5 * time.Minute
 	probeTimeout  = 2 * time.Second
 )
 
 // prober keeps a probe for each address that may lead to another group of routers.
-// [Uplink.Run] owns its maps.
 type prober struct {
-	uplink *Uplink
-	probes map[string]*probe           // by address
-	logged map[string]*adminv1.Finding // by subject
-
+	uplink   *Uplink
+	probes   map[string]*probe // by address; owned by [Uplink.Run]
 	request  atomic.Pointer[meshv1.ProbeRequest]
-	findings atomic.Pointer[[]*adminv1.Finding]
+	findings atomic.Value // a map by subject
 }
 
 // probe calls one address.
 type probe struct {
 	address string
-	own     bool // the address is that of a router that the edge serves
 	cancel  context.CancelFunc
-	conn    *grpc.ClientConn // owned by its goroutine
 
 	mu       sync.Mutex            // guards the fields below
 	response *meshv1.ProbeResponse // nil after an error
-	resolved []string              // the addresses of a name that has several
+	resolved []string              // the sorted addresses of its host
+	leads    map[string]time.Time  // when a response last had each address
 }
 
 // Findings describes the groups of routers that are separate from the fleet.
 func (u *Uplink) Findings() []*adminv1.Finding {
-	if found := u.prober.findings.Load(); found != nil {
-		return *found
-	}
-	return nil
+	found, _ := u.prober.findings.Load().(map[string]*adminv1.Finding)
+	return slices.Collect(maps.Values(found))
 }
 
-// reconcile acts on the latest responses, and starts and stops probes. It returns the addresses to attach to.
-func (p *prober) reconcile(ctx context.Context) (invitations []string) {
+// reconcile acts on the latest responses, and starts and stops probes.
+func (p *prober) reconcile(ctx context.Context) {
 	u := p.uplink
 	if u.deps.Probe == nil {
-		return nil
+		return
 	}
 	serves, own, others := u.core.served()
 	request := &meshv1.ProbeRequest{Edge: u.cfg.ID, Serves: serves}
@@ -87,9 +83,6 @@ func (p *prober) reconcile(ctx context.Context) (invitations []string) {
 		if f := response.GetFinding(); f != nil {
 			found[f.GetSubject()] = f
 		}
-		if response.GetAttach() && !slices.Contains(others, address) {
-			invitations = append(invitations, address)
-		}
 	}
 	u.core.setOutside(outside)
 	p.report(ctx, found)
@@ -100,8 +93,7 @@ func (p *prober) reconcile(ctx context.Context) (invitations []string) {
 		wanted = nil
 	}
 	p.request.Store(request)
-	p.keep(ctx, wanted, own)
-	return invitations
+	p.keep(ctx, wanted)
 }
 
 // targets returns the given addresses and all that their probes have led to, except for the own ones.
@@ -116,59 +108,50 @@ func (p *prober) targets(addresses, own []string) (all []string) {
 }
 
 // keep runs a probe for each wanted address, and no other.
-func (p *prober) keep(ctx context.Context, wanted, own []string) {
+func (p *prober) keep(ctx context.Context, wanted []string) {
 	for address, pr := range p.probes {
-		if !slices.Contains(wanted, address) || pr.own != slices.Contains(own, address) {
+		if !slices.Contains(wanted, address) {
 			pr.cancel()
 			delete(p.probes, address)
 		}
 	}
 	for _, address := range wanted {
 		if p.probes[address] == nil {
-			p.start(ctx, &probe{address: address, own: slices.Contains(own, address)})
+			ctx, cancel := context.WithCancel(ctx)
+			pr := &probe{address: address, cancel: cancel, leads: map[string]time.Time{}}
+			p.probes[address] = pr
+			p.uplink.running.Go(func() { p.run(ctx, pr) })
 		}
 	}
-}
-
-func (p *prober) start(ctx context.Context, pr *probe) {
-	ctx, pr.cancel = context.WithCancel(ctx)
-	p.probes[pr.address] = pr
-	p.uplink.running.Go(func() { p.run(ctx, pr) })
 }
 
 // report publishes the findings, and logs the new ones.
 func (p *prober) report(ctx context.Context, found map[string]*adminv1.Finding) {
+	logged, _ := p.findings.Swap(found).(map[string]*adminv1.Finding)
 	for subject, f := range found {
-		if p.logged[subject] == nil {
-			p.uplink.deps.Log.WarnContext(ctx, "the option routers leads to two groups; check join of the routers",
+		if logged[subject] == nil {
+			p.uplink.deps.Log.WarnContext(ctx, "the option routers leads to two groups of routers",
 				"problem", f.GetText(), "fix", f.GetAdvice())
 		}
 	}
-	p.logged = found
-	p.findings.Store(new(slices.Collect(maps.Values(found))))
 }
 
 // run repeats a probe until ctx ends. Errors are normal, because a list may have old and spare addresses.
 func (p *prober) run(ctx context.Context, pr *probe) {
-	defer pr.disconnect()
 	rejections := wait.Backoff{First: aliasInterval, Max: maxProbePause, Shorter: 0.2}
 	for pause := time.Duration(0); wait.Sleep(ctx, pause); {
-		response, err := p.call(ctx, pr)
-		pr.record(response)
-		pause = wait.Jitter(probeInterval, 0.2, 0)
+		err := p.connect(ctx, pr)
 		if err != nil {
 			p.uplink.deps.Log.DebugContext(ctx, "probe failed", "address", pr.address, "error", err)
 		}
 		switch {
-		case err == nil && (pr.own || len(response.GetGroup()) > 0):
-			rejections.Failures = 0
-			continue // on the same connection, so that a load balancer cannot hide the group again
 		case err == nil, status.Code(err) == codes.Unimplemented:
 			rejections.Failures, pause = 0, wait.Jitter(aliasInterval, 0.2, 0)
-		case !vacant(err):
+		case vacant(err):
+			pause = wait.Jitter(probeInterval, 0.2, 0)
+		default:
 			pause = rejections.Next()
 		}
-		pr.disconnect() // the next connection may lead to another router
 	}
 }
 
@@ -179,42 +162,56 @@ func vacant(err error) bool {
 		strings.Contains(text, "while dialing") || strings.Contains(text, "resolver")
 }
 
-func (p *prober) call(ctx context.Context, pr *probe) (_ *meshv1.ProbeResponse, err error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	if pr.conn == nil {
-		if err := p.resolve(ctx, pr); err != nil {
-			return nil, fmt.Errorf("name resolver: %w", err)
-		}
-		if pr.conn, err = p.uplink.deps.Probe(pr.address); err != nil {
-			return nil, err
+// connect probes over a new connection. It continues only if the address is that of a router of another group,
+// because a name or a load balancer may lead elsewhere the next time.
+func (p *prober) connect(ctx context.Context, pr *probe) error {
+	resolved, err := p.resolve(ctx, pr.address)
+	if err != nil {
+		pr.record(nil, nil)
+		return fmt.Errorf("name resolver: %w", err)
+	}
+	conn, err := p.uplink.deps.Probe(pr.address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close() //nolint:errcheck // its calls are complete
+	direct := func(r *meshv1.Member) bool { return r.GetAddress() == pr.address }
+	for {
+		call, cancel := context.WithTimeout(ctx, probeTimeout)
+		response, err := meshv1.NewProbeServiceClient(conn).Probe(call, p.request.Load())
+		cancel()
+		pr.record(resolved, response)
+		if !slices.ContainsFunc(response.GetGroup(), direct) || !wait.Sleep(ctx, wait.Jitter(probeInterval, 0.2, 0)) {
+			return err
 		}
 	}
-	return meshv1.NewProbeServiceClient(pr.conn).Probe(ctx, p.request.Load())
 }
 
 // resolve finds all addresses of a name, because gRPC only connects to the first one that responds.
-func (p *prober) resolve(ctx context.Context, pr *probe) error {
-	host, port, err := net.SplitHostPort(pr.address)
+func (p *prober) resolve(ctx context.Context, address string) (all []string, err error) {
+	host, port, err := net.SplitHostPort(address)
 	if err != nil || p.uplink.deps.Resolve == nil {
-		return err
+		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
 	ips, err := p.uplink.deps.Resolve(ctx, host)
-	pr.mu.Lock()
-	defer pr.mu.Unlock()
-	pr.resolved = nil
-	if len(ips) > 1 {
-		for _, ip := range ips {
-			pr.resolved = append(pr.resolved, net.JoinHostPort(ip, port))
-		}
+	for _, ip := range slices.Sorted(slices.Values(ips)) {
+		all = append(all, net.JoinHostPort(ip, port))
 	}
-	return err
+	return all, err
 }
 
-func (pr *probe) record(response *meshv1.ProbeResponse) {
+// record stores a response. A name with new addresses loses its leads, so that a correction takes effect at once.
+func (pr *probe) record(resolved []string, response *meshv1.ProbeResponse) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	pr.response = response
+	changed := !slices.Equal(resolved, pr.resolved)
+	maps.DeleteFunc(pr.leads, func(_ string, last time.Time) bool { return changed || time.Since(last) > leadTime })
+	pr.response, pr.resolved = response, resolved
+	for _, r := range response.GetGroup() {
+		pr.leads[r.GetAddress()] = time.Now()
+	}
 }
 
 // result returns the latest response, and the further addresses that the probe has found. pr may be nil.
@@ -224,15 +221,8 @@ func (pr *probe) result() (response *meshv1.ProbeResponse, further []string) {
 	}
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	for _, r := range pr.response.GetGroup() {
-		further = append(further, r.GetAddress())
+	if len(pr.resolved) > 1 {
+		further = slices.Clone(pr.resolved)
 	}
-	return pr.response, append(further, pr.resolved...)
-}
-
-func (pr *probe) disconnect() {
-	if pr.conn != nil {
-		_ = pr.conn.Close() // its calls are complete
-		pr.conn = nil
-	}
+	return pr.response, slices.AppendSeq(further, maps.Keys(pr.leads))
 }

@@ -183,7 +183,8 @@ func (u *Uplink) Run(ctx context.Context, local Local) error {
 	defer tick.Stop()
 	var fx effects
 	for ctx.Err() == nil {
-		m.reconcile(runCtx, u.prober.reconcile(ctx))
+		u.prober.reconcile(ctx)
+		m.reconcile(runCtx)
 		select {
 		case <-ctx.Done():
 		case <-u.core.changed:

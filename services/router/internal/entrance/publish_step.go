@@ -30,16 +30,26 @@ func NewPublishStep(counter *steps.Counter, x *exchange.Exchange) *PublishStep {
 	return &PublishStep{counter: counter, exchange: x}
 }
 
-// Unary is a [grpc.UnaryServerInterceptor]. It precedes the check of the API key.
+// Unary is a [grpc.UnaryServerInterceptor]. It counts failed calls, and precedes the check of the API key.
 func (p *PublishStep) Unary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	resp, err := handle(ctx, req)
 	switch req.(type) {
 	case *routerv1.PublishRequest, batchRequest:
 		if err != nil {
 			p.counter.Failed(status.Code(err).String(), status.Convert(err).Message)
-		} else {
-			p.responded(req, resp)
 		}
+	}
+	return resp, err
+}
+
+// Results is a [grpc.UnaryServerInterceptor] that counts the messages of successful calls. It follows the
+// [SplitGuard], for whose warnings doctor has other advice than for a topic without a namespace.
+func (p *PublishStep) Results(
+	ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (any, error) {
+	resp, err := handle(ctx, req)
+	if err == nil {
+		p.responded(req, resp)
 	}
 	return resp, err
 }
@@ -103,35 +113,4 @@ func (p *PublishStep) forBackends(topic string) bool {
 		p.subscribed.Store(slices.ContainsFunc(receivers, func(r exchange.Receiver) bool { return r.Reason == exchange.ReasonSubscription }))
 	}
 	return p.subscribed.Load()
-}
-
-// Counted returns the service for the HTTP API, whose calls do not pass [PublishStep.Unary].
-func (p *PublishStep) Counted(service routerv1.RouterServiceServer) routerv1.RouterServiceServer {
-	return countedService{service, p}
-}
-
-// countedService counts the publishes of the HTTP API. That API counts failed requests itself,
-// because most of them never reach the service.
-type countedService struct {
-	routerv1.RouterServiceServer
-
-	step *PublishStep
-}
-
-// Publish implements skein.router.v1.
-func (s countedService) Publish(ctx context.Context, req *routerv1.PublishRequest) (*routerv1.PublishResponse, error) {
-	resp, err := s.RouterServiceServer.Publish(ctx, req)
-	if err == nil {
-		s.step.responded(req, resp)
-	}
-	return resp, err
-}
-
-// PublishBatch implements skein.router.v1.
-func (s countedService) PublishBatch(ctx context.Context, req *routerv1.PublishBatchRequest) (*routerv1.PublishBatchResponse, error) {
-	resp, err := s.RouterServiceServer.PublishBatch(ctx, req)
-	if err == nil {
-		s.step.responded(req, resp)
-	}
-	return resp, err
 }

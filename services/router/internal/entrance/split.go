@@ -11,12 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/skein-mesh/skein/internal/checks"
+	"github.com/skein-mesh/skein/internal/grpccall"
 	"github.com/skein-mesh/skein/internal/wait"
 	"github.com/skein-mesh/skein/pkg/cluster"
 	"github.com/skein-mesh/skein/pkg/cluster/memberpb"
@@ -31,8 +30,9 @@ import (
 // splitInterval is the time between two looks at the routers in gossip.
 const splitInterval = 250 * time.Millisecond
 
-const splitAdvice = "Give all routers the same join list, gossip key and cluster, and open their gossip ports " +
-	"for TCP and UDP. If they are separate fleets, correct routers of the edges, or give each fleet its own cluster."
+const splitAdvice = "If they are one fleet, give all routers the same join list, gossip key and cluster, and open " +
+	"their gossip ports for TCP and UDP. Never join separate fleets or sites: correct the option routers of the " +
+	"edges, or its DNS records, and restart the edges that serve the wrong group. Sites also need a working bridge."
 
 // SplitGuard acts on the verdicts of [ownership.Groups]: it informs edges and operators, and keeps backends from
 // relying on a router that the edges do not serve.
@@ -44,20 +44,15 @@ type SplitGuard struct {
 	log        *slog.Logger
 	started    <-chan struct{} // is closed when the router has joined the fleet, or has waited long enough
 
-	streams   rpc.Calls   // of backends
-	edgeless  atomic.Bool // other sites or subscribing backends receive the messages, so no edge is needed
-	logUnused sync.Once
+	streams    rpc.Calls   // of backends
+	subscribed atomic.Bool // backends receive the messages, so no edge is needed
+	logUnused  sync.Once
 }
 
-// NewSplitGuard returns the guard of a router. bridged is set if other sites receive its messages.
-func NewSplitGuard(membership cluster.Membership, log *slog.Logger, started <-chan struct{}, bridged bool) *SplitGuard {
-	self := membership.Self()
-	s := &SplitGuard{
-		Groups:     ownership.NewGroups(ring.Member{ID: self.ID, Incarnation: self.Incarnation}, time.Now()),
-		membership: membership, log: log, started: started,
-	}
-	s.edgeless.Store(bridged)
-	return s
+// NewSplitGuard returns the guard of a router.
+func NewSplitGuard(m cluster.Membership, log *slog.Logger, started <-chan struct{}) *SplitGuard {
+	self := ring.Member{ID: m.Self().ID, Incarnation: m.Self().Incarnation}
+	return &SplitGuard{Groups: ownership.NewGroups(self, time.Now()), membership: m, log: log, started: started}
 }
 
 // Run follows gossip, ends the streams of backends while this router refuses them, and logs a split.
@@ -73,43 +68,35 @@ func (s *SplitGuard) Run(ctx context.Context) error {
 		case v.Standing == logged:
 		case v.Split():
 			logged = v.Standing
-			s.log.WarnContext(ctx, "two groups of routers do not know each other; check the option join",
-				"routers", v.Own, "others", v.Other, "refusing", v.Standing == ownership.Outside, "fix", splitAdvice)
-		case v.Standing == ownership.Whole:
-			logged = v.Standing
-			s.log.InfoContext(ctx, "no edge reports another group of routers any more")
+			s.log.WarnContext(ctx, "two groups of routers do not know each other", "routers", v.Own, "others", v.Other,
+				"refusing", v.Standing == ownership.Outside, "problem", describeSplit(v), "fix", splitAdvice)
+		case v.Standing <= ownership.Neighbour && logged != ownership.Whole:
+			logged = ownership.Whole
+			s.log.InfoContext(ctx, "edges report no split of the routers any more")
 		}
 	}
 	return nil
 }
 
-// routers returns those that gossip lists, and this one even if a later process has taken its id.
+// routers returns those that gossip lists.
 func (s *SplitGuard) routers() []*meshv1.Member {
-	self := s.membership.Self()
-	others := slices.DeleteFunc(slices.Clone(s.membership.Members()), func(m cluster.Member) bool {
-		return m.Role != cluster.RoleRouter || m.ID == self.ID && m.Incarnation == self.Incarnation
-	})
-	return memberpb.Encode(append(others, self))
+	other := func(m cluster.Member) bool { return m.Role != cluster.RoleRouter }
+	return memberpb.Encode(slices.DeleteFunc(slices.Clone(s.membership.Members()), other))
 }
 
 // Probe implements skein.mesh.v1.
 func (s *SplitGuard) Probe(_ context.Context, req *meshv1.ProbeRequest) (*meshv1.ProbeResponse, error) {
+	s.Groups.Update(s.routers(), time.Now()) // a router that starts may just have met the fleet
 	if !s.Groups.Probed(req, time.Now()) {
 		return &meshv1.ProbeResponse{}, nil
 	}
 	v := s.Groups.Verdict()
 	outside := v.Standing == ownership.Outside && v.Lasted >= ownership.GatherTime
-	return &meshv1.ProbeResponse{Group: s.routers(), Outside: outside, Attach: v.Invites, Finding: splitFinding(v)}, nil
+	return &meshv1.ProbeResponse{Group: s.routers(), Outside: outside, Finding: splitFinding(v)}, nil
 }
 
-// Outside reports whether all edges serve another group. It first checks whether gossip has just ended that.
-func (s *SplitGuard) Outside() bool {
-	if s.Groups.Verdict().Standing != ownership.Outside {
-		return false
-	}
-	s.Groups.Update(s.routers(), time.Now())
-	return s.Groups.Verdict().Standing == ownership.Outside
-}
+// Outside reports whether all edges serve another group.
+func (s *SplitGuard) Outside() bool { return s.Groups.Verdict().Standing == ownership.Outside }
 
 // refusal returns the error for the calls of backends, or nil. While a router starts, they wait for its join.
 func (s *SplitGuard) refusal(v *ownership.Verdict) error {
@@ -121,12 +108,7 @@ func (s *SplitGuard) refusal(v *ownership.Verdict) error {
 	default:
 		return nil
 	}
-	refusal := status.Newf(codes.Unavailable, "%s, and use another router meanwhile", describeSplit(v))
-	detailed, err := refusal.WithDetails(&errdetails.ErrorInfo{Reason: "NOT_PUBLISHED", Domain: "skein"})
-	if err != nil {
-		return refusal.Err()
-	}
-	return detailed.Err()
+	return grpccall.NotPublished(codes.Unavailable, describeSplit(v)+". Use another router meanwhile")
 }
 
 // forBackends reports whether a method belongs to the API of backends. Operators can always examine a router.
@@ -169,7 +151,7 @@ func (s *SplitGuard) Stream(
 		return err
 	}
 	if info.FullMethod == routerv1.RouterService_Subscribe_FullMethodName {
-		s.edgeless.Store(true)
+		s.subscribed.Store(true)
 	}
 	return s.streams.Stream(service, stream, info, handle)
 }
@@ -177,11 +159,11 @@ func (s *SplitGuard) Stream(
 // warning returns why clients probably miss a message that this router has accepted, or nil.
 func (s *SplitGuard) warning(ctx context.Context, v *ownership.Verdict) *string {
 	switch {
-	case v.Standing == ownership.Divided:
+	case v.Standing >= ownership.Unbridged:
 		return new(describeSplit(v))
-	case v.Unused && !s.edgeless.Load():
-		const text = "has never met an edge or another router, so no client receives its publishes; " +
-			"start an edge, or check the option join"
+	case v.Unused && !s.subscribed.Load():
+		const text = "has never met an edge or another router, so clients miss its publishes; " +
+			"start an edge, or check the option join, and bridge if it has one"
 		id := s.membership.Self().ID
 		s.logUnused.Do(func() { s.log.WarnContext(ctx, "router "+text, "router", id) })
 		return new("router " + id + " " + text)
@@ -190,12 +172,13 @@ func (s *SplitGuard) warning(ctx context.Context, v *ownership.Verdict) *string 
 }
 
 func describeSplit(v *ownership.Verdict) string {
-	served := "each group has some of the edges"
-	if v.Standing == ownership.Outside {
-		served = "the edges serve only the second group"
+	const remedy = "; check the option join if they are one fleet, and otherwise the option routers of the edges"
+	state := map[ownership.Standing]string{
+		ownership.Unbridged: "are not connected by the bridge, and edges serve the second group; check the bridge",
+		ownership.Divided:   "do not know each other, and each group has some of the edges" + remedy,
+		ownership.Outside:   "do not know each other, and the edges serve only the second group" + remedy,
 	}
-	return fmt.Sprintf("the routers %v and %v do not know each other, and %s; check the option join",
-		v.Own, v.Other, served)
+	return fmt.Sprintf("the routers %v and %v %s", v.Own, v.Other, state[v.Standing])
 }
 
 // splitFinding describes a split for skein doctor, or returns nil. Both groups give it the same subject.
@@ -203,14 +186,11 @@ func splitFinding(v *ownership.Verdict) *adminv1.Finding {
 	if !v.Split() {
 		return nil
 	}
-	meaning := "Clients miss the messages that are published through the other group."
-	if v.Standing == ownership.Outside {
-		meaning = "The first group refuses the calls of backends, because clients would miss its messages."
-	}
 	own, other := strings.Join(v.Own, ", "), strings.Join(v.Other, ", ")
 	return checks.FleetSplit.Finding(checks.Details{
 		Subject: min(own, other) + " and " + max(own, other),
-		Text:    describeSplit(v), Meaning: meaning, Advice: splitAdvice,
+		Text:    describeSplit(v), Advice: splitAdvice,
+		Meaning: "Clients miss what is published through the other group. A group without edges may refuse backends.",
 	})
 }
 

@@ -28,8 +28,9 @@ type Standing int
 
 // Standings.
 const (
-	Whole     Standing = iota // no edge serves another group
+	Whole     Standing = iota // no edge serves another group, except for connected sites
 	Neighbour                 // some do, but its own edges do not list that group, so these are two fleets
+	Unbridged                 // it would be Divided or Outside, but that group may be a site that the bridge has lost
 	Divided                   // both groups have edges that list the other one
 	Outside                   // all edges serve another group
 )
@@ -39,16 +40,16 @@ type Verdict struct {
 	Standing   Standing
 	Lasted     time.Duration // of the standing
 	Own, Other []string      // the sorted ids of the routers in both groups
-	Invites    bool          // see [meshv1.ProbeResponse.Attach]
 	Unused     bool          // for [UnusedTime] since its start, this router has had no edge and no peer
 }
 
 // Split reports whether operators have to repair something.
-func (v *Verdict) Split() bool { return v.Standing >= Divided && v.Lasted >= SplitTime }
+func (v *Verdict) Split() bool { return v.Standing >= Unbridged && v.Lasted >= SplitTime }
 
 // Groups finds out from edges whether this router is separate from its fleet. A group consists of the routers that
 // have met in gossip, so a network partition does not make two. All methods may be called concurrently.
 type Groups struct {
+	Sites   Sites // nil without a bridge; set it before the first call
 	verdict atomic.Pointer[Verdict]
 
 	mu      sync.Mutex                // guards the fields below
@@ -57,18 +58,26 @@ type Groups struct {
 	edges   map[string]*witness       // by id
 	started time.Time
 	since   time.Time // when the standing began
+	foreign time.Time // until when the other group counts as another fleet
 	used    bool
-	late    bool // this group was outside before it got edges, so it must not draw further ones away
+}
+
+// Sites is what a router learns through the bridge.
+type Sites interface {
+	// Locate reports whether some routers may belong to another site, and whether that site is connected.
+	Locate(routers []ring.Member) (remote, connected bool)
+	// Relays reports whether another site receives the messages of this router.
+	Relays() bool
 }
 
 // witness is what one edge has said.
 type witness struct {
 	attached bool
+	other    bool                 // it counted for another group in the last verdict
 	adopted  []string             // the routers that it serves, according to its stream
 	probe    *meshv1.ProbeRequest // nil if there is no recent one
 	heard    time.Time            // when it last probed, or was first deterred
 	deterred time.Time            // when its bootstrap stream was first rejected
-	foreign  time.Time            // until when it counts as an edge of another fleet
 }
 
 // NewGroups returns the state of a router that starts.
@@ -88,10 +97,11 @@ func (g *Groups) Verdict() *Verdict { return g.verdict.Load() }
 func (g *Groups) Update(routers []*meshv1.Member, now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.own = idsOf(routers)
+	g.own = nil
 	for _, r := range routers {
-		g.met[process(r)] = now
+		g.own, g.met[process(r)] = append(g.own, r.GetId()), now
 	}
+	slices.Sort(g.own)
 	maps.DeleteFunc(g.met, func(_ ring.Member, last time.Time) bool { return now.Sub(last) > metLifetime })
 	for id, w := range g.edges {
 		if now.Sub(w.heard) > probeLifetime {
@@ -110,7 +120,7 @@ func (g *Groups) Adopted(edge string, routers []string, now time.Time) {
 	defer g.mu.Unlock()
 	w := g.witness(edge)
 	w.attached, w.adopted = true, routers
-	w.probe = nil // it was about an earlier view
+	w.probe = &meshv1.ProbeRequest{Reaches: w.probe.GetReaches()} // the rest was about an earlier view
 	g.judge(now)
 }
 
@@ -128,7 +138,7 @@ func (g *Groups) Probed(probe *meshv1.ProbeRequest, now time.Time) bool {
 	w := g.witness(probe.GetEdge())
 	w.probe, w.heard = probe, now
 	g.judge(now)
-	return len(g.otherGroup(w)) > 0
+	return w.other
 }
 
 // Deters reports whether to reject the bootstrap stream of an edge. An edge stays with the first router that responds,
@@ -138,7 +148,9 @@ func (g *Groups) Deters(edge string, now time.Time) bool {
 	defer g.mu.Unlock()
 	v := g.Verdict()
 	// Edges before 0.9.0 send no probes, so only their streams keep this router informed.
-	probed := slices.ContainsFunc(slices.Collect(maps.Values(g.edges)), func(w *witness) bool { return w.probe != nil })
+	probed := slices.ContainsFunc(slices.Collect(maps.Values(g.edges)), func(w *witness) bool {
+		return len(w.probe.GetServes()) > 0
+	})
 	if v.Standing != Outside || v.Lasted < GatherTime || len(v.Own) > len(v.Other) || !probed {
 		return false
 	}
@@ -162,86 +174,72 @@ func (g *Groups) witness(edge string) *witness {
 }
 
 // otherGroup returns the routers that an edge serves, unless this router has met one of them.
-func (g *Groups) otherGroup(w *witness) []string {
+// The stream of an edge names them without their incarnations.
+func (g *Groups) otherGroup(w *witness) (routers []ring.Member) {
 	if w.attached {
-		for r := range g.met {
-			if slices.Contains(w.adopted, r.ID) {
-				return nil
-			}
+		for _, id := range w.adopted {
+			routers = append(routers, ring.Member{ID: id})
 		}
-		return w.adopted
+	} else {
+		for _, r := range w.probe.GetServes() {
+			routers = append(routers, process(r))
+		}
 	}
-	if slices.ContainsFunc(w.probe.GetServes(), func(r *meshv1.Member) bool { return !g.met[process(r)].IsZero() }) {
-		return nil
+	for r := range g.met {
+		if slices.Contains(routers, r) || slices.Contains(routers, ring.Member{ID: r.ID}) {
+			return nil
+		}
 	}
-	return idsOf(w.probe.GetServes())
+	return routers
 }
 
 // judge replaces the verdict.
 func (g *Groups) judge(now time.Time) {
-	ours, theirs, other := g.sides()
-	listing := 0 // our edges that list the other group
-	for _, w := range ours {
-		if slices.ContainsFunc(w.probe.GetReaches(), func(id string) bool { return slices.Contains(other, id) }) {
-			listing++
+	v := &Verdict{Own: g.own}
+	var reaches []string // what the edges of this group list
+	served, local := false, false
+	for _, w := range g.edges {
+		routers, remote, connected := g.otherGroup(w), false, false
+		if len(routers) > 0 && g.Sites != nil {
+			remote, connected = g.Sites.Locate(routers)
+		}
+		w.other = len(routers) > 0 && !connected
+		if w.other {
+			local = local || !remote
+			for _, r := range routers {
+				v.Other = append(v.Other, r.ID)
+			}
+		} else if w.attached && len(routers) == 0 {
+			served, reaches = true, append(reaches, w.probe.GetReaches()...)
 		}
 	}
-	v := &Verdict{Own: g.own, Other: other}
+	v.Other = slices.Compact(slices.Sorted(slices.Values(v.Other)))
+	mutual := slices.ContainsFunc(reaches, func(id string) bool { return slices.Contains(v.Other, id) })
 	switch {
-	case len(theirs) == 0:
-		g.late = false
-	case listing > 0:
-		gathered := now.Sub(g.started) >= GatherTime // until then, an edge with a shorter list may still attach
-		v.Standing, v.Invites = Divided, gathered && listing == len(ours) && !g.late
-	case len(ours) == 0 && slices.ContainsFunc(theirs, func(w *witness) bool { return now.After(w.foreign) }):
-		v.Standing = Outside
-	default:
+	case len(v.Other) == 0:
+	case !mutual && (served || now.Before(g.foreign)):
 		v.Standing = Neighbour
+	case !local:
+		v.Standing = Unbridged
+	case mutual:
+		v.Standing = Divided
+	default:
+		v.Standing = Outside
 	}
 	if v.Standing != g.Verdict().Standing {
 		g.since = now
 	}
 	v.Lasted = now.Sub(g.since)
-	g.remember(v, len(ours) > 0, theirs, now)
-	v.Unused = !g.used && now.Sub(g.started) >= UnusedTime
-	g.verdict.Store(v)
-}
-
-// sides returns the edges that serve this group, those that serve other routers, and the ids of these routers.
-func (g *Groups) sides() (ours, theirs []*witness, other []string) {
-	for _, w := range g.edges {
-		if routers := g.otherGroup(w); len(routers) > 0 {
-			theirs, other = append(theirs, w), append(other, routers...)
-		} else if w.attached {
-			ours = append(ours, w)
-		}
+	if mutual {
+		g.foreign = time.Time{}
+	} else if served && v.Standing == Neighbour && v.Lasted >= GatherTime { // a new edge can err for a moment
+		g.foreign = now.Add(neighbourTime)
 	}
-	slices.Sort(other)
-	return ours, theirs, slices.Compact(other)
-}
-
-// remember keeps what later verdicts need to know about this one.
-func (g *Groups) remember(v *Verdict, served bool, theirs []*witness, now time.Time) {
 	g.used = g.used || served || len(g.own) > 1
-	g.late = g.late || v.Standing == Outside && v.Split()
-	for _, w := range theirs {
-		switch {
-		case v.Standing == Divided:
-			w.foreign = time.Time{}
-		case served && v.Lasted >= GatherTime: // an edge that starts can adopt the wrong view for a moment
-			w.foreign = now.Add(neighbourTime)
-		}
-	}
+	v.Unused = !g.used && now.Sub(g.started) >= UnusedTime && (g.Sites == nil || !g.Sites.Relays())
+	g.verdict.Store(v)
 }
 
 func process(r *meshv1.Member) ring.Member {
 	return ring.Member{ID: r.GetId(), Incarnation: r.GetIncarnation()}
-}
-
-func idsOf(routers []*meshv1.Member) (ids []string) {
-	for _, r := range routers {
-		ids = append(ids, r.GetId())
-	}
-	slices.Sort(ids)
-	return ids
 }

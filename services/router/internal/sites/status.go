@@ -3,6 +3,7 @@ package sites
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/skein-mesh/skein/internal/checks"
@@ -103,6 +104,29 @@ func (s *Sites) Alone() bool {
 	own := s.senders[s.self]
 	return own != nil && own.status != nil && !own.unresponsive && time.Since(own.first) > statusTimeout
 }
+
+// Locate implements [ownership.Sites]. While the bridge is down, unknown routers may belong to any site.
+func (s *Sites) Locate(routers []ring.Member) (remote, connected bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	remote = s.senders.status(s.self) == nil || s.senders[s.self].unresponsive
+	for from, other := range s.senders {
+		is := func(r ring.Member) bool {
+			return from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation}) ||
+				r.Incarnation == 0 && strings.HasPrefix(from.process, r.ID+"/")
+		}
+		if slices.ContainsFunc(routers, is) {
+			if from.site == s.self.site {
+				return false, false
+			}
+			remote, connected = true, connected || !other.unresponsive
+		}
+	}
+	return remote, connected
+}
+
+// Relays implements [ownership.Sites].
+func (s *Sites) Relays() bool { return s.c.Bridge.Problem() == "" && !s.Alone() }
 
 // WithOtherRules returns the other sites in which a running router has other rules than this one, sorted.
 func (s *Sites) WithOtherRules() (sites []string) {
