@@ -65,7 +65,7 @@ type extra struct {
 	user     string // that the handler returned for the join
 	assigns  []byte
 	expires  time.Time     // of the handler's decision; zero for never
-	entry    *Presence     // in the presence list, if the client can change it
+	entry    *Presence     // in the presence list, if it can change; only the key after an untrack
 	replay   *replay       // nil while the channel is not behind its topic
 	announce time.Duration // since Settings.Start: when the cursor is due; 0 for never
 	checksum uint32        // of the latest token that the client sent for this channel alone

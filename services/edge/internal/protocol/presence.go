@@ -30,11 +30,37 @@ func (c *Channel) list(s *step, entry *Presence) {
 	s.do(Occupy{c, user})
 }
 
-// remember keeps the entry of the channel, if the client can change it later.
+// remember keeps the entry of the channel, if the client or its next token can change it.
 func (c *Channel) remember(entry *Presence) {
-	if p := &c.ns.Presence; len(p.Update) > 0 || c.extra.options.Key != "" && p.Enabled() && entry != nil {
+	p := &c.ns.Presence
+	switch {
+	case len(p.Update) > 0, entry != nil && (c.extra.options.Key != "" && p.Enabled() || rights.ShowsClaims(p)):
 		c.extra.entry = entry
+	case entry == nil && c.extra.entry != nil:
+		c.extra.entry = &Presence{Key: c.extra.entry.Key} // for the next track
 	}
+}
+
+// renewEntry applies the claims of a new token to the entry of the channel. old has the listed claims of the
+// previous token.
+func (c *Channel) renewEntry(s *step, old *rights.Token) error {
+	p, j, entry := &c.ns.Presence, c.joining(), c.extra.entry
+	if j != nil {
+		entry = j.entry
+	}
+	handled := p.Key == namespace.KeyHandler && c.extra.options.Key == "" // only a track adds claims to such an entry
+	if entry == nil || entry.Meta == nil || handled || !rights.ShowsClaims(p) {
+		return nil
+	}
+	renewed, err := rights.RenewPresence(*entry, p.Meta, old, c.rules(s).Listed(c.token(), s.userOf(c)))
+	switch {
+	case err != nil:
+	case j != nil:
+		j.entry = cmp.Or(renewed, entry)
+	default:
+		presenceChange{track: renewed}.execute(s, c)
+	}
+	return err
 }
 
 // presenceChange is the change of a channel's entry in the presence list by a push.

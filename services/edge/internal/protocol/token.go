@@ -233,6 +233,10 @@ func (c *Channel) setToken(s *step, t *rights.Token) error {
 		c.extra.token = old
 		return rights.ErrUserChanged
 	}
+	if err := c.renewEntry(s, c.rules(s).Listed(old, before)); err != nil {
+		c.extra.token = old
+		return err
+	}
 	c.extra.warned = false
 	s.identify(c, before)
 	c.watchRights(s)

@@ -81,6 +81,33 @@ func PresenceOf(p *namespace.Presence, params []byte, t *Token, now time.Time) (
 	return entry, ValidatePresence(entry)
 }
 
+// ShowsClaims reports whether the metadata of a list has fields from tokens.
+func ShowsClaims(p *namespace.Presence) bool {
+	isClaim := func(source string) bool { return strings.HasPrefix(source, namespace.KeyClaims) }
+	return p.Enabled() && slices.ContainsFunc(p.Meta, isClaim)
+}
+
+// RenewPresence returns the entry after the token old was replaced by t, or nil if it stays the same. A field that
+// no longer has the value of the old claim belongs to a handler or to presence.update, and is kept.
+func RenewPresence(entry Presence, sources []string, old, t *Token) (*Presence, error) {
+	before, after := WithClaims([]byte("{}"), sources, old), WithClaims([]byte("{}"), sources, t)
+	member := func(object, name []byte) []byte { return phx.Members(object, string(name))[0] }
+	meta := entry.Meta
+	for _, fields := range [][]byte{before, after} {
+		for name := range phx.Each(fields) {
+			was, is, shown := member(before, name), member(after, name), member(meta, name)
+			if !bytes.Equal(is, shown) && (was == nil || bytes.Equal(was, shown)) {
+				meta = phx.WithMember(meta, string(name), is)
+			}
+		}
+	}
+	if bytes.Equal(meta, entry.Meta) {
+		return nil, nil
+	}
+	entry.Meta = meta
+	return &entry, ValidatePresence(&entry)
+}
+
 // UpdatePresence returns the entry with the fields of a JSON object. null removes a field.
 func UpdatePresence(entry Presence, allowed []string, object []byte) (*Presence, error) {
 	for field := range phx.Each(object) {
