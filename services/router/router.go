@@ -131,7 +131,7 @@ func New(cfg Config, deps Deps) (*Router, error) {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	options.Trace = monitor.NewTrace(tel.Tracer, monitor.StoreAttributes(cfg.HistoryStore, cfg.storeName()), counted)
-	r.status = &ownership.Status{Reach: r.storeReach}
+	r.status = &ownership.Status{Reach: r.storeReach, Sole: deps.Solo != nil && deps.store == nil}
 	options.Status = r.status
 	x, sites, err := newExchange(cfg, deps, options, r)
 	if err != nil {

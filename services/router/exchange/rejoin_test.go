@@ -313,3 +313,18 @@ func TestRouterThatWasReplacedOwnsNothingBeforeItHasEveryEdge(t *testing.T) {
 		t.Errorf("ready routers %v", got)
 	}
 }
+
+func TestOnlyASoleRouterIgnoresAPause(t *testing.T) {
+	for _, sole := range []bool{true, false} {
+		now, suspended := time.Unix(1e9, 0), time.Duration(0)
+		x := exchange.New(exchange.Options{
+			ID: "self", Now: func() time.Time { return now }, Suspended: func() time.Duration { return suspended },
+			Status: &ownership.Status{Sole: sole, Reach: func() (none ownership.Reach) { return none }},
+		})
+		now, suspended = now.Add(time.Minute), time.Hour
+		x.Tick()
+		if rejoins := len(x.Hung()) > 0; rejoins == sole {
+			t.Errorf("sole %v: got rejoins %v, want %v", sole, rejoins, !sole)
+		}
+	}
+}

@@ -19,6 +19,9 @@ const (
 type Status struct {
 	// Reach is called with the lock of the exchange, and must not wait.
 	Reach func() Reach
+	// Sole is set if no other process can order the topics of this router: it has no gossip, and no store that
+	// a second server could share. It then keeps its topics and histories through any pause.
+	Sole bool
 
 	mu      sync.Mutex // guards the fields below
 	state   State

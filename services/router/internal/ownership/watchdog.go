@@ -15,6 +15,8 @@ type Watchdog struct {
 	// Suspended returns for how long the machine was suspended, because its clock stops
 	// meanwhile. Nil means never.
 	Suspended func() time.Duration
+	// Off is set if no other process can take over. See [Status.Sole].
+	Off bool
 
 	checked time.Time
 	asleep  time.Duration // result of Suspended at that time
@@ -22,7 +24,7 @@ type Watchdog struct {
 
 // Overdue reports whether the last check is [HangTime] old. It is cheap enough for each
 // message.
-func (w *Watchdog) Overdue(now time.Time) bool { return now.Sub(w.checked) >= HangTime }
+func (w *Watchdog) Overdue(now time.Time) bool { return !w.Off && now.Sub(w.checked) >= HangTime }
 
 // Check reports whether the process hung since the last check.
 func (w *Watchdog) Check(now time.Time) (hung bool) {
