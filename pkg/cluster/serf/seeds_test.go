@@ -114,3 +114,19 @@ func TestIncompatibleVersionCannotJoin(t *testing.T) {
 		stopAll([]*node{a, b})
 	})
 }
+
+// memberlist reports a probe for another process only in its log, so an update of it could end this check.
+func TestProbesForAnEarlierProcessShowThatAFleetRuns(t *testing.T) {
+	clustertest.Bubble(t, func(t *testing.T) {
+		f := newFleet(t, clustertest.Options{Delay: time.Millisecond})
+		nodes := f.three()
+		defer stopAll(nodes)
+		earlier := nodes[2].host
+		_ = earlier.Shutdown()
+		next := f.start(clustertest.Router("d"), func(c *serf.Config) {
+			c.Transport, c.Join = f.network.Reopen(earlier), nil
+		})
+		defer next.stop()
+		clustertest.Eventually(t, 5*time.Second, "d notices the probes for c", next.Stranded)
+	})
+}
