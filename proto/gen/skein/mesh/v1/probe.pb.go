@@ -87,14 +87,14 @@ func (x *ProbeRequest) GetReaches() []string {
 }
 
 // ProbeResponse is empty if the router knows one of the routers that the edge serves, or knew it before a partition.
+// It is also empty if the bridge connects the router with their site.
 type ProbeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Group has the routers that this one knows, including itself.
 	Group []*Member `protobuf:"bytes,1,rep,name=group,proto3" json:"group,omitempty"`
 	// Outside is set if the router has refused backends for some time, because no edge serves its group.
 	Outside bool `protobuf:"varint,2,opt,name=outside,proto3" json:"outside,omitempty"`
-	// Attach is set if the group has edges, and all of them also list the caller's group. If the edges of both
-	// groups attach to both, they all adopt the same view.
+	// Attach is unused. Routers of 0.9.0 set it to invite the caller, and only edges of 0.9.0 accept that.
 	Attach bool `protobuf:"varint,3,opt,name=attach,proto3" json:"attach,omitempty"`
 	// Finding describes a split that has lasted. It is absent if the group seems to be a fleet of its own.
 	Finding       *v1.Finding `protobuf:"bytes,4,opt,name=finding,proto3" json:"finding,omitempty"`
