@@ -44,8 +44,8 @@ type need struct {
 	misses Counter
 }
 
-// Claims returns the claims of an edge, or nil if r is nil.
-func (r *Recent) Claims() *Claims {
+// ClaimsOf returns the claims of an edge, or nil if r is nil. As a method, it would be a part of the public API.
+func ClaimsOf(r *Recent) *Claims {
 	if r == nil {
 		return nil
 	}

@@ -37,12 +37,12 @@ func (r *Recent) At(step Step) *Counter {
 	return &r.steps[step]
 }
 
-// broadcastsName is the step in which routers report [Recent.Broadcasts]. Doctors before 0.10.0 ignore it.
+// broadcastsName is the step in which routers report [BroadcastsOf]. Doctors before 0.10.0 ignore it.
 const broadcastsName = "broadcast"
 
-// Broadcasts returns the counter for the broadcasts of handlers. They belong to [Publish], but are counted apart,
+// BroadcastsOf returns the counter for the broadcasts of handlers. They belong to [Publish], but are counted apart,
 // so that they cannot hide that every publish of the backend fails.
-func (r *Recent) Broadcasts() *Counter { return &r.broadcasts }
+func BroadcastsOf(r *Recent) *Counter { return &r.broadcasts }
 
 // Run assigns successes to their minute until ctx ends, so that counting one needs no clock.
 func (r *Recent) Run(ctx context.Context) error {

@@ -3,6 +3,7 @@ package edge
 import (
 	"cmp"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/phx"
 	adminv1 "github.com/skein-mesh/skein/proto/gen/skein/admin/v1"
@@ -76,6 +77,6 @@ func (e *Edge) looseFindings() []*adminv1.Finding {
 // describe returns what the edge reports about itself to operators.
 func (e *Edge) describe() *adminv1.NodeInfo {
 	info := e.node.Describe()
-	info.Steps = append(e.rejected.Steps(), e.rejected.Claims().Steps(cmp.Or(e.current().UserClaim, grant.UserClaim))...)
+	info.Steps = append(e.rejected.Steps(), steps.ClaimsOf(e.rejected).Steps(cmp.Or(e.current().UserClaim, grant.UserClaim))...)
 	return info
 }

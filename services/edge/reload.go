@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/conf"
 	"github.com/skein-mesh/skein/pkg/node"
 	"github.com/skein-mesh/skein/services/edge/session"
@@ -41,7 +42,7 @@ func (e *Edge) Reload(ctx context.Context, cfg Config) error {
 	if !slices.Equal(cfg.TokenVolatileClaims, old.TokenVolatileClaims) {
 		e.rejected.ForgetRenewals()
 	}
-	e.rejected.Claims().ForgetMisses()
+	steps.ClaimsOf(e.rejected).ForgetMisses()
 	e.review.replaced(old.names)
 	e.review.all(ctx, session.Change{Events: cfg.EventsHandler != "" && !reflect.DeepEqual(cfg.BackendEvents, old.BackendEvents)})
 	e.uplink.SetBuiltIn(cfg.hasBuiltInNamespaces()) // last, so that the previous rules let no join through

@@ -42,7 +42,7 @@ func (d Deps) newProxy(cfg Config) (*handlers.Proxy, error) {
 
 // registerProxy adds the services with which edges and presence instances reach backends.
 func (r *Router) registerProxy() {
-	r.handlers.CountBroadcasts(entrance.NewBroadcastStep(r.steps.Broadcasts(), r.exchange, r.deps.Telemetry.Log).Begin)
+	r.handlers.CountBroadcasts(entrance.NewBroadcastStep(steps.BroadcastsOf(r.steps), r.exchange, r.deps.Telemetry.Log).Begin)
 	var unlimited *grpccall.Budget // the queues of handlers count these calls, so it only keeps strangers out
 	server := unlimited.Registrar(servers{r})
 	meshv1.RegisterHandlerCallServiceServer(server, callstream.NewServer(r.handlers, r.deps.Telemetry))

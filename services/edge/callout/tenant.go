@@ -8,7 +8,7 @@ import (
 
 // checkTenant tells operators whether a call has a tenant, until one has had it. A guest says nothing about that.
 func (c *Callout) checkTenant(call *callstream.Call, tenant string) {
-	claim, claims := steps.Claim{Kind: steps.TenantClaim, Name: c.cfg().TenantClaim}, c.limits.Claims()
+	claim, claims := steps.Claim{Kind: steps.TenantClaim, Name: c.cfg().TenantClaim}, steps.ClaimsOf(c.limits)
 	if claim.Name == "" || !claims.Open(claim) {
 		return
 	}

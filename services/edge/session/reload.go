@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/skein-mesh/skein/internal/live"
+	"github.com/skein-mesh/skein/internal/steps"
 	"github.com/skein-mesh/skein/pkg/grant"
 	"github.com/skein-mesh/skein/pkg/namespace"
 	"github.com/skein-mesh/skein/services/edge/internal/dialect"
@@ -29,7 +30,7 @@ func (s *Shared) NewRules(o Options) (*Rules, error) {
 		Namespaces: o.Namespaces, Dialects: dialect.All(), Limits: o.Limits, Connect: o.Connect, Start: s.start,
 		Strict: o.Strict, Tokens: s.Tokens != nil, Presence: s.Presence != nil, Traced: s.Tracer != nil,
 		CloseOnError: o.CloseOnError, CloseReasonEvent: o.CloseReasonEvent, Volatile: o.Volatile,
-		Claims: s.Steps.Claims(),
+		Claims: steps.ClaimsOf(s.Steps),
 	}}
 	for _, ns := range o.Namespaces.All() {
 		r.supabase = r.supabase || ns.Dialect == namespace.DialectSupabase

@@ -28,9 +28,9 @@ func (s *Shared) stepFailed(step steps.Step, reason, topic, event, detail string
 
 func (s *Shared) claimChecked(e protocol.ClaimChecked) {
 	if e.Found {
-		s.Steps.Claims().Found(e.Claim)
+		steps.ClaimsOf(s.Steps).Found(e.Claim)
 	} else {
-		s.Steps.Claims().Missed(e.Claim, e.Explain)
+		steps.ClaimsOf(s.Steps).Missed(e.Claim, e.Explain)
 	}
 }
 
