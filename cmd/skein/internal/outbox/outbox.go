@@ -61,6 +61,7 @@ type Reader struct {
 	fresh, retry *worker
 
 	failures atomic.Int64
+	stuck    atomic.Pointer[stuckRow]
 	begins   time.Time // the end of the delay; static once Run has started the workers
 }
 

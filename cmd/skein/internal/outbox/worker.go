@@ -164,7 +164,7 @@ func (w *worker) handleSuccess(ctx context.Context, r report) (done int) {
 		if row.done() {
 			done++
 		} else if row.outcome == failed {
-			w.failures.Add(1)
+			w.noteFailure(row)
 		}
 	}
 	if r.topics > 0 && w.other.until(time.Hour) < time.Hour { // it may have taken over a topic

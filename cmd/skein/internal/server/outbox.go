@@ -41,14 +41,17 @@ func (s *server) addOutbox(ctx context.Context) error {
 	}
 	s.outbox = reader
 	s.router.Node().AddFindings(func() []*adminv1.Finding {
-		problem := reader.Ready(ctx)
+		problem, advice := reader.Ready(ctx), "Check the database, and the option database."
+		if problem == nil {
+			problem, advice = reader.Stuck(), "Remove the cause, or delete this row. The later rows of its topic wait for it."
+		}
 		if problem == nil || ctx.Err() != nil {
 			return nil
 		}
 		line := strings.Join(strings.Fields(problem.Error()), " ") // The driver reports each address on its own line.
 		return checks.OutboxFailing.Findings(checks.Details{
 			Subject: "outbox", Text: "the outbox cannot publish: " + strings.ToValidUTF8(line, "?"),
-			Meaning: "Rows wait in the table, and clients receive them later.", Advice: "Check the database, and the option database.",
+			Meaning: "Rows wait in the table, and clients receive them later.", Advice: advice,
 		})
 	})
 	// The claim outlasts the edge, so that no other fleet takes over during a long drain.
