@@ -345,7 +345,8 @@ async function requestFresh(url, options, expected, read) {
 }
 
 async function fetchPastCaches(url, options) {
-  const init = { ...options, cache: ("no-store"), headers: { accept: "application/json, */*;q=0.1" } };
+  const headers = { accept: "application/json, */*;q=0.1" };
+  const init = { ...options, headers, cache: ("no-store") };
   const get = async (target) => {
     const response = await fetch(target, init);
     return { response, text: await response.text() };
@@ -368,9 +369,10 @@ function jsonIn(text) {
 class TokenSource {
   constructor(getToken, options) {
     this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    if (typeof getToken !== "function" && !this.url) throw new TypeError(`${options.caller}: getToken must be a function or a URL`);
     // A token in place of the URL would reach the logs of the backend, and the text of an error.
-    if (/^eyJ[\w-]*\.[\w-]*\./.test(this.url ?? "")) throw new TypeError(`${options.caller}: getToken must be a function or a URL, not the token itself`);
+    if (typeof getToken !== "function" && !this.url?.includes("/")) {
+      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
+    }
     this.getToken = getToken;
     this.options = options;
     this.usual = options.usual;
@@ -691,7 +693,7 @@ class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = (null); // the reason for which the latest attempt has failed
     this.reported = (null); // the latest reason since a connection has worked
-    this.foreign = false; // another user was refused or the login has ended, and no connection has worked since; a disconnect keeps the cookie
+    this.foreign = false; // since a refusal of another user or a logout, no connection has worked; cookies remain
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 
@@ -1443,9 +1445,12 @@ function rowOf(item, source) {
   if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
     throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
   }
-  if (version !== null && numericOf(version) === undefined) throw failure(`${source}: the version of item ${id} is not a number`);
+  if (version !== null && numericOf(version) === undefined) {
+    throw failure(`${source}: the version of item ${id} is not a number`);
+  }
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
-  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated: isDeleted && version === null };
+  const undated = isDeleted && version === null;
+  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
 }
 
 class Rows {
@@ -1484,8 +1489,8 @@ class Rows {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
     // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
-    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)].slice(-maxDeletions);
-    this.all = new Map(deletions.map((row) => [row.id, { ...row, item: null }]));
+    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
+    this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
     [this.sorted, this.added, this.changed] = [[], new Set(), true];
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
@@ -1511,7 +1516,9 @@ const ofLoads = ["onLoad", "onGap", "since", "onError"];
 const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
 
 const optionNames = {
-  SkeinClient: ["expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs"],
+  SkeinClient: [
+    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
+  ],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
   leave: ["discard"],
@@ -1525,12 +1532,16 @@ const optionNames = {
   usePresence: ["params"],
 };
 
-const synonyms = [[/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"], [/order|compar/, "sort"], [/abort/, "signal"]];
+const synonyms = [
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
+  [/order|compar/, "sort"], [/abort/, "signal"],
+];
 
 const warnings = new Set();
 
 function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null || "preventDefault" in options) return; // as in onclick = room.leave
+  if (typeof options !== "object" || options === null) return;
+  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
@@ -1542,10 +1553,13 @@ function warnOfUnknown(caller, options) {
 }
 
 function likeliest(name, known) {
-  const candidates = known.map((option) => ({ option, lower: option.toLowerCase(), edits: editsBetween(name, option.toLowerCase()) }));
+  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
   candidates.sort((a, b) => a.edits - b.edits);
   const isPart = (part, whole) => part.length > 2 && whole.includes(part);
-  const similar = candidates.find(({ lower, edits }) => edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name));
+  const similar = candidates.find(({ option, edits }) => {
+    const lower = option.toLowerCase();
+    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
+  });
   return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
 }
 
@@ -3273,15 +3287,21 @@ function handleOf(screen) {
 
 // src/list.js
 
-// Listeners wait for further messages, and longer while those keep coming. A hidden tab has no animation frames, but timers.
+// Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
 const shortestDelay = 10;
 const longestDelay = 250;
 const burstGap = 50; // a message that follows the listeners within this time continues a burst
 
 function checkListOptions(topic, { event, load, sort }) {
-  if (typeof event !== "string" || event === "") throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
-  if (typeof load !== "function" && !urlIn(load)) throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
-  if (!["function", "string"].includes(typeof (sort ?? ""))) throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+  if (typeof event !== "string" || event === "") {
+    throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
+  }
+  if (typeof load !== "function" && !urlIn(load)) {
+    throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
+  }
+  if (!["function", "string"].includes(typeof (sort ?? ""))) {
+    throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+  }
 }
 
 class LiveList {
@@ -3306,21 +3326,22 @@ class LiveList {
 
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     const { params, onRestore } = options;
-    const { channel, replayMark } = join({ params, onRestore, onError: this.report, storeCursor: false, onLoad: (signal) => this.load(signal) });
+    const onLoad = this.load.bind(this);
+    const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     this.channel = channel;
     this.channelState = channel.state;
     this.replayMark = replayMark;
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
-    this.subscriptions = [subscribe(connection.connector.listeners, update), subscribe(connection.echo.listeners, update)];
+    this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
   }
 
   async load(signal) {
     const { load } = this.options;
     const number = ++this.loads;
     const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load((signal)) : this.request(url, signal));
+    const items = await (typeof load === "function" ? load(signal) : this.request(url, signal));
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
@@ -3380,7 +3401,9 @@ class LiveList {
     if (channel.state === "closed") return channel.error?.reason ? channel.error : "channel closed";
     if (admission.refusal !== null) return admission.refusal;
     if (channel.error && connection.isOpen) return channel.error.reason ? channel.error : "rejected";
-    if (channel.state !== "joined" || !connection.isOpen) return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+    if (channel.state !== "joined" || !connection.isOpen) {
+      return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+    }
     if (echo.inDoubt) return "not connected";
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? "catching up" : null);
     if (echo.replied <= this.replayMark()) return "catching up";
@@ -3407,7 +3430,8 @@ class LiveList {
     const { channel, connection, channelState } = this;
     const { state, response } = channel;
     if (this.hasJoined && response === null) this.forgetUser();
-    this.interrupted ||= connection.connector.state === "waiting" || (state === "waiting" && channelState !== "waiting");
+    const lostJoin = state === "waiting" && channelState !== "waiting";
+    this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     [this.channelState, this.hasJoined] = [state, response !== null];
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
@@ -3437,7 +3461,8 @@ class LiveList {
     for (const entry of [...this.listeners]) {
       const { status, error } = this;
       if (!this.listeners.has(entry)) continue;
-      if (status === entry.seen[0] && error === entry.seen[1] && (statusOnly || this.currentItems() === entry.seen[2])) continue;
+      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
+      if (hasStatus && (statusOnly || this.currentItems() === entry.seen[2])) continue;
       entry.seen = [status, error, this.currentItems()];
       callListener(this.report, entry.listener);
     }

@@ -51,11 +51,13 @@ async function clientOf(t, response) {
 
 test("a load keeps its URL, and asks caches to pass it on", async (t) => {
   const { app, server } = await listOf(t, [200, '[{"id": 1}]']);
-  assert.deepEqual([app.shown, server.requests.map(({ url, headers }) => [url, headers["cache-control"]])], ["1", [["/items?key=secret", "no-cache"]]]);
+  const requests = server.requests.map(({ url, headers }) => [url, headers["cache-control"]]);
+  assert.deepEqual([app.shown, requests], ["1", [["/items?key=secret", "no-cache"]]]);
 });
 
 test("a response from a shared cache is requested again with a new URL", async (t) => {
-  const { app } = await listOf(t, ({ url }) => (/secret&_=\w+$/.test(url) ? [200, '[{"id": 2}]'] : [200, '[{"id": 1}]', { age: "40" }]));
+  const cached = [200, '[{"id": 1}]', { age: "40" }];
+  const { app } = await listOf(t, ({ url }) => (/secret&_=\w+$/.test(url) ? [200, '[{"id": 2}]'] : cached));
   assert.equal(app.shown, "2");
 });
 
@@ -72,7 +74,10 @@ for (const [response, reason] of [
   [[200, "null"], "/items: the response is not a JSON array"],
   [[200, '{"data": []}'], "/items: the response is not a JSON array"],
   [[200, "[{}]"], '/items: an item has no id; give each item the field "id", with a string or a number'],
-  [[302, "", { location: "/login?next=1" }], "/items: the response is not a JSON array but HTML, such as a login page; it was redirected to /login"],
+  [
+    [302, "", { location: "/login?next=1" }],
+    "/items: the response is not a JSON array but HTML, such as a login page; it was redirected to /login",
+  ],
 ]) {
   test(`a load fails with ${response[0]} ${response[1]}`, async (t) => {
     const { app, server } = await listOf(t, response);
@@ -103,7 +108,8 @@ for (const body of [loginPage, '{"jwt": "a.b.c"}', "null", "", "Please log in"])
 }
 
 test("a token in place of the URL throws, and is not quoted", () => {
-  assert.throws(() => new SkeinClient("/socket", { getToken: "eyJhbGc.eyJzdWI.c2ln" }), { message: /^SkeinClient: getToken must be a function or a URL, not the token itself$/ });
+  const message = 'SkeinClient: getToken must be a function, or a URL with a slash such as "/token"';
+  for (const getToken of ["a.b.c", ""]) assert.throws(() => new SkeinClient("/socket", { getToken }), { message });
 });
 
 test("a request for a token is aborted at its time limit, and by a disconnect", async (t) => {
@@ -117,7 +123,10 @@ test("a request for a token is aborted at its time limit, and by a disconnect", 
   assert.deepEqual(app.errors, ["SkeinClient: getToken took more than 10000 ms"]);
 });
 
-for (const [status, cause] of [[401, (app) => app.conns[0].onclose({ code: 1006 })], [403, (app) => app.client.refreshToken()]]) {
+for (const [status, cause] of [
+  [401, (app) => app.conns[0].onclose({ code: 1006 })],
+  [403, (app) => app.client.refreshToken()],
+]) {
   test(`${status} ends the login, and the next login continues`, async (t) => {
     const { app, server, token } = await clientOf(t, [200, "first"]);
     const list = app.client.list("room:1", { event: "item", load: () => [] });
@@ -191,7 +200,8 @@ test("a load with the status 401 reveals a logout", async (t) => {
 test("follow gets its token from a URL, and stops at the end of the login", async (t) => {
   const server = await backend(t, ({ url }) => (url === "/token" ? [200, "first"] : null));
   const rejections = [];
-  const feed = follow(`${server.url}/sse?topic=feed`, `${server.url}/token`, { "skein:rejected": ({ payload }) => rejections.push(payload) });
+  const listeners = { "skein:rejected": ({ payload }) => rejections.push(payload) };
+  const feed = follow(`${server.url}/sse?topic=feed`, `${server.url}/token`, listeners);
   t.after(() => feed.close());
   await until(() => server.requests[1]?.url.endsWith("token=first"));
   server.response = [401, ""];
@@ -204,8 +214,10 @@ test("follow reports a stream that keeps failing, once", async (t) => {
   const pass = mockClock(t);
   const errors = [];
   const fetch = t.mock.fn(async () => new Response("", { status: 502 }));
-  const feed = follow("http://edge/sse?topic=feed", null, {}, { fetch, onError: ({ message }) => errors.push(message) });
+  const onError = ({ message }) => errors.push(message);
+  const feed = follow("http://edge/sse?topic=feed", null, {}, { fetch, onError });
   while (fetch.mock.callCount() < 6) await pass(1000);
   feed.close();
-  assert.deepEqual([errors, feed.loaded], [["follow: the stream keeps failing: status 502; the client keeps trying"], false]);
+  assert.deepEqual(errors, ["follow: the stream keeps failing: status 502; the client keeps trying"]);
+  assert.equal(feed.loaded, false);
 });

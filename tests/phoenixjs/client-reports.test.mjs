@@ -1,4 +1,4 @@
-// What clients/js tells the application about loads, messages that keep failing, and unknown options. The clock is mocked.
+// What clients/js reports about loads, messages that keep failing, and unknown options. The clock is mocked.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -50,7 +50,8 @@ test("resume tells whether its state is loaded", async (t) => {
   const error = new Error("404");
   const results = [() => Promise.reject(error), () => {}];
   let resumption;
-  const edge = await new Edge(t, phoenix, {}, (_, channel) => (resumption = resume(channel, { onLoad: () => results.shift()(), onError() {} }))).join();
+  const options = { onLoad: () => results.shift()(), onError() {} };
+  const edge = await new Edge(t, phoenix, {}, (_, channel) => (resumption = resume(channel, options))).join();
   assert.deepEqual([resumption.loaded, resumption.loadError], [false, error]);
   await edge.pass(1000);
   assert.deepEqual([resumption.loaded, resumption.loadError], [true, null]);
@@ -68,7 +69,10 @@ test("the third failure of a message is reported once, and cancel lets the next 
   await fail(app, 3);
   await fail(app, 1, { reason: "timeout", retry_after_ms: 60_000 });
   const [{ cancel, ...fields }] = errors;
-  assert.deepEqual([errors.length, app.errors, fields], [1, [], { name: "RetryError", reason: "timeout", topic: "room:1", event: "m", payload: { n: 1 }, key: "k" }]);
+  assert.deepEqual([errors.length, app.errors], [1, []]);
+  assert.deepEqual(fields, {
+    name: "RetryError", reason: "timeout", topic: "room:1", event: "m", payload: { n: 1 }, key: "k",
+  });
   cancel();
   await assert.rejects(first, { name: "AbortError" });
   assert.deepEqual(await app.reply(), { n: 2 });
@@ -76,7 +80,8 @@ test("the third failure of a message is reported once, and cancel lets the next 
 
 test("the README's onError offers to give a message up", async (t) => {
   const showWarning = t.mock.fn();
-  const app = new App(t, evaluate(blocks("clients/js/README.md", "js").find((code) => code.includes("RetryError")), { showWarning }, "onError"));
+  const code = blocks("clients/js/README.md", "js").find((block) => block.includes("RetryError"));
+  const app = new App(t, evaluate(code, { showWarning }, "onError"));
   const sent = app.client.join("room:1").send("m", {});
   await app.accept();
   await fail(app, 3);
@@ -115,7 +120,9 @@ test("the client's onError learns of a message without a screen, and of a stored
       room.leave();
     }
     await fail(app, 3);
-    assert.deepEqual(app.errors, ['send "m" in "room:1" keeps failing: timeout; the client keeps trying, and later messages wait']);
+    assert.deepEqual(app.errors, [
+      'send "m" in "room:1" keeps failing: timeout; the client keeps trying, and later messages wait',
+    ]);
     await app.client.close();
   }
 });
@@ -135,7 +142,8 @@ test("messages without a screen do not wait in silence for a join that keeps fai
 });
 
 test("send on a channel of phoenix.js reports to onError of resume", async (t) => {
-  const edge = await new Edge(t, phoenix, {}, (_, channel) => resume(channel, { onError: (error) => error.cancel() })).join();
+  const onError = (error) => error.cancel();
+  const edge = await new Edge(t, phoenix, {}, (_, channel) => resume(channel, { onError })).join();
   edge.send(["a"]);
   for (let i = 0; i < 3; i++) {
     await edge.settled();
@@ -161,7 +169,8 @@ test("a valid token waits only 10 s for a request that has more time, whose resu
   await settle();
   app.conns.at(-1).onclose({ code: 1006 });
   await app.pass(10_000);
-  assert.deepEqual([tokens, new URL(app.conns.at(-1).url).searchParams.get("token")], [["old", "old", "old", "old"], "new"]);
+  tokens.push(new URL(app.conns.at(-1).url).searchParams.get("token"));
+  assert.deepEqual(tokens, ["old", "old", "old", "old", "new"]);
 });
 
 test("each unknown option causes one warning, with the likely name", async (t) => {
@@ -180,10 +189,13 @@ test("each unknown option causes one warning, with the likely name", async (t) =
   persist(channel, new Storage(), { storeCursor: 1 });
   void send(channel, "m", {}, { idempotencyKey: 1 });
   follow("http://edge/sse?topic=a", null, {}, { user: 1 }).close();
-  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.replace(/the unknown option | is ignored;|did you mean |"/g, "")), [
-    "SkeinClient: expectUser expectedUser?", "SkeinClient: expectedUserId expectedUser?", "SkeinClient: userId expectedUser?",
+  const filler = /the unknown option | is ignored;|did you mean |"/g;
+  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.replace(filler, "")), [
+    "SkeinClient: expectUser expectedUser?", "SkeinClient: expectedUserId expectedUser?",
+    "SkeinClient: userId expectedUser?",
     "SkeinClient: token getToken?", "SkeinClient: storage store?", "join: onload onLoad?", "join: cursor storeCursor?",
-    "send: timeout the options are key, signal", "leave: dicard discard?", "list: order_by sort?", "authenticate: params param?",
+    "send: timeout the options are key, signal", "leave: dicard discard?", "list: order_by sort?",
+    "authenticate: params param?",
     "resume: on_gap onGap?", "persist: storeCursor cursor?", "send: idempotencyKey key?", "follow: user expectedUser?",
   ]);
   assert.deepEqual(app.errors, []);

@@ -9,7 +9,8 @@ import { Browser } from "./browser.mjs";
 import { Fleet } from "./fleet.mjs";
 import { keyFile, sign } from "./signed.mjs";
 
-const fleet = new Fleet({ routers: 1, edges: 1, config: `{token_keys: ${keyFile}, connect: token, namespaces: [{topics: "user:{sub}"}]}` });
+const config = `{token_keys: ${keyFile}, connect: token, namespaces: [{topics: "user:{sub}"}]}`;
+const fleet = new Fleet({ routers: 1, edges: 1, config });
 const browser = new Browser();
 before(() => Promise.all([fleet.start(), browser.start()]));
 after(() => Promise.all([browser.stop(), fleet.stop()]));
@@ -29,7 +30,11 @@ for (const cache of ["the HTTP cache", "a service worker", "the HTTP cache of an
       const [path] = url.split("?");
       const body = { "/token": { token: sign({ sub: user }) }, "/items": [{ id: user }] }[path];
       methods.add(method);
-      response.writeHead(200, { "content-type": scripts[path] ? "text/javascript" : "text/html", "cache-control": "max-age=3600", "access-control-allow-origin": "*" });
+      response.writeHead(200, {
+        "content-type": scripts[path] ? "text/javascript" : "text/html",
+        "cache-control": "max-age=3600",
+        "access-control-allow-origin": "*",
+      });
       response.end(scripts[path] ?? JSON.stringify(body ?? "page"));
     }).listen(0, "127.0.0.1");
     await once(server, "listening");

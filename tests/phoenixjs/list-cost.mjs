@@ -1,4 +1,4 @@
-// Measures a burst of 1,000 messages into live lists of two sizes: node list-cost.mjs. Each message arrives in its own task.
+// Measures a burst of 1,000 messages, each in its own task, into live lists of two sizes: node list-cost.mjs
 
 import { SkeinClient } from "../../clients/js/index.js";
 
@@ -17,11 +17,15 @@ async function burst(size) {
   const row = (id, version) => ({ id, version, rank: Math.random() });
   const client = new SkeinClient("ws://edge/socket", { transport });
   client.connect();
-  const list = client.list("room:1", { event: "item", sort: "rank", load: () => Array.from({ length: size }, (_, id) => row(id, 0)) });
+  const load = () => Array.from({ length: size }, (_, id) => row(id, 0));
+  const list = client.list("room:1", { event: "item", sort: "rank", load });
   while (list.status !== "current") await nextTask();
 
   let calls = 0;
-  const shown = new Promise((resolve) => list.onChange(() => (calls++, list.items.some(({ version }) => version === messages) && resolve())));
+  const shown = new Promise((resolve) => list.onChange(() => {
+    calls++;
+    if (list.items.some(({ version }) => version === messages)) resolve();
+  }));
   const before = process.cpuUsage();
   for (let version = 1; version <= messages; version++) {
     write(null, null, "room:1", "item", row(Math.floor(Math.random() * size * 1.2), version));

@@ -28,13 +28,21 @@ class World {
 
   view = () => ({ status: this.app.list.status, rows: this.app.list.items.map(({ id, text }) => `${id}:${text}`) });
 
+  get isQuiet() {
+    return this.unpublished.length === 0 && this.app.offset === this.published.length;
+  }
+
   expected() {
-    const rows = [...this.table.values()].filter(({ deleted }) => !deleted).sort((a, b) => b.rank - a.rank || a.id - b.id);
+    const rows = [...this.table.values()].filter(({ deleted }) => !deleted);
+    rows.sort((a, b) => b.rank - a.rank || a.id - b.id);
     return { status: "current", rows: rows.map(({ id, text }) => `${id}:${text}`) };
   }
 
   /** Drivers differ in the types of numbers. */
-  encode = ({ id, text, ...row }) => ({ ...row, text, id: this.random(2) ? id : `${id}`, ...(this.versioned && { version: this.random(2) ? text : `${text}` }) });
+  encode = (row) => {
+    const typed = (number) => (this.random(2) ? number : `${number}`);
+    return { ...row, id: typed(row.id), ...(this.versioned && { version: typed(row.text) }) };
+  };
 
   commit() {
     const id = 5 + this.random(8);
@@ -85,14 +93,15 @@ class World {
     const { app } = this;
     if (app.list.status !== "current") return assert.ok(app.list.status === "loading" || app.list.error.reason);
     assert.ok(app.client.state === "open" && app.offset >= this.joinedAt, "the list is current too early");
-    if (this.unpublished.length === 0 && app.offset === this.published.length) assert.deepEqual(this.view(), this.expected());
+    if (this.isQuiet) assert.deepEqual(this.view(), this.expected());
   }
 
   async run() {
     const { app } = this;
     const steps = [
       [4, () => this.commit()], [6, () => this.publish()], [8, () => this.deliver()], [3, () => this.connect()],
-      [5, () => this.advanceLoad({ fails: this.random(3) === 0 })], [2, () => app.pass([20, 1000, 11_000][this.random(3)])],
+      [5, () => this.advanceLoad({ fails: this.random(3) === 0 })],
+      [2, () => app.pass([20, 1000, 11_000][this.random(3)])],
       [1, () => (app.client.state === "open" && this.random(3) > 0 ? app.drop() : app.list.channel.reload())],
     ].flatMap(([weight, step]) => Array(weight).fill(step));
     for (let i = 0; i < 150; i++) {
@@ -101,7 +110,7 @@ class World {
       this.check();
     }
     await this.connect();
-    for (let i = 0; app.list.status !== "current" || this.unpublished.length + app.loads.length > 0 || app.offset < this.published.length; i++) {
+    for (let i = 0; app.list.status !== "current" || app.loads.length > 0 || !this.isQuiet; i++) {
       assert.ok(i < 500, `the list stays ${app.state}`);
       this.publish();
       this.advanceLoad({ fails: false });

@@ -25,7 +25,8 @@ class Page extends ListApp {
     const complaints = t.mock.method(console, "error");
     t.after(async () => {
       await act(async () => this.root.unmount());
-      assert.deepEqual([complaints.mock.calls.filter(({ arguments: [text] }) => !/ExperimentalWarning/.test(text)), this.errors], [[], []]);
+      const texts = complaints.mock.calls.map(({ arguments: [text] }) => text);
+      assert.deepEqual([texts.filter((text) => !/ExperimentalWarning/.test(text)), this.errors], [[], []]);
     });
   }
 
@@ -60,7 +61,8 @@ test("a component with an inline sort renders only for changes", async (t) => {
   let renders = 0;
   function Sorted({ client }) {
     renders++;
-    return useList(client, "room:1", { event: "item", load: () => [{ id: 1 }], sort: (a, b) => a.id - b.id }).items.length;
+    const options = { event: "item", load: () => [{ id: 1 }], sort: (a, b) => a.id - b.id };
+    return useList(client, "room:1", options).items.length;
   }
   await page.render({}, Sorted);
   await page.after(() => page.accept());
@@ -79,17 +81,19 @@ test("another topic never shows the previous items, and aborts their load", asyn
   const seen = [];
   await page.render({ topic: "room:2", load: page.load, seen });
   assert.deepEqual([new Set(seen), page.loads[0].signal.aborted], [new Set(["loading"]), true]);
-  assert.deepEqual(page.frames.map(([, , topic, event]) => `${event} ${topic}`).sort(), ["phx_join room:2", "phx_leave room:1"]);
+  const frames = page.frames.map(([, , topic, event]) => `${event} ${topic}`);
+  assert.deepEqual(frames.sort(), ["phx_join room:2", "phx_leave room:1"]);
 });
 
 test("another URL loads again, and keeps the items meanwhile", async (t) => {
   const page = new Page(t);
-  t.mock.method(globalThis, "fetch", async (url) => Response.json(await page.load(url)));
+  const fetch = t.mock.method(globalThis, "fetch", async () => Response.json(await page.load()));
   await page.render({ load: "/items?limit=1" });
   await page.after(() => page.start([{ id: 2 }]));
   const seen = [];
   await page.render({ load: "/items?limit=2", seen });
-  assert.deepEqual([new Set(seen), page.loads.map(({ signal }) => signal)], [new Set(["stale catching up 2"]), ["/items?limit=2"]]);
+  assert.deepEqual(new Set(seen), new Set(["stale catching up 2"]));
+  assert.deepEqual(fetch.mock.calls.map(({ arguments: [url] }) => url), ["/items?limit=1", "/items?limit=2"]);
   assert.equal(await page.after(() => page.respond([{ id: 1 }, { id: 2 }])), "current 1 2");
 });
 

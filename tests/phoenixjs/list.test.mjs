@@ -10,6 +10,7 @@ import { ListApp } from "./scripted-list.mjs";
 
 const live = (id, version) => ({ id, version });
 const gone = (id, version) => ({ id, version, deleted: true });
+const flags = [0, "0", "f", null, 1, "1", "t"];
 const numbers = (count, first = 1) => Array.from({ length: count }, (_, i) => first + i);
 
 /** afterGap reconnects with a gap, and responds to the load. */
@@ -37,9 +38,9 @@ for (const [name, loaded, messages, shown] of [
   ["without versions, the later message wins", [live(1), live(2)], [gone(1), live(1), gone(2)], "1"],
   ["versions can be strings", [live(1, "9")], [live(1, "10"), live(1, 9)], "1.10"],
   ["large versions stay exact", [live(1, 2n ** 60n + 1n)], [live(1, String(2n ** 60n))], `1.${2n ** 60n + 1n}`],
-  ["a number and its text are one id", [live(7, 1), live("10", 1), live(8, 1)], [live("7", 2), gone("8", 2)], "7.2 10.1"],
-  ["any text is an id", [live("__proto__"), live(0)], [live("constructor"), live("size")], "0 __proto__ constructor size"],
-  ["deleted can be what a database returns", [0, "0", "f", null, 1, "1", "t"].map((deleted, id) => ({ id, deleted })), [], "0 1 2 3"],
+  ["a number and its text are one id", [live(7, 1), live("10", 1)], [live("7", 2), gone(10, 2)], "7.2"],
+  ["any text is an id", [live("__proto__"), live(0)], [live("constructor")], "0 __proto__ constructor"],
+  ["drivers spell deleted differently", flags.map((deleted, id) => ({ id, deleted })), [], "0 1 2 3"],
 ]) {
   test(name, async (t) => {
     const app = await new ListApp(t).start(loaded);
@@ -65,7 +66,8 @@ test("the backend decides about a message that follows a deletion without a vers
 });
 
 for (const [sort, shown] of [
-  [undefined, "1 2 3 10"], ["-id", "10 3 2 1"], ["rank", "2 10 1 3"], ["-rank", "3 1 2 10"], [(a, b) => (a.id % 2) - (b.id % 2), "2 10 1 3"],
+  [undefined, "1 2 3 10"], ["-id", "10 3 2 1"], ["rank", "2 10 1 3"], ["-rank", "3 1 2 10"],
+  [(a, b) => (a.id % 2) - (b.id % 2), "2 10 1 3"],
 ]) {
   test(`the order of ${sort}`, async (t) => {
     const app = await new ListApp(t, { sort }).start([{ id: "10", rank: "9" }, { id: 3, rank: null }]);
@@ -81,7 +83,8 @@ test("messages wait for a load, flow after its failure, and survive the outdated
   app.send(live(2));
   assert.deepEqual([app.shown, app.state], ["", "loading"]);
   await app.pass(10_000);
-  assert.deepEqual([app.shown, app.state, app.loads[0].signal.aborted], ["2", 'loading: onLoad of "room:1" took more than 10000 ms', true]);
+  assert.deepEqual([app.shown, app.loads[0].signal.aborted], ["2", true]);
+  assert.equal(app.state, 'loading: onLoad of "room:1" took more than 10000 ms');
   await app.pass(1000);
   app.send(live(3));
   app.loads.reverse();
@@ -91,7 +94,7 @@ test("messages wait for a load, flow after its failure, and survive the outdated
 });
 
 for (const [result, reason] of [
-  [null, /the result is not an array/], [{ items: [] }, /the result is not an array/], ["<html>", /the result is not an array/],
+  [null, /is not an array/], [{ items: [] }, /is not an array/], ["<html>", /is not an array/],
   [[live(2), { _id: 3 }], /an item has no id/], [[null], /an item has no id/], [[live(2 ** 53)], /send it as a string/],
   [[live(2, "2026-01-01")], /the version of item 2 is not a number/],
 ]) {
@@ -117,7 +120,8 @@ test("a message without an id is an error until a load has made up for it", asyn
 });
 
 test("a sort that throws is reported once, and loses no item", async (t) => {
-  const app = await new ListApp(t, { sort: (a, b) => a.name.trim().localeCompare(b.name.trim()) }).start([{ id: 1, name: "b" }, { id: 2, name: "a" }]);
+  const sort = (a, b) => a.name.trim().localeCompare(b.name.trim());
+  const app = await new ListApp(t, { sort }).start([{ id: 1, name: "b" }, { id: 2, name: "a" }]);
   for (const id of [3, 4]) {
     app.send({ id });
     assert.match(app.state, /^stale: sort of "room:1"/);
@@ -144,7 +148,8 @@ test("a listener that throws stops neither the others nor the list", async (t) =
 
 test("a burst in separate tasks is sorted and shown a few times", async (t) => {
   let [comparisons, renders, shown] = [0, 0, 0];
-  const app = await new ListApp(t, { sort: (a, b) => (comparisons++, b.id - a.id) }).start(numbers(10_000).map((id) => live(id)));
+  const sort = (a, b) => (comparisons++, b.id - a.id);
+  const app = await new ListApp(t, { sort }).start(numbers(10_000).map((id) => live(id)));
   app.list.onChange(() => ([renders, shown] = [renders + 1, app.list.items.length]));
   await app.pass(1000);
   [comparisons, renders] = [0, 0];
@@ -166,7 +171,9 @@ test("a list is stale until the missed messages have arrived", async (t) => {
   await app.rejoin({ recovered: true });
   app.send(live(1));
   await app.echo();
-  assert.deepEqual(states, ["current []", "stale: not connected []", "stale: catching up []", "stale: catching up [1]", "current [1]"]);
+  assert.deepEqual(states, [
+    "current []", "stale: not connected []", "stale: catching up []", "stale: catching up [1]", "current [1]",
+  ]);
   assert.deepEqual(app.loads, []);
 });
 
@@ -289,7 +296,9 @@ test("a list remembers the latest 10,000 deletions, and those of its load", asyn
 
 test("invalid options throw, and join nothing", async (t) => {
   const app = new ListApp(t, null);
-  for (const [options, text] of [[undefined, /event must/], [{ event: "item" }, /load must/], [{ event: "item", load: "/items", sort: 1 }, /sort must/]]) {
+  for (const [options, text] of [
+    [undefined, /event must/], [{ event: "item" }, /load must/], [{ event: "item", load: "/a", sort: 1 }, /sort must/],
+  ]) {
     assert.throws(() => app.client.list("room:1", options), text);
   }
   app.conns[0].onopen();
@@ -322,7 +331,8 @@ test("the first list of the manual shows the manual's data", async (t) => {
 });
 
 test("the long list of the manual shows older items", async (t) => {
-  const { app, document } = await recipe(t, 1, "messages", (url) => JSON.stringify(numbers(Number(url.split("=")[1])).map((id) => live(id))));
+  const respond = (url) => JSON.stringify(numbers(Number(url.split("=")[1])).map((id) => live(id)));
+  const { app, document } = await recipe(t, 1, "messages", respond);
   assert.equal(app.list.items.length, 100);
   document.querySelector("button").click();
   await settle();

@@ -26,7 +26,7 @@ export class Admission {
     this.admitted = ""; // the credentials of that connection, until they are refused
     this.refusal = /** @type {string | null} */ (null); // the reason for which the latest attempt has failed
     this.reported = /** @type {string | null} */ (null); // the latest reason since a connection has worked
-    this.foreign = false; // another user was refused or the login has ended, and no connection has worked since; a disconnect keeps the cookie
+    this.foreign = false; // since a refusal of another user or a logout, no connection has worked; cookies remain
     owner.connector.listeners.add((state) => state === "waiting" && this.waiting());
   }
 

@@ -53,7 +53,7 @@ export class Echo {
     }
   }
 
-  /** @type {(mark: number) => void} asks for a later heartbeat than that one. Channels that resume together share it. */
+  /** @type {(mark: number) => void} asks for a later heartbeat, which channels that resume together share */
   request(mark) {
     if (!this.owner.isOpen || this.replied > mark) return;
     this.rounds ||= maxRounds;

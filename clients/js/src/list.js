@@ -8,16 +8,22 @@ import { subscribe } from "./screen.js";
 /** @import * as api from "../index.js" */
 /** @import { Connection } from "./connection.js" */
 
-// Listeners wait for further messages, and longer while those keep coming. A hidden tab has no animation frames, but timers.
+// Listeners wait for further messages, and longer while those keep coming. A hidden tab has timers, but no frames.
 const shortestDelay = 10;
 const longestDelay = 250;
 const burstGap = 50; // a message that follows the listeners within this time continues a burst
 
 /** @type {(topic: string, options: api.ListOptions) => void} */
 export function checkListOptions(topic, { event, load, sort }) {
-  if (typeof event !== "string" || event === "") throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
-  if (typeof load !== "function" && !urlIn(load)) throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
-  if (!["function", "string"].includes(typeof (sort ?? ""))) throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+  if (typeof event !== "string" || event === "") {
+    throw new TypeError(`list "${topic}": event must name the event whose payload is an item, such as "message"`);
+  }
+  if (typeof load !== "function" && !urlIn(load)) {
+    throw new TypeError(`list "${topic}": load must be a URL, or a function that returns the items`);
+  }
+  if (!["function", "string"].includes(typeof (sort ?? ""))) {
+    throw new TypeError(`list "${topic}": sort must be a function, or the name of a field such as "-created_at"`);
+  }
 }
 
 /**
@@ -52,22 +58,23 @@ export class LiveList {
     /** @type {(error: unknown) => void} */
     this.report = (error) => callListener(connection.report, () => (options.onError ?? connection.report)(error));
     const { params, onRestore } = options;
-    const { channel, replayMark } = join({ params, onRestore, onError: this.report, storeCursor: false, onLoad: (signal) => this.load(signal) });
+    const onLoad = this.load.bind(this);
+    const { channel, replayMark } = join({ params, onRestore, onLoad, onError: this.report, storeCursor: false });
     this.channel = channel;
     this.channelState = channel.state;
     this.replayMark = replayMark;
     const update = () => this.update();
     channel.on(options.event, (payload) => this.receive(payload));
     channel.onChange(update);
-    this.subscriptions = [subscribe(connection.connector.listeners, update), subscribe(connection.echo.listeners, update)];
+    this.subscriptions = [connection.connector, connection.echo].map(({ listeners }) => subscribe(listeners, update));
   }
 
-  /** @type {(signal?: AbortSignal) => Promise<void>} */
+  /** @type {(signal: AbortSignal) => Promise<void>} */
   async load(signal) {
     const { load } = this.options;
     const number = ++this.loads;
     const url = urlIn(load) ?? "";
-    const items = await (typeof load === "function" ? load(/** @type {AbortSignal} */ (signal)) : this.request(url, signal));
+    const items = await (typeof load === "function" ? load(signal) : this.request(url, signal));
     // If an outdated load returned, join would assume that it has overwritten newer items, and load again.
     if (signal?.aborted || number !== this.loads) throw failure("the load is outdated");
     const source = withoutQuery(url) || `load of "${this.channel.topic}"`;
@@ -125,14 +132,16 @@ export class LiveList {
     return this.items;
   }
 
-  /** @returns {unknown} why the items may differ from those of the backend; null also while the first load takes its course */
+  /** @returns {unknown} why the items may differ from the backend's; null also during an undisturbed first load */
   cause() {
     const { channel, connection, hasLoaded } = this;
     const { admission, connector, echo } = connection;
     if (channel.state === "closed") return channel.error?.reason ? channel.error : "channel closed";
     if (admission.refusal !== null) return admission.refusal;
     if (channel.error && connection.isOpen) return channel.error.reason ? channel.error : "rejected";
-    if (channel.state !== "joined" || !connection.isOpen) return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+    if (channel.state !== "joined" || !connection.isOpen) {
+      return hasLoaded || this.interrupted || connector.state === "closed" ? "not connected" : null;
+    }
     if (echo.inDoubt) return "not connected";
     if (!channel.loaded) return channel.loadError ?? this.badMessage ?? (hasLoaded ? "catching up" : null);
     if (echo.replied <= this.replayMark()) return "catching up";
@@ -162,7 +171,8 @@ export class LiveList {
     const { channel, connection, channelState } = this;
     const { state, response } = channel;
     if (this.hasJoined && response === null) this.forgetUser();
-    this.interrupted ||= connection.connector.state === "waiting" || (state === "waiting" && channelState !== "waiting");
+    const lostJoin = state === "waiting" && channelState !== "waiting";
+    this.interrupted ||= lostJoin || connection.connector.state === "waiting";
     [this.channelState, this.hasJoined] = [state, response !== null];
     if (state === "joined") connection.echo.request(this.replayMark());
     if (state === "closed") for (const end of this.subscriptions) end();
@@ -196,7 +206,8 @@ export class LiveList {
     for (const entry of [...this.listeners]) {
       const { status, error } = this;
       if (!this.listeners.has(entry)) continue;
-      if (status === entry.seen[0] && error === entry.seen[1] && (statusOnly || this.currentItems() === entry.seen[2])) continue;
+      const hasStatus = status === entry.seen[0] && error === entry.seen[1];
+      if (hasStatus && (statusOnly || this.currentItems() === entry.seen[2])) continue;
       entry.seen = [status, error, this.currentItems()];
       callListener(this.report, entry.listener);
     }

@@ -5,7 +5,9 @@ const ofList = ["event", "load", "sort", "params", "onRestore", "onError"];
 
 /** @type {Record<string, string[]>} */
 const optionNames = {
-  SkeinClient: ["expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs"],
+  SkeinClient: [
+    "expectedUser", "getToken", "store", "params", "onError", "param", "prefix", "transport", "heartbeatIntervalMs",
+  ],
   join: [...ofLoads, "params", "onRestore", "storeCursor"],
   list: ofList,
   leave: ["discard"],
@@ -20,7 +22,10 @@ const optionNames = {
 };
 
 /** @type {[RegExp, string][]} words that mean an option, but are not spelled like it */
-const synonyms = [[/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"], [/order|compar/, "sort"], [/abort/, "signal"]];
+const synonyms = [
+  [/user/, "expectedUser"], [/token|jwt/, "getToken"], [/storage/, "store"], [/url|fetch/, "load"],
+  [/order|compar/, "sort"], [/abort/, "signal"],
+];
 
 /** @type {Set<string>} */
 const warnings = new Set();
@@ -30,7 +35,8 @@ const warnings = new Set();
  * @type {(caller: string, options: unknown) => void}
  */
 export function warnOfUnknown(caller, options) {
-  if (typeof options !== "object" || options === null || "preventDefault" in options) return; // as in onclick = room.leave
+  if (typeof options !== "object" || options === null) return;
+  if ("preventDefault" in options) return; // an event, as with onclick = room.leave
   const known = optionNames[caller];
   for (const name of Object.keys(options)) {
     if (known.includes(name) || warnings.has(`${caller} ${name}`)) continue;
@@ -43,11 +49,14 @@ export function warnOfUnknown(caller, options) {
 
 /** @type {(name: string, known: string[]) => string | undefined} */
 function likeliest(name, known) {
-  const candidates = known.map((option) => ({ option, lower: option.toLowerCase(), edits: editsBetween(name, option.toLowerCase()) }));
+  const candidates = known.map((option) => ({ option, edits: editsBetween(name, option.toLowerCase()) }));
   candidates.sort((a, b) => a.edits - b.edits);
   /** @type {(part: string, whole: string) => boolean} */
   const isPart = (part, whole) => part.length > 2 && whole.includes(part);
-  const similar = candidates.find(({ lower, edits }) => edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name));
+  const similar = candidates.find(({ option, edits }) => {
+    const lower = option.toLowerCase();
+    return edits <= Math.min(2, lower.length / 2) || isPart(name, lower) || isPart(lower, name);
+  });
   return similar?.option ?? synonyms.find(([word, option]) => word.test(name) && known.includes(option))?.[1];
 }
 

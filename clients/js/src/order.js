@@ -2,7 +2,7 @@
 
 /** @typedef {number | bigint} Numeric */
 
-/** @type {(value: unknown) => Numeric | undefined} Many database drivers return numbers as strings, and large ones must stay exact. */
+/** @type {(value: unknown) => Numeric | undefined} Database drivers return large or all numbers as strings. */
 export function numericOf(value) {
   if (typeof value === "bigint" || (typeof value === "number" && Number.isFinite(value))) return value;
   if (typeof value !== "string" || !/^-?\d+(\.\d+)?$/.test(value)) return undefined;
@@ -35,7 +35,7 @@ export function orderOf(sort) {
   return (a, b) => sign * byValue(a.item[field], b.item[field]) || byId(a, b);
 }
 
-/** @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]} compares only the added elements with others */
+/** @type {<T>(sorted: T[], added: T[], compare: (a: T, b: T) => number) => T[]} never compares two sorted elements */
 export function merged(sorted, added, compare) {
   const result = [];
   let next = 0;

@@ -12,7 +12,7 @@ export function urlIn(value) {
 /** @type {(url: string) => string} A query can have a secret. */
 export const withoutQuery = (url) => url.split(/[?#]/)[0];
 
-/** @type {(reason: string, more?: object) => Error} returns an error whose reason a page can show, like that of a rejected join */
+/** @type {(reason: string, more?: object) => Error} A page can show its reason, like that of a rejected join. */
 export const failure = (reason, more) => Object.assign(new Error(reason), { reason }, more);
 
 /** @type {(url: string) => string} returns a URL that no cache has seen */
@@ -48,7 +48,8 @@ export async function requestFresh(url, options, expected, read) {
  * @type {(url: string, options: object) => Promise<{ response: Response, text: string }>}
  */
 async function fetchPastCaches(url, options) {
-  const init = { ...options, cache: /** @type {const} */ ("no-store"), headers: { accept: "application/json, */*;q=0.1" } };
+  const headers = { accept: "application/json, */*;q=0.1" };
+  const init = { ...options, headers, cache: /** @type {const} */ ("no-store") };
   /** @type {(target: string) => Promise<{ response: Response, text: string }>} */
   const get = async (target) => {
     const response = await fetch(target, init);

@@ -25,9 +25,12 @@ export function rowOf(item, source) {
   if (typeof id === "number" && Math.abs(id) > Number.MAX_SAFE_INTEGER) {
     throw failure(`${source}: the id ${id} is too large for a number of JavaScript; send it as a string`);
   }
-  if (version !== null && numericOf(version) === undefined) throw failure(`${source}: the version of item ${id} is not a number`);
+  if (version !== null && numericOf(version) === undefined) {
+    throw failure(`${source}: the version of item ${id} is not a number`);
+  }
   const isDeleted = Boolean(deleted) && !falseTexts.includes(deleted);
-  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated: isDeleted && version === null };
+  const undated = isDeleted && version === null;
+  return { id: String(id), number: numericOf(id), version: numericOf(version), item: isDeleted ? null : item, undated };
 }
 
 /** Rows are the items of a list, and its deletions, which keep a late message from bringing an item back. */
@@ -75,14 +78,14 @@ export class Rows {
     const shown = new Set(rows.filter(({ item }) => item).map(({ id }) => id));
     const lacking = [...this.all.values()].filter(({ id }) => !shown.has(id));
     // Actual deletions come last, so that items which have only left a page of the newest ones do not push them out.
-    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)].slice(-maxDeletions);
-    this.all = new Map(deletions.map((row) => [row.id, { ...row, item: null }]));
+    const deletions = [...lacking.filter(({ item }) => item), ...lacking.filter(({ item }) => !item)];
+    this.all = new Map(deletions.slice(-maxDeletions).map((row) => [row.id, { ...row, item: null }]));
     [this.sorted, this.added, this.changed] = [[], new Set(), true];
     for (const row of rows) this.put(row);
     this.capacity = this.all.size + Math.max(minGrowth, rows.length);
   }
 
-  /** @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void} changes nothing if compare throws */
+  /** @type {(compare: (a: Row, b: Row) => number, options: { anew: boolean }) => void} compare may throw */
   sort(compare, { anew }) {
     const kept = this.sorted.filter(({ item }) => item);
     this.sorted = merged(anew ? kept.sort(compare) : kept, [...this.added], compare);

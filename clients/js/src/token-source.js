@@ -19,9 +19,10 @@ export class TokenSource {
    */
   constructor(getToken, options) {
     this.url = typeof getToken === "function" ? null : urlIn(getToken);
-    if (typeof getToken !== "function" && !this.url) throw new TypeError(`${options.caller}: getToken must be a function or a URL`);
     // A token in place of the URL would reach the logs of the backend, and the text of an error.
-    if (/^eyJ[\w-]*\.[\w-]*\./.test(this.url ?? "")) throw new TypeError(`${options.caller}: getToken must be a function or a URL, not the token itself`);
+    if (typeof getToken !== "function" && !this.url?.includes("/")) {
+      throw new TypeError(`${options.caller}: getToken must be a function, or a URL with a slash such as "/token"`);
+    }
     this.getToken = getToken;
     this.options = options;
     this.usual = options.usual;
@@ -50,7 +51,7 @@ export class TokenSource {
     }
   }
 
-  /** @type {(signal?: AbortSignal) => string | Promise<string>} The functions of login libraries would take a signal for their options. */
+  /** @type {(signal?: AbortSignal) => string | Promise<string>} A login library would take a signal for options. */
   ask(signal) {
     const { getToken, options: { credentials } } = this;
     if (typeof getToken === "function") return getToken();
