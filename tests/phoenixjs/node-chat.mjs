@@ -11,9 +11,37 @@ try {
   await bob.locator("#said li", { hasText: "page_ada: hello from the page" }).waitFor();
   await say(ada, "spam");
   await ada.locator("#problem", { hasText: "banned word" }).waitFor();
+  await survivesOutage();
   assert.deepEqual(browser.complaints, []);
 } finally {
   await browser.stop();
+}
+
+/** survivesOutage checks that a page keeps its name through a temporary error of the join. */
+async function survivesOutage() {
+  const page = await browser.page(process.argv[2]);
+  let socket;
+  let failing = false;
+  await page.routeWebSocket(/websocket/, (near) => {
+    const far = near.connectToServer();
+    socket = near;
+    near.onMessage((frame) => {
+      const [joinRef, ref, topic, event] = JSON.parse(frame);
+      if (!failing || event !== "phx_join") return far.send(frame);
+      near.send(JSON.stringify([joinRef, ref, topic, "phx_reply", { status: "error", response: { reason: "unavailable" } }]));
+    });
+  });
+  await page.reload();
+  await page.fill("#name", "page_ken");
+  await page.press("#name", "Enter");
+  await page.locator("#people", { hasText: "page_ken" }).waitFor();
+  failing = true;
+  await socket.close({ code: 1012 });
+  await page.locator("#problem", { hasText: "unavailable" }).waitFor();
+  failing = false;
+  await page.locator("#problem:empty").waitFor({ state: "attached" });
+  await say(page, "back again");
+  await page.locator("#said li", { hasText: "page_ken: back again" }).waitFor();
 }
 
 async function enter(name) {
