@@ -160,6 +160,24 @@ describe("the inbox, started by its command", () => {
     assert.match(inbox.transaction(`print(db.execute("SELECT error FROM outbox").fetchall())`), /INVALID_ARGUMENT/);
   });
 
+  test("a ticket says that its load fails, and no request comes from a cache", async () => {
+    const tab = await inbox.logIn("Ken");
+    await tab.addInitScript(() => {
+      const { fetch } = window;
+      window.cacheModes = new Set();
+      window.fetch = (url, options) => window.cacheModes.add(options.cache) && fetch(url, options);
+    });
+    await tab.route("**/messages", (route) => route.fulfill({ status: 500 }));
+    await tab.reload();
+    await tab.click("#tickets a[href='#1']");
+    await shows(tab, "#replies-status", "status 500");
+    await tab.unroute("**/messages");
+    await shows(tab, ".reply", "I have to go");
+    assert.deepEqual(await texts(tab, "#replies-status, .reply p"), await texts(grace, "#replies-status, .reply p"));
+    assert.deepEqual(await tab.evaluate(() => [...window.cacheModes]), ["no-store"]);
+    await tab.context().close();
+  });
+
   test("a logout ends the other tabs of the session, and the agent gets a notice", async () => {
     const tab = await ada.context().newPage();
     await tab.goto(inbox.url);
@@ -250,5 +268,10 @@ test("no lost reply and no false notice while all processes restart and an edge 
     assert.deepEqual(page.replies, sent);
     await eventually("the status survives", async () => (await page.textContent("#team")) === "Grace busy");
   }
+
+  inbox.transaction(`db.execute("DELETE FROM messages WHERE text = 'reply 0.'")`);
+  await Promise.all(fleet.routers.map((router) => router.restart("SIGKILL")));
+  await ada.locator(".reply", { hasText: "reply 0." }).waitFor({ state: "detached" });
+  assert.deepEqual(await texts(ada, ".reply p"), sent.slice(1), "a load after a gap replaces the list");
   t.diagnostic(`${sent.length} replies`);
 });

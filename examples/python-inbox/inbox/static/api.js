@@ -14,7 +14,9 @@ export class LoggedOut extends Error {}
 export async function api(method, path, fields) {
   const body = fields && JSON.stringify({ ...fields, key: crypto.randomUUID() });
   for (;;) {
-    const { status, text } = await fetch(`/api${path}`, { method, body, headers: { "Content-Type": "application/json" } })
+    // After the Back button, a cache would return the session of an earlier user.
+    const request = { method, body, headers: { "Content-Type": "application/json" } };
+    const { status, text } = await fetch(`/api${path}`, { ...request, cache: "no-store" })
       .then(async (response) => ({ status: response.status, text: await response.text() }))
       .catch(() => ({ status: 503, text: "" }));
     if (status === 200) return JSON.parse(text);

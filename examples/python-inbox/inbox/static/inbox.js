@@ -9,38 +9,25 @@ const { $ } = view;
 /** @type {SkeinClient} of the user who is logged in */
 let client;
 
-/**
- * follow shows a list of the app, and each item that is added later.
- * @template T
- * @param {string} topic
- * @param {string} event
- * @param {string} path
- * @param {(item: T) => void} show ignores an item that the page has already
- * @returns {import("@skein-mesh/client").SkeinChannel}
- */
-function follow(topic, event, path, show) {
-  const channel = client.join(topic, { onLoad: async () => (await api("GET", path)).forEach(show) });
-  channel.on(event, show);
-  return channel;
-}
-
-/** @type {import("@skein-mesh/client").SkeinChannel | undefined} */
-let ticket;
+/** @type {import("@skein-mesh/client").SkeinList<view.Message> | undefined} of the open ticket */
+let messages;
 
 /** @type {(me: string) => void} opens the ticket that the URL names */
 function openTicket(me) {
-  ticket?.leave();
+  messages?.leave();
   const id = Number(location.hash.slice(1));
-  const show = view.openTicket(id, me);
+  view.openTicket(id);
   if (!id) return;
 
   const path = `/tickets/${id}/messages`;
-  const channel = (ticket = follow(`ticket:${id}`, "message", path, show));
+  const list = (messages = client.list(`ticket:${id}`, { event: "message", load: `/api${path}` }));
+  list.onChange(() => view.showMessages(list, me));
+  const { channel } = list;
   channel.on("typing", ({ from }) => view.showTyping(from));
   channel.onChange(() => {
     if (channel.error?.reason !== "not your ticket") return; // after other errors, the client tries again
-    channel.leave();
-    view.openTicket(0, me);
+    list.leave();
+    view.openTicket(0);
     $("#error").textContent = "This is not your ticket.";
   });
 
@@ -72,7 +59,9 @@ function start(user) {
   });
   client.connect();
 
-  follow(`inbox:${user.name}`, "ticket", "/tickets", view.showTicket);
+  /** @type {import("@skein-mesh/client").SkeinList<view.Ticket>} */
+  const tickets = client.list(`inbox:${user.name}`, { event: "ticket", load: "/api/tickets", sort: "-id" });
+  tickets.onChange(() => view.showTickets(tickets));
   joinTeam();
   openTicket(user.name);
   addEventListener("hashchange", () => openTicket(user.name));

@@ -14,11 +14,30 @@ function element(tag, properties, ...children) {
   return node;
 }
 
-/** @type {(list: HTMLElement, rank: number, item: HTMLElement) => void} keeps a list sorted and without duplicates */
-function insert(list, rank, item) {
-  if (list.querySelector(`[data-rank="${rank}"]`)) return;
-  item.dataset.rank = String(rank);
-  list.insertBefore(item, [...list.children].find((other) => Number(other.getAttribute("data-rank")) > rank) ?? null);
+/** @type {WeakMap<object, HTMLElement>} */
+const nodes = new WeakMap();
+
+/**
+ * showList keeps the nodes of unchanged items, so that they keep the focus and screen readers do not repeat them.
+ * @template {object} Item
+ * @param {string} selector
+ * @param {{items: readonly Item[], status: string, error: {reason: string} | null}} list
+ * @param {(item: Item) => HTMLElement} draw
+ * @returns {void}
+ */
+function showList(selector, { items, status, error }, draw) {
+  const parent = $(selector);
+  const unused = new Set(parent.children);
+  let next = parent.firstElementChild;
+  for (const item of items) {
+    const node = nodes.get(item) ?? draw(item);
+    nodes.set(item, node);
+    unused.delete(node);
+    if (node === next) next = node.nextElementSibling;
+    else parent.insertBefore(node, next);
+  }
+  for (const node of unused) node.remove();
+  $(`${selector}-status`).textContent = status === "current" ? "" : error?.reason ?? status;
 }
 
 /** @type {(user: User | null) => void} */
@@ -42,9 +61,10 @@ export function showTeam(agents) {
     element("p", { className: status === "busy" ? "dot" : "dot green" }, `${name} `, element("small", {}, status === "busy" ? "busy" : "available"))));
 }
 
-/** @type {(ticket: Ticket) => void} */
-export function showTicket({ id, customer, subject }) {
-  insert($("#tickets"), -id, element("a", { href: `#${id}` }, element("b", {}, subject), element("small", {}, `#${id} · ${customer}`)));
+/** @type {(tickets: import("@skein-mesh/client").SkeinList<Ticket>) => void} */
+export function showTickets(tickets) {
+  showList("#tickets", tickets, ({ id, customer, subject }) =>
+    element("a", { href: `#${id}` }, element("b", {}, subject), element("small", {}, `#${id} · ${customer}`)));
   showSelection();
 }
 
@@ -54,19 +74,22 @@ function showSelection() {
   $("#subject").textContent = document.querySelector("[aria-current] b")?.textContent ?? "Select a ticket";
 }
 
-/** @type {(ticket: number, me: string) => (message: Message) => void} returns the function that shows a message */
-export function openTicket(ticket, me) {
-  const list = element("ol", {}); // a late response for the previous ticket goes to the previous list
-  $("#messages").replaceChildren(list);
+/** @type {(ticket: number) => void} */
+export function openTicket(ticket) {
+  $("#replies").replaceChildren();
   $("#reply").hidden = !ticket;
-  $("#error").textContent = $("#typing").textContent = "";
+  $("#error").textContent = $("#typing").textContent = $("#replies-status").textContent = "";
   showSelection();
-  return ({ id, author, text, time }) => {
+}
+
+/** @type {(messages: import("@skein-mesh/client").SkeinList<Message>, me: string) => void} */
+export function showMessages(messages, me) {
+  showList("#replies", messages, ({ author, text, time }) => {
+    if (author !== me) $("#typing").textContent = "";
     const clock = new Date(time).toLocaleTimeString([], { timeStyle: "short" });
     const className = author === null ? "notice" : author === me ? "reply own" : "reply";
-    insert(list, id, element("li", { className }, element("p", { dir: "auto" }, text), element("small", {}, author ? `${author} · ${clock}` : clock)));
-    if (author !== me) $("#typing").textContent = "";
-  };
+    return element("li", { className }, element("p", { dir: "auto" }, text), element("small", {}, author ? `${author} · ${clock}` : clock));
+  });
 }
 
 let typingTimer = 0;
