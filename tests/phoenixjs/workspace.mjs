@@ -143,6 +143,15 @@ describe("the workspace, started by its command", () => {
     assert.equal(await ada.locator("#feed p", { hasText: "Once is enough." }).count(), 1);
   });
 
+  test("the chat says that its load fails", async () => {
+    await grace.route("**/messages", (route) => route.fulfill({ status: 503 }));
+    await grace.reload();
+    await shows(grace, "#chat h2", "status 503");
+    await grace.unroute("**/messages");
+    await shows(grace, "#chat p", "Goodbye.");
+    assert.deepEqual(await texts(grace, "#chat h2"), ["Chat "]);
+  });
+
   test("the page fits all screens, and works with a keyboard", async () => {
     await grace.hover("#board article");
     await checkScreens(ada, "workspace");
@@ -214,7 +223,11 @@ test("each message and entry once, and whole answers, while every process restar
   await during(() => fleet.edges[0].restart());
   await during(async () => {
     await edge.stop("SIGKILL");
-    for (const page of pages) await shows(page, "#status", "Connecting");
+    for (const page of pages) {
+      await shows(page, "#status", "Connecting");
+      for (const part of ["#chat h2", "#feed h2"]) await shows(page, part, "not connected");
+      await shows(page, ".streaming", "(waiting)");
+    }
     await pause(1000); // for messages and chunks that no page can receive now
     await edge.start();
   });
@@ -244,5 +257,9 @@ test("each message and entry once, and whole answers, while every process restar
     assert.ok(page.sockets >= 3, `only ${page.sockets} sockets`);
     assert.equal(page.loads, 1, "the page resumes without loading the chat again");
   }
+
+  await sql("ALTER TABLE messages ADD CHECK (text <> 'refused')");
+  await submit(ada, "Send", "refused");
+  await shows(ada, "#chat output", "cannot store");
   t.diagnostic(`${sent.length} messages, ${questions.length} answers`);
 });

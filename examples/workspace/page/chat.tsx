@@ -1,29 +1,18 @@
 // The chat, and the answers of the assistant in it.
 
 import type { SkeinClient } from "@skein-mesh/client";
-import { useChannel } from "@skein-mesh/client/react";
+import { useChannel, useList } from "@skein-mesh/client/react";
 import { useState } from "react";
 import { append, type Chunk, maxText, type Message } from "../events";
 import { Avatar } from "./avatar";
 
-/** merge adds messages by id, because a message can be loaded and also arrive. A finished answer stays finished. */
-function merge(old: Message[], more: Message[]): Message[] {
-  const byId = new Map<number, Message>();
-  for (const message of [...old, ...more]) if (!byId.get(message.id)?.text) byId.set(message.id, message);
-  return [...byId.values()].sort((a, b) => a.id - b.id);
-}
-
 export function Chat({ client }: { client: SkeinClient }) {
-  const [messages, setMessages] = useState<Message[]>([]);
-  const add = (more: Message[]) => setMessages((old) => merge(old, more));
-  const { send } = useChannel<{ message: Message }, Record<"say" | "ask", { text: string }>>(client, "chat", {
-    on: { message: (message) => add([message]) },
-    onLoad: async (signal) => add(await (await fetch("/messages", { signal })).json()),
-  });
+  // The outbox publishes the changes of one message in order, so they need no version.
+  const { items: messages, status, error, send } = useList<Message>(client, "chat", { event: "message", load: "/messages" });
 
   return (
     <section id="chat" className="card">
-      <h2>Chat</h2>
+      <h2>Chat {status !== "current" && <small role="status">{error?.reason ?? status}</small>}</h2>
       <div className="scroller" tabIndex={0}>
         <ol aria-label="Messages">
           {messages.map(({ id, author, text }) => (
@@ -41,9 +30,10 @@ export function Chat({ client }: { client: SkeinClient }) {
 }
 
 function Answer({ client, id }: { client: SkeinClient; id: number }) {
-  const [answer, setAnswer] = useState("");
-  useChannel<{ chunk: Chunk }>(client, `answer:${id}`, { on: { chunk: (chunk) => setAnswer((old) => append(old, chunk)) } });
-  return <p className="streaming">{answer}</p>;
+  const [{ text, gap }, setAnswer] = useState({ text: "", gap: false });
+  const chunk = (next: Chunk) => setAnswer((old) => ({ text: append(old.text, next), gap: next.offset > old.text.length }));
+  const { status } = useChannel<{ chunk: Chunk }>(client, `answer:${id}`, { on: { chunk } });
+  return <p className="streaming">{text}{(gap || status !== "joined") && <small> (waiting)</small>}</p>;
 }
 
 function Composer({ send }: { send: (event: "say" | "ask", text: string) => Promise<unknown> }) {

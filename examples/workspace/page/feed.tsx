@@ -5,6 +5,7 @@ import type { Entry } from "../events";
 
 export function Feed({ url }: { url: string }) {
   const [entries, setEntries] = useState<Entry[]>([]);
+  const [connected, setConnected] = useState(false);
   useEffect(() => {
     let position = "";
     let source = open();
@@ -15,6 +16,7 @@ export function Feed({ url }: { url: string }) {
         setEntries((old) => [...old, JSON.parse(data).payload].slice(-100));
       });
       next.addEventListener("skein:gap", () => setEntries([])); // the replay of the history follows
+      next.onopen = next.onerror = () => setConnected(next.readyState === EventSource.OPEN);
       return next;
     }
     // EventSource stops for good if a proxy responds with an error.
@@ -29,7 +31,7 @@ export function Feed({ url }: { url: string }) {
 
   return (
     <section id="feed" className="card">
-      <h2>Activity</h2>
+      <h2>Activity {!connected && <small role="status">not connected</small>}</h2>
       <ol tabIndex={0} aria-label="Activity">
         {entries.toReversed().map(({ text, at }, i) => (
           <li key={entries.length - i}><time dateTime={at}>{new Date(at).toLocaleTimeString()}</time><p>{text}</p></li>

@@ -39,7 +39,8 @@ function unary<Request>(method: (request: Request) => object | Promise<object>):
       respond(null, await method(request));
     } catch (error) {
       console.error(`handler: ${error}`);
-      const invalid = error instanceof pg.DatabaseError && error.code?.startsWith("22"); // such as a NUL character
+      // A retry cannot repair a value, such as a NUL character, or a violated constraint or policy.
+      const invalid = error instanceof pg.DatabaseError && /^(22|23|42501|54|P0)/.test(error.code ?? "");
       respond(null, reject(invalid ? "the database cannot store this text" : "unavailable")); // send repeats after unavailable
     }
   };
