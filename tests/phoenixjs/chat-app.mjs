@@ -24,11 +24,11 @@ const html = (user, code) => `<!doctype html>
 <script type="module">
   const user = ${JSON.stringify(user ?? null)};
   const seen = { status: "", messages: [], typing: [], errors: [] };
-  const ids = new Set();
-  const show = ({ id, author, text }) => ids.has(id) || (ids.add(id), seen.messages.push(author + ": " + text));
-  const showStatus = (status) => (seen.status = status);
+  const show = (items, status) => {
+    Object.assign(seen, { status, messages: items.map(({ author, text }) => author + ": " + text) });
+  };
   const showTyping = ({ user }) => seen.typing.push(user);
-  const showError = ({ reason }) => seen.errors.push(reason);
+  const showError = ({ name, reason }) => /^(Send|Retry)Error$/.test(name) && seen.errors.push(reason);
   ${code}
   import * as phoenix from "phoenix";
   import * as skein from "@skein-mesh/client";
@@ -66,6 +66,10 @@ export class ChatApp {
     app.use(session({ secret, resave: false, saveUninitialized: false }));
     app.use("/skein", (request, response, next) => {
       response.on("finish", () => this.calls.push({ route: request.originalUrl, body: request.body }));
+      next();
+    });
+    app.use("/messages", (_, response, next) => { // a page must not rely on the headers of its backend
+      response.set("cache-control", "max-age=3600");
       next();
     });
     const environment = { env: { SKEIN_HANDLER_SECRET: secret } };

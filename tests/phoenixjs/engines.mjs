@@ -27,7 +27,7 @@ const has = (tab, status) => until(tab, (expected) => window.seen?.status === ex
 const joins = (tab) => until(tab, () => window.room?.state === "joined");
 
 async function shows(tab, ...messages) {
-  await until(tab, (count) => window.seen?.messages.length >= count, messages.length);
+  await until(tab, (count) => window.seen?.messages.length === count, messages.length);
   assert.deepEqual(await tab.run(() => window.seen.messages), messages);
 }
 
@@ -70,6 +70,31 @@ for (const engine of Object.keys(engines)) {
       assert.deepEqual(await chat.stored(), ["ada: größer 😀"]);
     });
 
+    test("a message that the database refuses fails alone, and one that meets an outage is retried", async (t) => {
+      t.after(() => chat.db.query("DROP FUNCTION refuse CASCADE; DROP SEQUENCE attempts"));
+      await chat.db.query(`CREATE SEQUENCE attempts;
+        CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+          IF NEW.text = 'never' THEN RAISE check_violation; END IF;
+          IF nextval('attempts') = 1 THEN RAISE admin_shutdown; END IF;
+          RETURN NEW;
+        END $$;
+        CREATE TRIGGER refuse BEFORE INSERT ON messages FOR EACH ROW EXECUTE FUNCTION refuse()`);
+      await first.run(() => void ["never", "later"].forEach(window.say));
+      await shows(first, "ada: later");
+      assert.deepEqual(await first.run(() => window.seen.errors), ["not stored"]);
+    });
+
+    test("after a gap, the page shows a failing load, and then drops a deleted message", async () => {
+      await first.run(() => void ["kept", "deleted"].forEach(window.say));
+      await shows(first, "ada: kept", "ada: deleted");
+      await chat.db.query("DELETE FROM messages WHERE text = 'deleted'; ALTER TABLE messages RENAME TO hidden");
+      await chat.fleet.routers[0].restart("SIGKILL");
+      await until(first, () => window.seen.status.includes("status 500"));
+      await chat.db.query("ALTER TABLE hidden RENAME TO messages");
+      await has(first, "current");
+      await shows(first, "ada: kept");
+    });
+
     test("a message waits for its author while another tab has logged in somebody else", async () => {
       await saysOffline(first, "hers");
       await second.visit(`${chat.url}/login/bob`);
@@ -82,7 +107,7 @@ for (const engine of Object.keys(engines)) {
       await shows(first);
       await second.visit(`${chat.url}/login/ada`);
       await shows(second, "bob: his", "ada: hers");
-      await has(first, "open");
+      await has(first, "current");
       assert.deepEqual(await chat.stored(), ["bob: his", "ada: hers"]);
     });
 

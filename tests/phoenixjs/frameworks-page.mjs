@@ -3,10 +3,11 @@
 import * as React from "react";
 import { createRoot } from "react-dom/client";
 import * as Vue from "vue";
-import { useChannel, usePresence } from "../../clients/js/react.js";
+import { useList, usePresence } from "../../clients/js/react.js";
 import { SkeinClient, backoff } from "../../clients/js/index.js";
 
-const textOf = ({ messages, users }) => `${users}: ${messages.map(({ text }) => text).sort()}`;
+const textOf = ({ messages, users, status, error }) =>
+  `${users}: ${messages.map(({ text }) => text)}${status === "current" ? "" : ` (${error?.reason ?? status})`}`;
 
 const frameworks = {
   react(useRoom, id) {
@@ -23,7 +24,7 @@ const frameworks = {
     const Room = Vue.defineComponent(() => {
       const room = Vue.reactive(useRoom(id));
       window.say = room.say;
-      return () => Vue.h("p", textOf({ users: room.users, messages: [...room.messages.values()] }));
+      return () => Vue.h("p", textOf(room));
     });
     Vue.createApp(() => shown.value.map((key) => Vue.h(Room, { key }))).mount("main");
     return (keys) => (shown.value = keys);
@@ -36,8 +37,8 @@ window.start = async ({ framework, recipe, phoenix, polls, url, id }) => {
   const getToken = async () => (await (await fetch(`/token/${id}`)).json()).token;
   const target = phoenix ? wrap(new Socket(url, { ...backoff, transport: polls && LongPoll })) : url;
   const client = wrap(new SkeinClient(target, { getToken, store: localStorage, onError() {} }));
-  const { onMounted, onUnmounted, reactive, shallowRef } = Vue;
-  const scope = { client, socket: client, useState: React.useState, useChannel, usePresence, onMounted, onUnmounted, reactive, shallowRef };
+  const { onMounted, onUnmounted, shallowReactive, toRefs } = Vue;
+  const scope = { client, socket: client, useList, usePresence, onMounted, onUnmounted, shallowReactive, toRefs };
   const useRoom = Function(...Object.keys(scope), `return ${recipe}`)(...Object.values(scope));
   Object.assign(window, { client, show: frameworks[framework](useRoom, id) });
   client.connect();

@@ -1,7 +1,6 @@
 // The hooks of clients/js in React's strict mode, with real edges.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import React, { createElement as h, StrictMode, useEffect, useRef, useState } from "react";
 import { Client, versions } from "./client.mjs";
@@ -328,19 +327,6 @@ test("a page of the server hydrates, and continues after its cursor", async (t) 
   page.root = hydrateRoot(page.container, h(StrictMode, null, h(Room, { socket: page.socket })), { onRecoverableError: (error) => mismatches.push(error) });
   await eventually("the missed message", () => page.container.textContent === "joined 1,2 1");
   assert.deepEqual([mismatches, stored], [[], latest]);
-});
-
-test("the hook of docs/react.md runs as it is printed", async (t) => {
-  const page = new Page(t);
-  const [code] = readFileSync(new URL("../../docs/react.md", import.meta.url), "utf8").match(/^function useRoom.*?^}/ms);
-  const scope = { useState, useChannel, usePresence, socket: page.socket, fetch: async () => Response.json([{ id: 1, text: "loaded" }]) };
-  const useRoom = Function(...Object.keys(scope), `return ${code}`)(...Object.values(scope));
-  let room;
-  page.render(h(() => void (room = useRoom("docs", "ada"))));
-  await eventually("the first load", () => room.messages.length);
-  await room.say("sent");
-  await eventually("the message and the user", () => room.messages.length > 1 && room.users.length);
-  assert.deepEqual([room.status, room.messages.map(({ text }) => text), room.users], ["joined", ["loaded", "sent"], ["ada"]]);
 });
 
 test("a handler gets no cursor behind a state that is not loaded", async (t) => {
