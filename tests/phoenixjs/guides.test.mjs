@@ -116,7 +116,8 @@ for (const [version, phoenix] of Object.entries(versions)) {
     const socket = sockets(t)();
     await eventually("the socket is open", () => socket.isConnected());
     await new Promise((resolve) => socket.disconnect(resolve));
-    run("docs/tokens.md", "authenticate(", { socket, authenticate, freshToken: () => sign({ sub: version }) });
+    t.mock.method(globalThis, "fetch", async () => Response.json({ token: sign({ sub: version }) }));
+    run("docs/tokens.md", "authenticate(", { socket, authenticate });
     const { channel } = run("docs/rules.md", "skein:presence", { socket }, "channel");
     const presence = new phoenix.Presence(channel);
     const ids = new Set();

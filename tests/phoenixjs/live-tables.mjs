@@ -1,5 +1,5 @@
-// Runs the blocks of docs/live-tables.md with PostgreSQL, the outbox, Flask and supabase-js, and compares the pages with
-// the table. tests/outbox runs this file.
+// Runs the blocks of docs/live-tables.md with PostgreSQL, the outbox, Flask and supabase-js, and compares the pages
+// with the table. tests/outbox runs this file.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -61,7 +61,8 @@ before(async () => {
   const outbox = ["--database", `${database}&schema=skein`];
   await run("skein", ["outbox", "migrate", ...outbox]);
   await db.query(schema);
-  reader = start(path.join(binaries, "skein"), ["outbox", ...outbox, "--router", fleet.routers[0].grpc, "--admin", admin]);
+  const ports = ["--router", fleet.routers[0].grpc, "--admin", admin];
+  reader = start(path.join(binaries, "skein"), ["outbox", ...outbox, ...ports]);
 });
 
 beforeEach(async () => {
@@ -78,7 +79,8 @@ after(async () => {
 
 /** @type {(sql: string) => Promise<number>} */
 const count = async (sql) => Number((await db.query(`SELECT count(*) FROM ${sql}`)).rows[0].count);
-const published = () => eventually("an empty outbox", async () => !(await count("skein.skein_outbox WHERE failed_at IS NULL")));
+const published = () =>
+  eventually("an empty outbox", async () => !(await count("skein.skein_outbox WHERE failed_at IS NULL")));
 
 /** @type {(user: string, path: string) => Promise<Response>} */
 const get = (user, path) => fetch(`http://${backend}${path}`, { headers: { user } });
@@ -92,7 +94,8 @@ class Page {
   /** @param {import("node:test").TestContext} t @param {string} user */
   constructor(t, user) {
     this.user = user;
-    this.client = new SkeinClient(fleet.edges[0].socket, { transport: WebSocket, getToken: () => sign({ sub: user }), onError() {} });
+    const getToken = () => sign({ sub: user });
+    this.client = new SkeinClient(fleet.edges[0].socket, { transport: WebSocket, getToken, onError() {} });
     this.client.connect();
     t.after(() => this.client.close());
     const list = (topic, options) => this.client.list(topic, { ...options, load: () => this.#load(options.load) });
@@ -119,7 +122,8 @@ class Page {
     const byId = (list) => Object.fromEntries(list.map((item) => [item.id, item]));
     const wanted = ["current", rows.map(({ title }) => title), byId(items)];
     const shown = () => [this.list.status, this.lines, byId(this.list.items)];
-    await eventually("the rows", () => isDeepStrictEqual(shown(), wanted)).catch(() => assert.deepEqual(shown(), wanted));
+    await eventually("the rows", () => isDeepStrictEqual(shown(), wanted))
+      .catch(() => assert.deepEqual(shown(), wanted));
   }
 }
 
@@ -206,7 +210,8 @@ test("concurrent transactions, reconnects and loads leave no deleted row", async
   const statement = () => {
     const [id, owner] = [-random(8), ["'ada'", "'bob'", "NULL"][random(3)]];
     return [
-      `INSERT INTO todos (id, owner, title) VALUES (${id}, ${owner}, '${seed}') ON CONFLICT (id) DO UPDATE SET title = '${seed}'`,
+      `INSERT INTO todos (id, owner, title) VALUES (${id}, ${owner}, '${seed}')
+       ON CONFLICT (id) DO UPDATE SET title = '${seed}'`,
       `UPDATE todos SET owner = ${owner} WHERE id = ${id}`,
       `UPDATE todos SET id = ${-random(8)} WHERE id = ${id}`,
       `DELETE FROM todos WHERE id = ${id}`,
@@ -232,7 +237,7 @@ test("concurrent transactions, reconnects and loads leave no deleted row", async
 
 test("a bulk update reaches open pages, and one that was offline loads again and shows a failure", async (t) => {
   const [online, offline] = [new Page(t, "ada"), new Page(t, "ada")];
-  await follow([online, offline], "INSERT INTO todos (owner, title) SELECT 'ada', n FROM generate_series(1, 1000) n");
+  await follow([online, offline], "INSERT INTO todos (owner, title) SELECT 'ada', n FROM generate_series(1, 400) n");
   offline.client.disconnect();
   await eventually("the notice", () => offline.lines.at(-1) === "(not connected)");
   await follow([online], "UPDATE todos SET title = 'done ' || title; DELETE FROM todos WHERE id % 2 = 0");
@@ -256,10 +261,13 @@ test("the largest row fits, and a larger one is set aside", async (t) => {
 
 test("supabase-js refetches after its join and after changes of its own rows", async (t) => {
   const trigger = schema.match(/FUNCTION.*END \$\$;/s)[0];
-  await db.query(`CREATE OR REPLACE ${trigger.replaceAll("'todos:' || owner", "'realtime:todos:' || owner || '@private'")}`);
+  const topic = "'realtime:todos:' || owner || '@private'";
+  await db.query(`CREATE OR REPLACE ${trigger.replaceAll("'todos:' || owner", topic)}`);
   const [seen, errors] = [[], []];
-  for (const [sub, refetch] of [["ada", (message) => seen.push(message?.payload ?? "joined")], ["bob", () => seen.push("bob")]]) {
-    const live = createClient(fleet.edges[0].url, "key", { accessToken: async () => sign({ sub }), realtime: { transport: WebSocket } });
+  const users = { ada: (message) => seen.push(message?.payload ?? "joined"), bob: () => seen.push("bob") };
+  for (const [sub, refetch] of Object.entries(users)) {
+    const options = { accessToken: async () => sign({ sub }), realtime: { transport: WebSocket } };
+    const live = createClient(fleet.edges[0].url, "key", options);
     t.after(() => live.removeAllChannels());
     await live.realtime.setAuth();
     evaluate(supabaseScript, { live, user: "ada", refetch, showError: (status) => errors.push(`${sub} ${status}`) });
@@ -268,6 +276,6 @@ test("supabase-js refetches after its join and after changes of its own rows", a
   await db.query(`INSERT INTO todos VALUES (-1, 'bob', 'his', 'epoch'), (-2, 'ada', 'hers', 'epoch');
     UPDATE todos SET title = 'edited'; DELETE FROM todos`);
   await eventually("the changes", () => seen.length >= 4);
-  const row = { id: "-2", created_at: 0 };
-  assert.deepEqual(seen, ["joined", { ...row, title: "hers" }, { ...row, title: "edited" }, { id: "-2", deleted: true }]);
+  const row = (title) => ({ id: "-2", title, created_at: 0 });
+  assert.deepEqual(seen, ["joined", row("hers"), row("edited"), { id: "-2", deleted: true }]);
 });

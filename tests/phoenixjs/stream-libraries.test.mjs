@@ -21,11 +21,12 @@ const silence = real ? 45 : 10;
 const read = (file) => readFileSync(new URL(file, import.meta.url), "utf8");
 const example = (page, text) => Array.from(read(`../../docs/${page}`).matchAll(/```js\n(.*?)```/gs), ([, code]) => code).find((code) => code.includes(text))
   .replace(/^import .*/m, "").replace(/"\/socket\/sse.*?"/, "url");
-const recipe = (name) => example("server-sent-events.md", `from "${name}"`);
+const listeners = example("server-sent-events.md", "new EventSource(").match(/^source\.addEventListener.*/gm).join("\n");
+const recipe = (name) => example("server-sent-events.md", `from "${name}"`).replace(/^const source.*/ms, (source) => source + listeners);
 const microsoft = 'const { fetchEventSource } = await import("/fetch-event-source/fetch");';
 const inPage = {
   "EventSource": example("server-sent-events.md", "new EventSource(").replace("(url)", "(`${url}&token=${await getToken()}`)"),
-  "follow": `const { follow } = await import("/client"); ${example("server-sent-events.md", "{ follow }").replace("onLoad: reload", "").replace("entry:", '"skein:gap": reload, entry:')}`,
+  "follow": '(await import("/client")).follow(url, getToken, { entry: ({ payload }) => show(payload), "skein:gap": reload })',
   "event-source-polyfill": recipe("event-source-polyfill"),
   "fetch-event-source": microsoft + recipe("@microsoft/fetch-event-source"),
 };
@@ -103,7 +104,7 @@ function addClient(kind, way) {
 }
 
 let page;
-const runInPage = (code, [url, index]) => page.evaluate(`(async (url, show, reload) => { ${code} })("${url}", ({ n }) => report(${index}, n), () => report(${index}, "gap"))`);
+const runInPage = (code, [url, index]) => page.evaluate(`(async (url, show, reload, showConnected = () => {}) => { ${code} })("${url}", ({ n }) => report(${index}, n), () => report(${index}, "gap"))`);
 
 test("every client joins", async () => {
   page = await browser.page(site, { ignoreHTTPSErrors: true });

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { test } from "node:test";
+import WebSocket from "ws";
 import * as Y from "yjs";
-import { resume, send } from "../../clients/js/index.js";
+import { SkeinClient } from "../../clients/js/index.js";
 import { handlerService } from "../../clients/node/index.js";
-import { Client, versions } from "./client.mjs";
 import { addresses, Fleet } from "./fleet.mjs";
 import { eventually } from "./wait.mjs";
 
@@ -28,32 +28,40 @@ test("documents converge through edits offline, a failing store, a killed edge a
     list: async () => rows,
   };
   const { server, load } = run(backend, { grpc, handlerService, Y, store, console: { error() {} } }, "{ server, load }");
-  const fetch = async (url) => new Response(await load(url.replace("/documents/", "")));
-  const share = run(frontend, { resume, send, Y, fetch }, "share");
+  let loads = true;
+  const fetch = async (url, { cache }) => {
+    assert.equal(cache, "no-store");
+    return new Response(await load(url.replace("/documents/", "")), { status: loads ? 200 : 500 });
+  };
+  const share = run(frontend, { Y, fetch }, "share");
   const fleet = new Fleet({ routers: 1, presence: 0, edges: 2, config });
   const [users, errors] = [[], []];
   t.after(() => {
-    for (const { socket } of users) socket.disconnect();
+    for (const { client } of users) client.close();
     server.forceShutdown();
     return fleet.stop();
   });
   await fleet.start();
   const open = (edge) => {
-    const [{ socket }, doc] = [new Client(versions["1.8.17"], edge.socket), new Y.Doc()];
-    users.push({ socket, text: doc.getText(), channel: share(socket, "doc:1", doc, (error) => errors.push(error)) });
-    return users.at(-1);
+    const [client, doc] = [new SkeinClient(edge.socket, { transport: WebSocket, onError() {} }), new Y.Doc()];
+    const user = { client, text: doc.getText(), complete: false };
+    client.connect();
+    user.channel = share(client, "doc:1", doc, (complete) => (user.complete = complete), (error) => errors.push(error));
+    users.push(user);
+    return user;
   };
   const allShow = (pattern) => eventually(`all documents match ${pattern}`, () => users.every(({ text }) => pattern.test(text) && `${text}` === `${users[0].text}`));
 
   const [ada, grace] = fleet.edges.map(open);
-  await eventually("both have joined", () => users.every(({ channel }) => channel.isJoined()));
+  await eventually("both have joined", () => users.every(({ complete }) => complete));
   failures = 1;
   ada.text.insert(0, "Hello world");
   await allShow(/^Hello world$/);
-  await assert.rejects(send(ada.channel, "update", new Uint8Array([9, 9, 9])), { reason: "the payload is no update of Yjs" });
-  await assert.rejects(send(ada.channel, "update", { text: "JSON" }), { reason: "the payload is no update of Yjs" });
+  await assert.rejects(ada.channel.send("update", new Uint8Array([9, 9, 9])), { reason: "the payload is no update of Yjs" });
+  await assert.rejects(ada.channel.send("update", { text: "JSON" }), { reason: "the payload is no update of Yjs" });
 
   await fleet.edges[0].stop("SIGKILL");
+  await eventually("Ada knows that she is offline", () => !ada.complete);
   for (let i = 0; i < 6000; i++) { // more than send can queue
     ada.text.insert(ada.text.length, "!");
     await null;
@@ -65,7 +73,12 @@ test("documents converge through edits offline, a failing store, a killed edge a
 
   await fleet.routers[0].restart("SIGKILL");
   grace.text.delete(13, 5999);
-  open(fleet.edges[0]); // has only the store
+  loads = false;
+  const late = open(fleet.edges[0]); // has only the store
+  await eventually("the failed load", () => late.channel.loadError && errors.some(({ message }) => message === "cannot load doc:1: 500"));
+  assert.equal(late.complete, false);
+  loads = true;
   await allShow(/^Goodbye world!$/);
-  assert.deepEqual(errors, []);
+  await eventually("all are complete", () => users.every(({ complete }) => complete));
+  assert.deepEqual(errors.filter(({ name }) => name === "SendError"), []);
 });
