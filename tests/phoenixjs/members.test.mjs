@@ -26,7 +26,8 @@ test("a page joins and leaves the rooms of its user, also after a gap", async (t
   const channels = [];
   const openRoom = (topic) => channels[channels.push({ topic, handle: client.join(topic) }) - 1].handle;
   const list = (topic, options) => client.list(topic, { ...options, load: () => [...rooms].map((id) => ({ id })) });
-  evaluate(blocks("docs/members.md", "js")[0], { client: { list }, user: "ada", openRoom });
+  const scope = { client: { list }, user: "ada", openRoom };
+  const { joined } = evaluate(blocks("docs/members.md", "js")[0], scope, "joined");
 
   const open = () => channels.filter(({ handle }) => handle.state !== "closed")
     .map(({ topic, handle }) => `${topic} ${handle.state}`);
@@ -46,6 +47,7 @@ test("a page joins and leaves the rooms of its user, also after a gap", async (t
   await invite(2);
   await has(1, 2);
   await remove(1);
+  await eventually("the page has dropped the room", () => !joined.has("room:1"));
   await has(2);
 
   await close(2); // as if a removal and an invitation had arrived in one burst
