@@ -24,7 +24,8 @@ func (s *split) post(id, path, body string) string {
 		return s.network.dial(ctx, "10.8.8.8", s.router(id).host+":5002")
 	}
 	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	req, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, "http://localhost"+path, strings.NewReader(body))
+	url := "http://localhost" + path
+	req, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, url, strings.NewReader(body))
 	if err != nil {
 		s.t.Fatal(err)
 	}

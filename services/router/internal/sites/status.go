@@ -105,11 +105,12 @@ func (s *Sites) Alone() bool {
 	return own != nil && own.status != nil && !own.unresponsive && time.Since(own.first) > statusTimeout
 }
 
-// Locate implements [ownership.Sites]. While the bridge is down, unknown routers may belong to any site.
+// Locate implements [ownership.Sites]. While the bridge is down or new, unknown routers may belong to any site.
 func (s *Sites) Locate(routers []ring.Member) (remote, connected bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	remote = s.senders.status(s.self) == nil || s.senders[s.self].unresponsive
+	own := s.senders[s.self]
+	remote = s.senders.status(s.self) == nil || own.unresponsive || time.Since(own.first) < meetTime
 	for from, other := range s.senders {
 		is := func(r ring.Member) bool {
 			return from.process == Process(cluster.Member{ID: r.ID, Incarnation: r.Incarnation}) ||
