@@ -44,7 +44,8 @@ export class Scene {
 
   async until(what, condition) {
     const patience = this.patience(what);
-    for (const end = performance.now() + patience; !condition(); await sleep(25)) {
+    // Long waits check less often, or hundreds of them would starve the backend, which shares this process.
+    for (let pause = 25, end = performance.now() + patience; !condition(); await sleep(Math.min((pause *= 1.1), 250))) {
       const failure = this.#apps.find(({ driver }) => driver.failure)?.driver.failure;
       if (failure) throw failure;
       if (performance.now() > end) throw new Error(`${what}, but that did not happen in ${patience / 1000} s`);

@@ -112,10 +112,11 @@ export default allNeed("status", allNeed("screens", {
   async "a screen is loaded after its first success, and not from a gap until the next one"(scene) {
     const [room, app] = [scene.topic("short"), await scene.start([])];
     const [screen, first, second] = [app.screen(room), gate(), gate()];
-    screen.load = failing(1, () => first);
-    await screen.reports("load", 2);
+    screen.load = failing(Infinity);
+    await shows(screen, false, /out of order/);
+    screen.load = () => first;
+    await screen.reports("load", screen.all("load").length + 1);
     await shows(screen, false, /./);
-    assert.ok(screen.all("loaded").some(({ cause }) => cause?.includes("out of order")), "the screen must name the error of its load");
     assert.ok(!wasLoaded(screen), "the screen must not be loaded before a load has succeeded");
     first.open();
     await shows(screen, true);
